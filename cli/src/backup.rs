@@ -8,7 +8,10 @@ use super::job::{self, Detach};
 use super::output::Rows;
 use serde_json::json;
 use trandb_client::Client;
-use trandb_cluster::jobs::{Destination, JobRequest, JobResponse, JobSpec, JobView, Recurrence, Schedule};
+use trandb_cluster::jobs::{
+    COMPRESSION_LEVELS, Destination, JobOptions, JobRequest, JobResponse, JobSpec, JobView, Recurrence,
+    Schedule,
+};
 use trandb_cluster::times::parse_ms;
 use trandb_runtime::calendar::format_time;
 
@@ -28,18 +31,20 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "key_file")]
         plaintext: bool,
         #[command(flatten)]
+        compression: Compression,
+        #[command(flatten)]
         detach: Detach,
     },
     /// Show the backups of a destination, and the moments that they cover.
     List(Target),
-    /// Read and check every file; exit 1 and name those that are missing or damaged.
+    /// Read and check every file; if some are missing or damaged, exit 1 and name them and the restorable backups.
     Verify {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         detach: Detach,
     },
-    /// Delete the backups that are older than a retention. The newest full backup and its increments always stay.
+    /// Delete the backups that are older than a retention, after verifying a newer chain.
     Prune {
         #[command(flatten)]
         target: Target,
@@ -61,6 +66,19 @@ pub(crate) struct Target {
     url: String,
     #[command(flatten)]
     secrets: Secrets,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Compression {
+    /// The ZSTD level, from 1 to 22. Higher levels write smaller files and take more CPU time [default: 1].
+    #[arg(long, value_name = "LEVEL", allow_negative_numbers = true, value_parser = parse_level)]
+    compression_level: Option<u8>,
+}
+
+fn parse_level(text: &str) -> Result<u8, String> {
+    let (min, max) = COMPRESSION_LEVELS.into_inner();
+    let level = text.parse::<u8>().ok().filter(|level| COMPRESSION_LEVELS.contains(level));
+    level.ok_or_else(|| format!("expected a level from {min} to {max}"))
 }
 
 #[derive(clap::Args)]
@@ -87,6 +105,8 @@ pub(crate) struct ScheduleArgs {
     #[arg(long, conflicts_with = "key_file")]
     plaintext: bool,
     #[command(flatten)]
+    compression: Compression,
+    #[command(flatten)]
     secrets: Secrets,
     #[command(flatten)]
     detach: Detach,
@@ -105,9 +125,15 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
             "a backup covers the whole cluster; `restore --keyspace` selects one keyspace",
         ));
     }
+    let compression_level = match &command {
+        Command::Create { compression, .. } | Command::Schedule(ScheduleArgs { compression, .. }) => {
+            compression.compression_level
+        }
+        _ => None,
+    };
     let (detach, job) = match command {
         Command::List(target) => return list(target.destination()?, global, client).await,
-        Command::Create { target, full, hold, plaintext, detach } => (
+        Command::Create { target, full, hold, plaintext, detach, .. } => (
             detach,
             (JobSpec::Backup { destination: target.destination()?, is_full: full, hold_ms: hold }, plaintext),
         ),
@@ -121,7 +147,8 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
             (args.detach, (spec, args.plaintext))
         }
     };
-    detach.submit(job, |job: &JobView| job.kind == "schedule", global, client).await
+    let options = JobOptions { compression_level, ..JobOptions::default() };
+    detach.submit_with(job, options, |job: &JobView| job.kind == "schedule", global, client).await
 }
 
 fn schedule(args: &ScheduleArgs) -> Result<Schedule, Failure> {
@@ -143,10 +170,13 @@ fn schedule(args: &ScheduleArgs) -> Result<Schedule, Failure> {
 }
 
 async fn list(destination: Destination, global: &Global, client: &Client) -> Result<(), Failure> {
-    let JobResponse::Backups(backups, older) =
-        job::patient(client, global).job(JobRequest::Backups(destination)).await?
-    else {
-        return Err(job::unexpected());
+    let (backups, older) = match job::patient(client, global).job(JobRequest::Backups(destination)).await? {
+        JobResponse::Backups(backups, older) => (backups, older),
+        JobResponse::DamagedBackups(backups, older, damage) => {
+            eprintln!("trandb: {damage}; `trandb backup verify` shows which backups can be restored");
+            (backups, older)
+        }
+        _ => return Err(job::unexpected()),
     };
     if older > 0 {
         eprintln!("trandb: {older} older backups are not shown");

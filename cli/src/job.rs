@@ -9,7 +9,7 @@ use std::io::Write;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::{Client, Error};
-use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec, JobState, JobView};
+use trandb_cluster::jobs::{JobOptions, JobRequest, JobResponse, JobSpec, JobState, JobView};
 use trandb_runtime::calendar::format_time;
 
 /// The first and the longest pause between two looks at a job.
@@ -75,14 +75,29 @@ impl Detach {
     /// Submits a job, and waits until it has ended or `is_ready`.
     pub(super) async fn submit(
         &self,
+        job: (JobSpec, bool),
+        is_ready: fn(&JobView) -> bool,
+        global: &Global,
+        client: &Client,
+    ) -> Result<(), Failure> {
+        self.submit_with(job, JobOptions::default(), is_ready, global, client).await
+    }
+
+    /// The same with options.
+    pub(super) async fn submit_with(
+        &self,
         (spec, allows_plaintext): (JobSpec, bool),
+        options: JobOptions,
         is_ready: fn(&JobView) -> bool,
         global: &Global,
         client: &Client,
     ) -> Result<(), Failure> {
         #[allow(clippy::disallowed_methods, reason = "the command line is not simulated")]
         let token: u128 = rand::random();
-        let request = JobRequest::Submit { token, spec: Box::new(spec), allows_plaintext };
+        let request = match options.is_default() {
+            true => JobRequest::Submit { token, spec: Box::new(spec), allows_plaintext },
+            false => JobRequest::SubmitWith { token, spec: Box::new(spec), allows_plaintext, options },
+        };
         let JobResponse::Job(job) = patient(client, global).job(request).await? else {
             return Err(unexpected());
         };

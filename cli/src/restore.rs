@@ -5,7 +5,7 @@ use super::backup::Target;
 use super::failure::{Failure, USAGE};
 use super::job::Detach;
 use trandb_client::{Client, Timestamp};
-use trandb_cluster::jobs::{JobSpec, RestorePoint, RestoreScope};
+use trandb_cluster::jobs::{JobOptions, JobSpec, RestorePoint, RestoreScope};
 use trandb_runtime::calendar::parse_time;
 
 #[derive(clap::Args)]
@@ -24,6 +24,9 @@ pub(crate) struct Args {
     /// The name that the keyspace or database gets; defaults to its own.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
+    /// Also replace the cluster settings with those of the backup. Only for a restore of the whole cluster.
+    #[arg(long)]
+    settings: bool,
     #[command(flatten)]
     detach: Detach,
 }
@@ -45,5 +48,7 @@ pub(crate) async fn run(args: Args, global: &Global, client: &Client) -> Result<
         .or(args.backup.map(RestorePoint::Backup))
         .unwrap_or(RestorePoint::Latest);
     let spec = JobSpec::Restore(args.target.destination()?, point, scope);
-    args.detach.submit((spec, false), |_| false, global, client).await
+    let options = JobOptions { restores_settings: args.settings, ..JobOptions::default() };
+    options.check(&spec).map_err(|why| Failure::new(USAGE, why))?;
+    args.detach.submit_with((spec, false), options, |_| false, global, client).await
 }

@@ -6,6 +6,8 @@ use crate::history::KeyVersion;
 use crate::ids::{ClusterId, KeyspaceId};
 use crate::key::EncodedKey;
 use crate::metadata::{JournalEntry, Metadata};
+use crate::settings::SettingsHistory;
+use crate::timeline::Origin;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -36,6 +38,12 @@ pub struct Manifest {
     pub journal_next: u64,
     /// Its data files.
     pub files: Vec<DataFile>,
+    /// The timeline of `upto`. From format 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+    /// The cluster settings at every moment that it covers. From format 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<SettingsHistory>,
 }
 
 /// A data file as its manifest lists it.
@@ -76,7 +84,7 @@ impl Record {
 }
 
 /// Turns the versions of one history scan into records, which can then be restored in any order.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordBuilder {
     previous: Option<(EncodedKey, Timestamp)>,
 }

@@ -3,10 +3,13 @@
 use crate::times::parse_ms;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 const MINUTES_PER_DAY: u64 = 24 * 60;
 const DAY_MS: u64 = MINUTES_PER_DAY * 60_000;
+
+/// Changes of settings that are remembered for backups. A moment before the oldest one is restored with the settings at that change.
+const CHANGES_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy)]
 enum Kind {
@@ -145,6 +148,14 @@ impl Settings {
         self.0.get(setting.name).copied().unwrap_or(setting.default)
     }
 
+    /// Sets or resets a setting, and returns the value that was set before.
+    pub(crate) fn set(&mut self, name: &str, value: Option<u64>) -> Option<u64> {
+        match value {
+            Some(value) => self.0.insert(name.to_owned(), value),
+            None => self.0.remove(name),
+        }
+    }
+
     /// The value of a flag.
     pub fn is_on(&self, setting: Setting) -> bool {
         self.get(setting) != 0
@@ -155,6 +166,48 @@ impl Settings {
         let (from, to) = (self.get(WINDOW) / MINUTES_PER_DAY, self.get(WINDOW) % MINUTES_PER_DAY);
         let minute = now.millis() / 60_000 % MINUTES_PER_DAY;
         if from < to { (from..to).contains(&minute) } else { !(to..from).contains(&minute) }
+    }
+}
+
+/// Recent changes of settings, oldest first: the time, the setting's name, and the value that was set before.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SettingChanges(VecDeque<(Timestamp, String, Option<u64>)>);
+
+impl SettingChanges {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn push(&mut self, at: Timestamp, name: String, previous: Option<u64>) {
+        if self.0.len() >= CHANGES_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((at, name, previous));
+    }
+
+    /// The history from `since` on of settings that these changes have led to.
+    pub fn history(&self, current: &Settings, since: Timestamp) -> SettingsHistory {
+        let changes = self.0.iter().filter(|(at, ..)| *at > since).cloned().collect();
+        SettingsHistory { last: current.clone(), changes: Self(changes) }
+    }
+}
+
+/// The settings during a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingsHistory {
+    last: Settings,
+    changes: SettingChanges,
+}
+
+impl SettingsHistory {
+    /// The settings at a moment of the period.
+    pub fn at(&self, moment: Timestamp) -> Settings {
+        let mut settings = self.last.clone();
+        for (_, name, previous) in self.changes.0.iter().rev().take_while(|(at, ..)| *at > moment) {
+            settings.set(name, *previous);
+        }
+        settings
     }
 }
 

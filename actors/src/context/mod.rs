@@ -151,6 +151,8 @@ pub(crate) struct NodeContext {
     pub transactions: Transactions,
     /// The memory and caches of change feeds.
     pub(crate) feeds: Feeds,
+    /// The manifests that this node's incremental backups have checked.
+    pub(crate) backup_chains: trandb_runtime::backup::ChainCache,
     /// Responses that clients are fetching in parts.
     pub(crate) large_responses: LargeResponses,
     /// The network without TLS, for a standby's connections to its primary.

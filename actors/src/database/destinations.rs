@@ -1,12 +1,15 @@
-//! Checks backup destinations, at the submission of a job and before each backup.
+//! Lists backup destinations, and checks them at the submission of a job and before each backup.
 
 use super::Database;
 use crate::mailboxes::{ControlCall, ControlMessage};
 use futures_util::future::join_all;
 use std::time::Duration;
-use trandb_cluster::jobs::{Destination, JobSpec, RestorePoint};
+use trandb_cluster::jobs::{BackupView, Destination, JobResponse, JobSpec, RestorePoint};
 use trandb_cluster::{Error, NodeId};
-use trandb_runtime::backup::{Repository, StoreClient};
+use trandb_runtime::backup::{MANIFESTS_AT_ONCE, Repository, StoreClient};
+
+/// Backups that a listing shows.
+const LISTED_MAX: u64 = 1000;
 
 /// How long a node may take to look for a probe.
 const PROBE_MAX: Duration = Duration::from_secs(5);
@@ -21,6 +24,35 @@ pub(crate) struct Sharing {
 }
 
 impl Database {
+    /// The newest backups whose manifests are readable.
+    pub(super) async fn list_backups(&self, destination: &Destination) -> Result<JobResponse, Error> {
+        let repository = StoreClient::for_request(&self.context.random).open(destination, false).await?;
+        let extent = repository.existing().await?;
+        let (oldest, latest) = extent.numbers.into_inner();
+        let first = oldest.max(latest.saturating_sub(LISTED_MAX - 1));
+
+        let (numbers, mut views) = (Vec::from_iter(first..=latest), Vec::new());
+        let mut damage = extent.damage.into_iter().next();
+        for chunk in numbers.chunks(MANIFESTS_AT_ONCE) {
+            for manifest in repository.manifests(chunk).await? {
+                match manifest {
+                    Ok(manifest) => views.push(BackupView {
+                        number: manifest.number,
+                        since: manifest.since,
+                        upto: manifest.upto,
+                        records: manifest.files.iter().map(|file| file.records).sum(),
+                        bytes: manifest.bytes(),
+                    }),
+                    Err(found) => damage = damage.or(Some(found)),
+                }
+            }
+        }
+        Ok(match damage {
+            Some(damage) => JobResponse::DamagedBackups(views, first - oldest, damage.to_string()),
+            None => JobResponse::Backups(views, first - oldest),
+        })
+    }
+
     /// Refuses a job that cannot succeed. If the store says that it is temporarily unavailable, the job is accepted and waits for it.
     pub(super) async fn validate_destination(
         &self,
@@ -38,21 +70,12 @@ impl Database {
     async fn check_destination(&self, repository: &Repository, spec: &JobSpec) -> Result<(), Error> {
         if !spec.writes_backups() {
             if !matches!(spec, JobSpec::Restore(_, RestorePoint::Backup(_), _)) {
-                repository.existing_numbers().await?;
+                repository.existing().await?;
             }
             return Ok(());
         }
 
-        if let Some(numbers) = repository.numbers().await?
-            && let Ok(newest) = repository.manifest(*numbers.end()).await
-            && Some(newest.cluster) != self.cluster_id()
-        {
-            return Err(Error::invalid(format!(
-                "{} has the backups of another cluster, {}: use a new destination",
-                repository.url(),
-                newest.cluster
-            )));
-        }
+        repository.check_owner(self.cluster_id().unwrap_or_default()).await?;
         if let JobSpec::Schedule(schedule) = spec {
             repository.check_writable(schedule.keep_ms.is_some()).await?;
         }

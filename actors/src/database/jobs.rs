@@ -3,24 +3,21 @@
 use super::access::Asked;
 use super::{Database, RequestContext};
 use futures_util::future::try_join_all;
-use futures_util::{StreamExt, TryStreamExt};
 use std::sync::Arc;
 use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, FIRST_SQL_JOB_ID};
 use trandb_cluster::access::{Need, is_sql_keyspace};
 use trandb_cluster::jobs::{
-    BackupView, Destination, JobCommand, JobRequest, JobResponse, JobSpec, JobState, JobView, Progress,
+    Destination, JobCommand, JobOptions, JobRequest, JobResponse, JobSpec, JobState, JobView, Progress,
     RestoreScope,
 };
 use trandb_cluster::keyspace::{DEFAULT_KEYSPACE, SQL_CATALOG, check_name, is_hidden};
 use trandb_cluster::limits::HISTORY_MS_MAX;
 use trandb_cluster::system::SystemState;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, Timestamp};
-use trandb_runtime::backup::{StoreClient, normalize_url};
+use trandb_runtime::backup::normalize_url;
 use trandb_runtime::calendar::{format_time, next_run};
-
-/// Backups that a listing shows.
-const LISTED_MAX: u64 = 1000;
 
 /// Destinations of a schedule.
 const DESTINATIONS_MAX: usize = 8;
@@ -69,7 +66,9 @@ impl Database {
     ) -> Result<JobResponse, Error> {
         let (on, is_write) = match &request {
             JobRequest::Status(token) => return self.job_status(*token, context).await,
-            JobRequest::Submit { spec, .. } => (format!("{} {:.256}", spec.kind(), spec.target()), true),
+            JobRequest::Submit { spec, .. } | JobRequest::SubmitWith { spec, .. } => {
+                (format!("{} {:.256}", spec.kind(), spec.target()), true)
+            }
             JobRequest::Cancel(id) => (format!("cancel {id}"), true),
             JobRequest::ChangeStandby(change) => {
                 let action = if change.is_resync { "resync" } else { "update" };
@@ -96,12 +95,11 @@ impl Database {
 
     async fn job(&self, request: JobRequest, context: &RequestContext) -> Result<JobResponse, Error> {
         match request {
-            JobRequest::Submit { token, mut spec, allows_plaintext } => {
-                if view_by_token(&self.context.system(), token).is_none() {
-                    Box::pin(self.validate(&mut spec, allows_plaintext, context)).await?;
-                    self.change_jobs(JobCommand::Submit(token, spec, self.node()), context).await?;
-                }
-                self.job_status(token, context).await
+            JobRequest::Submit { token, spec, allows_plaintext } => {
+                self.submit_job((token, spec), allows_plaintext, JobOptions::default(), context).await
+            }
+            JobRequest::SubmitWith { token, spec, allows_plaintext, options } => {
+                self.submit_job((token, spec), allows_plaintext, options, context).await
             }
             JobRequest::Status(token) => self.job_status(token, context).await,
             JobRequest::List => {
@@ -133,18 +131,28 @@ impl Database {
         }
     }
 
-    async fn list_backups(&self, destination: &Destination) -> Result<JobResponse, Error> {
-        let repository = StoreClient::for_request(&self.context.random).open(destination, false).await?;
-        let (oldest, latest) = repository.existing_numbers().await?.into_inner();
-        let first = oldest.max(latest.saturating_sub(LISTED_MAX - 1));
-        let views = repository.manifests(first..=latest).map_ok(|manifest| BackupView {
-            number: manifest.number,
-            since: manifest.since,
-            upto: manifest.upto,
-            records: manifest.files.iter().map(|file| file.records).sum(),
-            bytes: manifest.bytes(),
-        });
-        Ok(JobResponse::Backups(views.boxed().try_collect().await?, first - oldest))
+    async fn submit_job(
+        &self,
+        (token, mut spec): (u128, Box<JobSpec>),
+        allows_plaintext: bool,
+        options: JobOptions,
+        context: &RequestContext,
+    ) -> Result<JobResponse, Error> {
+        if view_by_token(&self.context.system(), token).is_none() {
+            options.check(&spec).map_err(Error::invalid)?;
+            if !options.is_default() && self.context.cluster_version() < ClusterVersion::V8 {
+                return Err(Error::invalid(
+                    "--compression-level and --settings need cluster version 8: finalize the upgrade first",
+                ));
+            }
+            Box::pin(self.validate(&mut spec, allows_plaintext, context)).await?;
+            let command = match options.is_default() {
+                true => JobCommand::Submit(token, spec, self.node()),
+                false => JobCommand::SubmitWith(token, spec, self.node(), options),
+            };
+            self.change_jobs(command, context).await?;
+        }
+        self.job_status(token, context).await
     }
 
     async fn validate(

@@ -1,26 +1,17 @@
-//! Writes one backup. One node reads all partitions and writes the files; its memory does not depend on the size of the data.
+//! Takes one backup: decides whether the destination's chain can be continued, and describes the backup that `backup_writer` writes.
 
+use super::backup_writer::Writer;
 use super::run::{Run, persist};
 use crate::database::{history_is_gone, partitions_since};
-use futures_util::future::try_join_all;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
-use trandb_cluster::backup::{DataFile, Manifest, RecordBuilder};
-use trandb_cluster::jobs::{Destination, JOB_HOLD_MS, JobCommand, JobStep, job_hold};
+use trandb_cluster::backup::Manifest;
+use trandb_cluster::jobs::{Checkpoint, Destination, JOB_HOLD_MS, JobCommand, JobStep};
 use trandb_cluster::metadata::JournalEntry;
 use trandb_cluster::replication::Baseline;
-use trandb_cluster::settings::BACKUP_RATE;
-use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp};
-use trandb_runtime::backup::Repository;
+use trandb_cluster::system::SystemState;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_runtime::backup::{Repository, Tip};
 use trandb_runtime::calendar::format_time;
-
-/// Partitions that are read concurrently. Each reader fills one file at a time.
-const READERS: usize = 3;
-
-/// The size of a data file before compression.
-const FILE_BYTES: usize = 4 << 20;
 
 /// Tries of a backup that loses its snapshot, or its number to a concurrent one.
 const TRIES_MAX: u32 = 3;
@@ -32,9 +23,10 @@ pub(super) async fn back_up(
     full_every_ms: u64,
     hold_ms: u64,
 ) -> Result<String, Error> {
-    let repository = run.open(destination, true).await?;
+    let level = run.job()?.options.compression_level;
+    let repository = run.open(destination, true).await?.writing(run.context.cluster_version(), level);
     let mut tries = 1;
-    let (manifest, note) = loop {
+    let (manifest, reason) = loop {
         match write_backups(run, &repository, full_every_ms).await {
             Err(error) if error.code == ErrorCode::Conflict && tries < TRIES_MAX => tries += 1,
             written => break written?,
@@ -45,69 +37,145 @@ pub(super) async fn back_up(
     run.command(JobCommand::Hold { name: name.clone(), from, lasts_ms: hold_ms }).await?;
     run.step(JobStep::BackedUp(name, manifest.upto)).await?;
     Ok(format!(
-        "{} backup {} up to {}, {} bytes{note}",
+        "{} backup {} up to {}, {} bytes{}",
         if manifest.since.is_some() { "incremental" } else { "full" },
         manifest.number,
         format_time(manifest.upto),
-        manifest.bytes()
+        manifest.bytes(),
+        reason.map_or_else(String::new, |reason| format!("; it starts a new chain, because {reason}"))
     ))
 }
 
-/// Returns the last manifest, and a note if there is a gap before it.
+/// Whether a read failed because its snapshot is no longer retained.
+fn has_expired(error: &Error) -> bool {
+    matches!(error.code, ErrorCode::Conflict | ErrorCode::NotFound)
+}
+
+/// Returns the last manifest, and the reason if the previous chain could not be continued.
 async fn write_backups(
     run: &Run,
     repository: &Repository,
     full_every_ms: u64,
-) -> Result<(Manifest, String), Error> {
-    let previous = repository.prepare().await?;
-    if let Some(other) =
-        previous.as_ref().filter(|previous| Some(previous.cluster) != run.database.cluster_id())
-    {
-        let url = repository.url();
-        return Err(Error::invalid(format!(
-            "{url} has the backups of another cluster, {}: use a new destination",
-            other.cluster
-        )));
+) -> Result<(Manifest, Option<String>), Error> {
+    let cluster = run.database.cluster_id().unwrap_or_default();
+    let is_enough = |manifest: &Manifest| {
+        manifest.since.is_none()
+            || manifest.upto.millis().saturating_sub(manifest.base_at.millis()) < full_every_ms
+    };
+    let mut tip = repository.prepare(cluster).await?;
+    if let Some(manifest) = resume(run, repository, &tip).await? {
+        if is_enough(&manifest) {
+            return Ok((manifest, None));
+        }
+        tip = Tip { next: manifest.number + 1, previous: Some(Ok(manifest)) };
     }
-    let hold = &job_hold(run.attempt.job);
+
+    let hold = &run.hold();
     let baseline = persist(|context| {
         Box::pin(async move { run.database.baseline(hold.clone(), JOB_HOLD_MS, &context).await })
     })
     .await?;
-
-    let (mut number, mut note) = (1, String::new());
-    if let Some(previous) = previous {
-        number = previous.number + 1;
+    let (mut number, mut reason) = (tip.next, None);
+    match tip.previous {
+        None => {}
+        Some(Err(damage)) => reason = Some(damage.to_string()),
         // The old chain is completed also before a full backup, so that the moments between the two can be restored.
-        match incremental(run, repository, &previous, &baseline).await {
-            Ok(manifest) => {
-                repository.commit(&manifest).await?;
-                if baseline.at.millis().saturating_sub(manifest.base_at.millis()) < full_every_ms {
-                    return Ok((manifest, note));
-                }
-                number += 1;
-            }
-            Err(error) if matches!(error.code, ErrorCode::Conflict | ErrorCode::NotFound) => {
-                let since = format_time(previous.upto);
-                note = format!(
-                    "; the history since {since} has expired, so the moments in between cannot be restored"
-                );
-                tracing::warn!(
-                    destination = repository.url(),
-                    since,
-                    "history has expired, so a full backup is taken"
-                );
-            }
-            Err(error) => return Err(error),
-        }
+        Some(Ok(previous)) => match continue_chain(run, repository, &previous, &baseline).await? {
+            Ok(manifest) if is_enough(&manifest) => return Ok((manifest, None)),
+            Ok(_) => number += 1,
+            Err(obstacle) => reason = Some(obstacle),
+        },
+    }
+    if let Some(reason) = &reason {
+        tracing::warn!(
+            destination = repository.url(),
+            reason,
+            "the chain cannot be continued, so a full backup is taken"
+        );
     }
 
     run.phase("writing a full backup", baseline.bytes);
-    let source = Source { run, repository, number, baseline: &baseline, since: None };
-    let files = source.write(&baseline.partitions, baseline.journal_next).await?;
-    let manifest = Manifest { metadata: Some(baseline.metadata.clone()), files, ..source.manifest() };
-    repository.commit(&manifest).await?;
-    Ok((manifest, note))
+    let state = run.context.system();
+    let manifest =
+        Manifest { metadata: Some(baseline.metadata.clone()), ..describe(&state, number, &baseline, None) };
+    let writer = Writer::new(run, repository, manifest, &baseline.partitions, baseline.journal_next);
+    Ok((writer.write().await?, reason))
+}
+
+/// Completes the backup that an earlier attempt was writing, if its snapshot and its files still exist.
+async fn resume(run: &Run, repository: &Repository, tip: &Tip) -> Result<Option<Manifest>, Error> {
+    let Some(Checkpoint::Backup(checkpoint)) = run.checkpoint(repository.url()) else { return Ok(None) };
+    let draft = match checkpoint.draft.clone() {
+        Some(name) => repository.read_manifest(name).await?.ok(),
+        None => None,
+    };
+    let previous = tip.previous.as_ref().and_then(|previous| previous.as_ref().ok());
+
+    let mut resumed = None;
+    if let Some(mut manifest) = draft {
+        manifest.files.extend(checkpoint.files.iter().cloned());
+        let has_base = match (manifest.since, previous) {
+            (None, _) => true,
+            (Some(_), Some(previous)) => {
+                manifest.follows(previous) && obstacle(run, repository, previous).await?.is_none()
+            }
+            (Some(_), None) => false,
+        };
+        if previous
+            .is_some_and(|previous| (previous.number, previous.upto) == (manifest.number, manifest.upto))
+        {
+            // The attempt ended just after its commit.
+            resumed = previous.cloned();
+        } else if manifest.number == tip.next && has_base && repository.check_files(&manifest).await?.is_ok()
+        {
+            let from = Some((manifest.since.unwrap_or(manifest.upto), checkpoint.journal_from));
+            run.command(JobCommand::Hold { name: run.hold(), from, lasts_ms: JOB_HOLD_MS }).await?;
+            run.phase(
+                &format!("continuing backup {} after {} files", manifest.number, manifest.files.len()),
+                0,
+            );
+            return match Writer::resume(run, repository, manifest, checkpoint).write().await {
+                Ok(manifest) => Ok(Some(manifest)),
+                Err(error) if has_expired(&error) => Ok(None),
+                Err(error) => Err(error),
+            };
+        }
+    }
+    run.save_checkpoint(repository.url(), None).await?;
+    Ok(resumed)
+}
+
+/// The reason why no increment can follow a backup.
+async fn obstacle(run: &Run, repository: &Repository, previous: &Manifest) -> Result<Option<String>, Error> {
+    if let Err(foreign) = run.context.system().check_backup(previous.upto, previous.origin) {
+        return Ok(Some(format!("backup {} {foreign}", previous.number)));
+    }
+    let checked = repository.check_base(previous, &run.context.backup_chains).await?;
+    Ok(checked.err().map(|damage| damage.to_string()))
+}
+
+/// Writes an increment, or returns the reason why there can be none.
+async fn continue_chain(
+    run: &Run,
+    repository: &Repository,
+    previous: &Manifest,
+    baseline: &Baseline,
+) -> Result<Result<Manifest, String>, Error> {
+    run.phase("writing an incremental backup", 0);
+    if let Some(reason) = obstacle(run, repository, previous).await? {
+        return Ok(Err(reason));
+    }
+    match incremental(run, repository, previous, baseline).await {
+        // A backup that has lost its number starts again from the one that took it.
+        Err(error) if has_expired(&error) && repository.manifest(previous.number + 1).await?.is_err() => {
+            Ok(Err(format!(
+                "the history since {} has expired ({}), so the moments in between cannot be restored",
+                format_time(previous.upto),
+                error.message
+            )))
+        }
+        written => written.map(Ok),
+    }
 }
 
 async fn incremental(
@@ -116,7 +184,6 @@ async fn incremental(
     previous: &Manifest,
     baseline: &Baseline,
 ) -> Result<Manifest, Error> {
-    run.phase("writing an incremental backup", 0);
     let state = run.context.system();
     let entries = state.jobs.journal.since(previous.journal_next).ok_or_else(history_is_gone)?;
     // A change that was still being proposed at the previous backup has an earlier timestamp, but no data before it.
@@ -127,105 +194,29 @@ async fn incremental(
         .map(late)
         .collect();
 
-    let source =
-        Source { run, repository, number: previous.number + 1, baseline, since: Some(previous.upto) };
-    let files =
-        source.write(&partitions_since(&state, previous.journal_next)?, previous.journal_next).await?;
-    Ok(Manifest { base: previous.base, base_at: previous.base_at, changes, files, ..source.manifest() })
+    let described = describe(&state, previous.number + 1, baseline, Some(previous.upto));
+    let manifest = Manifest { base: previous.base, base_at: previous.base_at, changes, ..described };
+    let partitions = partitions_since(&state, previous.journal_next)?;
+    Writer::new(run, repository, manifest, &partitions, previous.journal_next).write().await
 }
 
-/// The data of one backup.
-struct Source<'a> {
-    run: &'a Run,
-    repository: &'a Repository,
-    number: u64,
-    baseline: &'a Baseline,
-    since: Option<Timestamp>,
-}
-
-impl Source<'_> {
-    fn manifest(&self) -> Manifest {
-        Manifest {
-            number: self.number,
-            base: self.number,
-            base_at: self.baseline.at,
-            cluster: self.baseline.cluster,
-            cluster_version: self.run.context.cluster_version().number(),
-            since: self.since,
-            upto: self.baseline.at,
-            metadata: None,
-            changes: Vec::new(),
-            journal_next: self.baseline.journal_next,
-            files: Vec::new(),
-        }
-    }
-
-    /// Writes the data files. The keyspaces that were dropped from this journal entry on must be retained throughout.
-    async fn write(&self, partitions: &[PartitionId], journal_next: u64) -> Result<Vec<DataFile>, Error> {
-        let (next, paced_until) = (AtomicUsize::new(0), Mutex::new(Instant::now()));
-        let files =
-            try_join_all((0..READERS).map(|_| self.write_partitions(partitions, &next, &paced_until)))
-                .await?;
-        let state =
-            persist(|context| Box::pin(async move { self.run.database.current_state(&context).await }))
-                .await?;
-        partitions_since(&state, journal_next)?;
-        Ok(files.into_iter().flatten().collect())
-    }
-
-    /// Waits after a page, so that all readers together keep to the configured rate.
-    async fn pace(&self, paced_until: &Mutex<Instant>, began: Instant, bytes: usize) {
-        let rate = self.run.context.system().layout.settings.get(BACKUP_RATE);
-        let mut until = paced_until.lock().await;
-        *until = began.max(*until) + Duration::from_secs_f64(bytes as f64 / rate as f64);
-        sleep_until(*until).await;
-    }
-
-    async fn write_partitions(
-        &self,
-        partitions: &[PartitionId],
-        next: &AtomicUsize,
-        paced_until: &Mutex<Instant>,
-    ) -> Result<Vec<DataFile>, Error> {
-        let (database, window) = (&self.run.database, (self.since, self.baseline.at));
-        let (mut files, mut records, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while let Some(&partition) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let (mut builder, mut start) = (RecordBuilder::default(), None);
-            loop {
-                let (from, began) = (&start, Instant::now());
-                let page = persist(|context| {
-                    Box::pin(async move {
-                        database.partition_page(partition, from.clone(), window, &context).await
-                    })
-                })
-                .await?;
-                let mut read = 0;
-                for version in page.versions {
-                    // A snapshot also returns keyspaces that were dropped before it and are still retained.
-                    if self.since.is_some()
-                        || self.baseline.metadata.keyspaces.contains_key(&version.key.keyspace())
-                    {
-                        read += version.key.as_bytes().len()
-                            + version.value.as_ref().map_or(0, |value| value.len());
-                        bytes += version.weight();
-                        records.push(builder.record(version));
-                    }
-                }
-                self.run.advance(read as u64);
-                self.pace(paced_until, began, read).await;
-                if bytes >= FILE_BYTES {
-                    files.push(self.repository.write_data(self.number, std::mem::take(&mut records)).await?);
-                    bytes = 0;
-                }
-                start = page.next;
-                if start.is_none() {
-                    break;
-                }
-            }
-        }
-        if !records.is_empty() {
-            files.push(self.repository.write_data(self.number, records).await?);
-        }
-        Ok(files)
+/// The fields that full and incremental backups share. `state` is not older than the baseline.
+fn describe(state: &SystemState, number: u64, baseline: &Baseline, since: Option<Timestamp>) -> Manifest {
+    let settings =
+        || state.jobs.setting_changes.history(&state.layout.settings, since.unwrap_or(baseline.at));
+    Manifest {
+        number,
+        base: number,
+        base_at: baseline.at,
+        cluster: baseline.cluster,
+        cluster_version: state.version().number(),
+        since,
+        upto: baseline.at,
+        metadata: None,
+        changes: Vec::new(),
+        journal_next: baseline.journal_next,
+        files: Vec::new(),
+        origin: baseline.origin,
+        settings: (state.version() >= ClusterVersion::V8).then(settings),
     }
 }

@@ -1,7 +1,10 @@
-//! Loads data into hidden keyspaces, and then publishes them all at once. An attempt that does not get that far leaves nothing behind.
+//! Loads data into hidden keyspaces, and then publishes them all at once. A job that does not get that far leaves nothing behind.
 //!
 //! Writes are not transactional, and are repeated when their outcome is unknown. Each has a deadline that its partition checks, so after
 //! [`Loader::settle`] no earlier write can arrive.
+//!
+//! The attempts of a restore share their keyspaces. Its deadlines therefore count from a timestamp after which the system group has confirmed
+//! the attempt, so that the writes of a superseded one end within a lease of the takeover.
 
 use super::run::{PATIENCE, PAUSE, Run, is_transient, request};
 use std::collections::BTreeMap;
@@ -12,6 +15,7 @@ use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Following, JobStep, Publication, staged_prefix};
 use trandb_cluster::keyspace::NewKeyspace;
+use trandb_cluster::settings::Settings;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
@@ -25,6 +29,9 @@ const WRITES_AT_ONCE: usize = 4096;
 /// How long after it is sent a write may still be applied.
 const WRITE_LEASE_MS: u64 = 5000;
 
+/// How long a confirmation of the attempt is used for new writes.
+const CONFIRMED_MS: u64 = 1000;
+
 /// See the module.
 pub(super) struct Loader<'a> {
     run: &'a Run,
@@ -34,6 +41,10 @@ pub(super) struct Loader<'a> {
     names: Vec<(String, String)>,
     /// The latest deadline of a write whose outcome is unknown.
     unsettled: AtomicU64,
+    /// A timestamp after which this attempt was still the current one. None if no other attempt uses the keyspaces.
+    confirmed: Option<AtomicU64>,
+    /// The cluster settings that are published with the keyspaces.
+    pub(super) settings: Option<Settings>,
 }
 
 impl<'a> Loader<'a> {
@@ -42,9 +53,37 @@ impl<'a> Loader<'a> {
         run: &'a Run,
         keyspaces: BTreeMap<KeyspaceId, NewKeyspace>,
     ) -> Result<Self, Error> {
-        let prefix = format!("{}{}.", staged_prefix(run.attempt.job), run.attempt.number);
-        let mut loader =
-            Self { run, targets: BTreeMap::new(), names: Vec::new(), unsettled: AtomicU64::new(0) };
+        Self::stage_as(run, keyspaces, run.attempt.number).await
+    }
+
+    /// The same for keyspaces that the attempts from `staged_by` on share.
+    pub(super) async fn stage_shared(
+        run: &'a Run,
+        keyspaces: BTreeMap<KeyspaceId, NewKeyspace>,
+        staged_by: u32,
+    ) -> Result<Self, Error> {
+        let mut loader = Self::stage_as(run, keyspaces, staged_by).await?;
+        loader.confirmed = Some(AtomicU64::new(0));
+        if staged_by != run.attempt.number {
+            loader.unsettled = AtomicU64::new(run.now().await?.plus_millis(WRITE_LEASE_MS).0);
+        }
+        Ok(loader)
+    }
+
+    async fn stage_as(
+        run: &'a Run,
+        keyspaces: BTreeMap<KeyspaceId, NewKeyspace>,
+        attempt: u32,
+    ) -> Result<Self, Error> {
+        let prefix = format!("{}{attempt}.", staged_prefix(run.attempt.job));
+        let mut loader = Self {
+            run,
+            targets: BTreeMap::new(),
+            names: Vec::new(),
+            unsettled: AtomicU64::new(0),
+            confirmed: None,
+            settings: None,
+        };
         let keyspaces: Vec<_> = keyspaces.into_iter().collect();
         for chunk in keyspaces.chunks(STAGED_AT_ONCE) {
             chunk.iter().try_for_each(|(_, new)| run.database.can_audit(&new.settings))?;
@@ -90,7 +129,7 @@ impl<'a> Loader<'a> {
         let until = Instant::now() + PATIENCE;
         loop {
             let now = self.run.now().await?;
-            let before = now.plus_millis(WRITE_LEASE_MS);
+            let before = self.lease_start(now).await?.plus_millis(WRITE_LEASE_MS);
             let ops = pending.iter().map(|write| match write.lifetime {
                 Some(Lifetime::Until(expires)) if expires <= now => {
                     Write { before: Some(before), ..Write::new(write.key.clone(), None, Condition::Any) }
@@ -127,6 +166,19 @@ impl<'a> Loader<'a> {
         }
     }
 
+    /// See the module.
+    async fn lease_start(&self, now: Timestamp) -> Result<Timestamp, Error> {
+        let Some(confirmed) = &self.confirmed else { return Ok(now) };
+        let last = Timestamp(confirmed.load(Ordering::Relaxed));
+        if now < last.plus_millis(CONFIRMED_MS) {
+            return Ok(last);
+        }
+        // This step changes nothing, and is refused after a takeover.
+        self.run.step(JobStep::Stage(Vec::new())).await?;
+        confirmed.fetch_max(now.0, Ordering::Relaxed);
+        Ok(now)
+    }
+
     /// Waits until no earlier write can be applied any more. Keys can then be written again.
     pub(super) async fn settle(&self) -> Result<(), Error> {
         let deadline = Timestamp(self.unsettled.load(Ordering::Relaxed));
@@ -146,7 +198,12 @@ impl<'a> Loader<'a> {
         self.settle().await?;
         let state = self
             .run
-            .step(JobStep::Publish(Box::new(Publication { names: self.names, access, following })))
+            .step(JobStep::Publish(Box::new(Publication {
+                names: self.names,
+                access,
+                following,
+                settings: self.settings,
+            })))
             .await?;
         self.run.database.until_heard(state.epoch, &request()).await;
         Ok(())

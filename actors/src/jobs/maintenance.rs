@@ -1,72 +1,83 @@
 //! Verifies and prunes a destination.
 
 use super::run::Run;
-use futures_util::{StreamExt, stream};
+use std::ops::RangeInclusive;
 use trandb_cluster::Error;
-use trandb_cluster::backup::Manifest;
 use trandb_cluster::jobs::Destination;
-use trandb_runtime::backup::Repository;
+use trandb_runtime::backup::Pruned;
 
-/// Data files that are read concurrently.
-const FILES_AT_ONCE: usize = 2;
+/// Characters of the problems that a verification lists, so that its conclusion fits into the job's message.
+const PROBLEM_CHARS_MAX: usize = 3000;
 
-/// Problems after which a verification stops.
-const PROBLEMS_MAX: usize = 20;
+/// The newest ranges of restorable backups that it lists.
+const RANGES_MAX: usize = 10;
 
 /// Reads and decodes every file of every backup.
 pub(super) async fn verify(run: &Run, destination: &Destination) -> Result<String, Error> {
     let repository = run.open(destination, false).await?;
-    let numbers = repository.existing_numbers().await?;
-    let (mut problems, mut previous, mut files) = (Vec::new(), None::<Manifest>, 0);
-    for number in numbers.clone() {
-        let manifest =
-            repository.manifest(number).await.inspect_err(|error| problems.push((number, error.clone())));
-        if let Ok(manifest) = &manifest {
-            let is_first = number == *numbers.start();
-            if manifest.since.is_some()
-                && previous.as_ref().map_or(is_first, |previous| !manifest.follows(previous))
-            {
-                problems.push((number, repository.broken_chain(number)));
-            }
-            run.phase(&format!("verifying backup {number} of {}", numbers.end()), manifest.bytes());
-            problems.extend(
-                damaged_files(run, &repository, manifest).await.into_iter().map(|error| (number, error)),
-            );
-            files += manifest.files.len();
-        }
-        previous = manifest.ok();
-        if problems.len() >= PROBLEMS_MAX {
-            break;
-        }
-    }
+    let extent = repository.existing().await?;
+    let (first, last) = extent.numbers.into_inner();
+    run.phase(&format!("verifying backups {first} to {last}"), repository.bytes_from(first).await?);
+    let mut report = repository.verify(first..=last, &|bytes| run.advance(bytes)).await?;
 
     // Backups that were pruned meanwhile are not damaged.
-    let oldest = *repository.existing_numbers().await?.start();
-    let problems = problems.into_iter().filter(|(number, _)| *number >= oldest).take(PROBLEMS_MAX);
-    let problems: Vec<String> = problems.map(|(_, error)| error.message).collect();
-    match problems.is_empty() {
-        true => Ok(format!(
-            "backups {} to {} are intact, with {files} data files",
-            numbers.start(),
-            numbers.end()
-        )),
-        false => Err(Error::invalid(problems.join("\n"))),
+    let oldest = *repository.existing().await?.numbers.start();
+    if oldest > first && oldest <= last && !report.problems.is_empty() {
+        report = repository.verify(oldest..=last, &|_| ()).await?;
     }
+    let problems =
+        report.problems.into_iter().filter(|(number, _)| *number >= oldest).map(|(_, damage)| damage);
+    let problems: Vec<String> =
+        extent.damage.into_iter().chain(problems).map(|damage| damage.to_string()).collect();
+    if problems.is_empty() {
+        return Ok(format!("backups {first} to {last} are intact, with {} data files", report.files));
+    }
+    Err(Error::invalid(format!(
+        "{:.PROBLEM_CHARS_MAX$}\n{}",
+        problems.join("\n"),
+        conclusion(&report.restorable, last)
+    )))
 }
 
-async fn damaged_files(run: &Run, repository: &Repository, manifest: &Manifest) -> Vec<Error> {
-    let reads = stream::iter(manifest.files.clone()).map(|file| async move {
-        let error = repository.read_data(&file).await.err();
-        run.advance(file.bytes);
-        error
-    });
-    reads.buffered(FILES_AT_ONCE).filter_map(std::future::ready).take(PROBLEMS_MAX).collect().await
+/// Says which backups of a damaged destination can be restored, and what to do.
+fn conclusion(restorable: &[RangeInclusive<u64>], last: u64) -> String {
+    const NEW_CHAIN: &str = "`trandb backup create --full` starts a new chain";
+    let Some(newest) = restorable.last().map(|range| *range.end()) else {
+        return format!("no backup can be restored; {NEW_CHAIN}");
+    };
+    let name = |range: &RangeInclusive<u64>| match range.start() == range.end() {
+        true => range.start().to_string(),
+        false => format!("{} to {}", range.start(), range.end()),
+    };
+    let skipped = restorable.len().saturating_sub(RANGES_MAX);
+    let ranges: Vec<String> = restorable[skipped..].iter().map(name).collect();
+    format!(
+        "restorable backups: {}{}; `trandb restore --backup {newest}` restores the newest of them, and {NEW_CHAIN}{}",
+        if skipped > 0 { "…, " } else { "" },
+        ranges.join(", "),
+        if newest == last { "; `trandb backup prune` removes damaged chains when they expire" } else { "" }
+    )
 }
 
 /// Deletes the backups that are not needed to restore the last `keep_ms`.
 pub(super) async fn prune(run: &Run, destination: &Destination, keep_ms: u64) -> Result<String, Error> {
     let now = run.now().await?;
-    let pruned =
-        run.open(destination, false).await?.prune(now.minus_millis(keep_ms.min(now.millis()))).await?;
-    Ok(format!("{pruned} {} deleted", if pruned == 1 { "backup" } else { "backups" }))
+    let (repository, keep_from) =
+        (run.open(destination, false).await?, now.minus_millis(keep_ms.min(now.millis())));
+    run.phase("pruning", 0);
+    let Pruned { deleted, obstacle, unreadable } =
+        repository.prune(keep_from, &|bytes| run.advance(bytes)).await?;
+
+    let mut result = format!("{deleted} {} deleted", if deleted == 1 { "backup" } else { "backups" });
+    if let Some(damage) = unreadable {
+        result += &format!(
+            "; {damage}, so the files of its expired chain stay: delete that manifest, and prune again"
+        );
+    }
+    match obstacle {
+        None => Ok(result),
+        Some(damage) => Err(Error::invalid(format!(
+            "{result}; expired backups were kept, because no newer chain verifies: {damage}; `trandb backup create --full` starts a new chain"
+        ))),
+    }
 }

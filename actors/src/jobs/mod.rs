@@ -5,6 +5,7 @@
 
 mod ages;
 mod backup;
+mod backup_writer;
 mod holds;
 mod loader;
 mod maintenance;

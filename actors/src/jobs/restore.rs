@@ -5,12 +5,12 @@ use super::restore_database;
 use super::run::{Run, persist, request};
 use super::source::Source;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use trandb_backend::CATALOG_VERSION;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Destination, RestorePoint, RestoreScope};
 use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG, is_hidden};
-use trandb_cluster::{EncodedKey, Error};
+use trandb_cluster::{EncodedKey, Error, settings};
 use trandb_runtime::calendar::format_time;
 
 pub(super) async fn restore(
@@ -30,44 +30,84 @@ pub(super) async fn restore(
 
     let source = Source::open(run, destination, point).await?;
     let restored = match scope {
-        RestoreScope::Cluster => cluster(run, &source).await.map(|()| "the cluster".to_owned()),
+        RestoreScope::Cluster => cluster(run, &source).await.map(|note| ("the cluster".to_owned(), note)),
         RestoreScope::Keyspace { name, new_name } => keyspace(run, &source, name, new_name)
             .await
-            .map(|()| format!("the keyspace {name} as {new_name}")),
+            .map(|note| (format!("the keyspace {name} as {new_name}"), note)),
         RestoreScope::Database { name, new_name } => restore_database::restore(run, &source, name, new_name)
             .await
-            .map(|()| format!("the database {name} as {new_name}")),
+            .map(|()| (format!("the database {name} as {new_name}"), String::new())),
     };
-    Ok(format!("restored {} to {}", restored?, format_time(source.at)))
+    let (restored, note) = restored?;
+    Ok(format!("restored {restored} to {}{note}", format_time(source.at)))
 }
 
-async fn keyspace(run: &Run, source: &Source, name: &str, new_name: &str) -> Result<(), Error> {
+/// A note on the node groups that restored keyspaces name and this cluster lacks.
+fn missing_groups<'a>(run: &Run, keyspaces: impl Iterator<Item = &'a NewKeyspace>) -> String {
+    let state = run.context.system();
+    let named = keyspaces.flat_map(|keyspace| keyspace.settings.directory.values());
+    let missing: BTreeSet<&str> = named
+        .map(String::as_str)
+        .filter(|group| state.members().all(|(_, node)| node.addresses.group != *group))
+        .collect();
+    match Vec::from_iter(missing).join(", ") {
+        groups if groups.is_empty() => groups,
+        groups => format!("; prefixes are stored on any node while their group has none: {groups:.1000}"),
+    }
+}
+
+/// A note on the backup's cluster settings that differ from this cluster's.
+fn omitted_settings(run: &Run, source: &Source) -> String {
+    let Some(theirs) = source.settings() else { return String::new() };
+    let own = run.context.system().layout.settings.clone();
+    let differing = settings::ALL.iter().filter(|setting| theirs.get(**setting) != own.get(**setting));
+    let omitted: Vec<String> = differing
+        .map(|setting| format!("{} {}", setting.name, setting.format(theirs.get(*setting))))
+        .collect();
+    match omitted.is_empty() {
+        true => String::new(),
+        false => format!(
+            "; cluster settings were left out without --settings, and `trandb setting set` applies them: {}",
+            omitted.join(", ")
+        ),
+    }
+}
+
+async fn keyspace(run: &Run, source: &Source, name: &str, new_name: &str) -> Result<String, Error> {
     let (id, definition) = source.keyspace(name)?;
-    let loader = Loader::stage(
-        run,
-        BTreeMap::from([(id, NewKeyspace { name: new_name.to_owned(), ..definition.clone() })]),
-    )
-    .await?;
+    let loader = source
+        .stage(run, BTreeMap::from([(id, NewKeyspace { name: new_name.to_owned(), ..definition.clone() })]))
+        .await?;
     source.load(run, &loader).await?;
-    loader.publish(None, None).await
+    loader.publish(None, None).await?;
+    Ok(missing_groups(run, std::iter::once(definition)))
 }
 
 /// The cluster refuses the writes of clients while this job is active.
-async fn cluster(run: &Run, source: &Source) -> Result<(), Error> {
+async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
+    let no_settings =
+        || Error::invalid("the backup is of an earlier format, without cluster settings: omit --settings");
+    let settings = run
+        .job()?
+        .options
+        .restores_settings
+        .then(|| source.settings().ok_or_else(no_settings))
+        .transpose()?;
     let check_empty = || persist(|context| Box::pin(async move { run.database.check_empty(&context).await }));
     run.database.until_heard(run.context.system().epoch, &request()).await;
     check_empty().await?;
 
     let mut keyspaces = source.metadata.keyspaces.clone();
     keyspaces.retain(|_, keyspace| !is_hidden(&keyspace.name));
-    let loader = Loader::stage(run, keyspaces).await?;
+    let mut loader = source.stage(run, keyspaces).await?;
+    loader.settings = settings;
     source.load(run, &loader).await?;
     outdate_caches(run, source, &loader).await?;
 
     check_empty().await?;
     loader.publish(Some(source.metadata.access.clone()), None).await?;
     run.database.expire_catalogs(false).await;
-    Ok(())
+    Ok(omitted_settings(run, source) + &missing_groups(run, source.metadata.keyspaces.values()))
 }
 
 /// If this cluster has had SQL objects, its nodes may cache a catalog and sequence values with the same numbers as the restored ones.

@@ -1,6 +1,5 @@
 //! Restores one SQL database under a new name. Its keyspaces are published first; no session can use them before the catalog commits.
 
-use super::loader::Loader;
 use super::run::{PATIENCE, PAUSE, Run, is_transient, persist, request};
 use super::source::Source;
 use super::transaction::{Transaction, put};
@@ -44,14 +43,14 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     let target = persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
     let copy = |counter| snapshot.copy_database(&entries, (name, new_name), &*target, counter);
     let oids = copy(0)?.ids.len() as i64;
-    let copy = copy(allocate_oids(run, oids).await? - oids)?;
+    let copy = copy(source.keep_oid_counter(allocate_oids(run, oids).await? - oids).await)?;
 
     let mut keyspaces = BTreeMap::new();
     for (old, new) in &copy.keyspaces {
         let (id, definition) = source.keyspace(old)?;
         keyspaces.insert(id, NewKeyspace { name: new.clone(), ..definition.clone() });
     }
-    let loader = Loader::stage(run, keyspaces).await?;
+    let loader = source.stage(run, keyspaces).await?;
     source.load(run, &loader).await?;
     loader.publish(None, None).await?;
 

@@ -6,8 +6,11 @@ use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_cluster::jobs::{Attempt, Destination, JOB_HOLD_MS, Job, JobCommand, JobStep, Progress, job_hold};
+use trandb_cluster::jobs::{
+    Attempt, Checkpoint, Destination, JOB_HOLD_MS, Job, JobCommand, JobStep, Progress, job_hold,
+};
 use trandb_cluster::system::SystemState;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 use trandb_runtime::backup::{Repository, StoreClient};
 
@@ -146,6 +149,23 @@ impl Run {
     pub(super) fn job(&self) -> Result<Job, Error> {
         let job = self.context.system().jobs.jobs.get(&self.attempt.job).cloned();
         job.ok_or_else(|| Error::condition_failed("the job has ended"))
+    }
+
+    pub(super) fn can_checkpoint(&self) -> bool {
+        self.context.cluster_version() >= ClusterVersion::V8
+    }
+
+    /// The position that the job has stored for a destination.
+    pub(super) fn checkpoint(&self, url: &str) -> Option<Checkpoint> {
+        self.job().ok()?.checkpoints.remove(url)
+    }
+
+    pub(super) async fn save_checkpoint(
+        &self,
+        url: &str,
+        checkpoint: Option<Checkpoint>,
+    ) -> Result<(), Error> {
+        self.step(JobStep::Checkpoint(url.to_owned(), checkpoint.map(Box::new))).await.map(drop)
     }
 
     pub(super) async fn now(&self) -> Result<Timestamp, Error> {

@@ -1,15 +1,20 @@
 //! The contents of a destination at one moment, as a restore reads them.
+//!
+//! The job stores a checkpoint as files are loaded. A later attempt restores the same moment into the same staged keyspaces, and skips
+//! these files.
 
 use super::loader::Loader;
 use super::run::Run;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::{Mutex, OnceCell};
 use trandb_cluster::backup::{DataFile, Manifest, metadata_at};
 use trandb_cluster::history::KeyVersion;
-use trandb_cluster::jobs::{Destination, RestorePoint};
+use trandb_cluster::jobs::{Checkpoint, Destination, RestoreCheckpoint, RestorePoint};
 use trandb_cluster::keyspace::NewKeyspace;
 use trandb_cluster::metadata::Metadata;
+use trandb_cluster::settings::Settings;
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_runtime::backup::Repository;
 use trandb_runtime::calendar::format_time;
@@ -17,12 +22,36 @@ use trandb_runtime::calendar::format_time;
 /// Data files that are loaded concurrently.
 const FILES_AT_ONCE: usize = 3;
 
+/// A checkpoint follows each file of this stored size, and smaller files once they add up to this many records.
+const CHECKPOINT_RECORDS: u64 = 200;
+const CHECKPOINT_BYTES: u64 = 64 << 10;
+
+/// The loaded files.
+struct Position {
+    checkpoint: RestoreCheckpoint,
+    /// The records that were loaded since the checkpoint was stored.
+    unsaved: u64,
+}
+
 /// See the module.
 pub(super) struct Source {
     repository: Repository,
     chain: Vec<Manifest>,
     pub(super) at: Timestamp,
     pub(super) metadata: Metadata,
+    position: Mutex<Position>,
+    /// The advice that follows the name of a damaged file.
+    advice: OnceCell<String>,
+}
+
+/// Names the newest backup that can be restored instead of a damaged one. This reads its chain.
+async fn advise(repository: &Repository) -> String {
+    match repository.newest_restorable(&|_| ()).await {
+        Ok(Some(number)) => format!("`--backup {number}` restores the newest intact backup"),
+        Ok(None) => "no backup in this destination is intact; `trandb backup create --full` takes a new one"
+            .to_owned(),
+        Err(_) => "`trandb backup verify` lists the backups that `--backup NUMBER` can restore".to_owned(),
+    }
 }
 
 impl Source {
@@ -31,17 +60,58 @@ impl Source {
         destination: &Destination,
         point: RestorePoint,
     ) -> Result<Self, Error> {
-        let repository = run.open(destination, false).await?;
-        let (chain, at) = repository.chain_for(point).await?;
+        let (repository, cluster) =
+            (run.open(destination, false).await?, run.database.cluster_id().unwrap_or_default());
+        let resumed = match run.checkpoint(&destination.url) {
+            Some(Checkpoint::Restore(checkpoint)) if checkpoint.cluster == cluster => Some(checkpoint),
+            _ => None,
+        };
+        let point = resumed.as_ref().map_or(point, |checkpoint| RestorePoint::Backup(checkpoint.last.0));
+        let (chain, at) = match repository.chain_for(point).await? {
+            Ok(found) => found,
+            Err(damage) => return Err(Error::invalid(format!("{damage}; {}", advise(&repository).await))),
+        };
         let needed = chain.iter().map(|manifest| manifest.cluster_version).max().unwrap_or_default();
         if needed > run.context.cluster_version().number() {
             return Err(Error::invalid(format!(
                 "the backup needs cluster version {needed}: finalize the upgrade first"
             )));
         }
-        let metadata = metadata_at(&chain, at)
-            .map_err(|why| Error::invalid(format!("the backups are inconsistent: {why}")))?;
-        Ok(Self { repository, chain, at, metadata })
+
+        let last = chain.last().map_or((0, at), |last| (last.number, last.upto));
+        let checkpoint = resumed.unwrap_or(RestoreCheckpoint {
+            cluster,
+            last,
+            at,
+            staged_by: run.attempt.number,
+            oid_counter: None,
+            backup: 0,
+            files: 0,
+            ahead: BTreeSet::new(),
+        });
+        if checkpoint.last != last {
+            return Err(Error::invalid(format!(
+                "backup {} was replaced during the restore: restore again",
+                last.0
+            )));
+        }
+        let at = checkpoint.at;
+        let metadata = match metadata_at(&chain, at) {
+            Ok(metadata) => metadata,
+            Err(why) => {
+                return Err(Error::invalid(format!(
+                    "the backups are inconsistent: {why}; {}",
+                    advise(&repository).await
+                )));
+            }
+        };
+        let position = Mutex::new(Position { checkpoint, unsaved: 0 });
+        Ok(Self { repository, chain, at, metadata, position, advice: OnceCell::new() })
+    }
+
+    /// The cluster settings at the restored moment. Backups of format 1 have none.
+    pub(super) fn settings(&self) -> Option<Settings> {
+        Some(self.chain.last()?.settings.as_ref()?.at(self.at))
     }
 
     /// The number and definition of a keyspace.
@@ -50,6 +120,21 @@ impl Source {
         found.map(|(id, keyspace)| (*id, keyspace)).ok_or_else(|| {
             Error::not_found(format!("the backup has no keyspace called {name} at {}", format_time(self.at)))
         })
+    }
+
+    /// The OID counter that an earlier attempt has used, or else this one. The loaded rows depend on it.
+    pub(super) async fn keep_oid_counter(&self, counter: i64) -> i64 {
+        *self.position.lock().await.checkpoint.oid_counter.get_or_insert(counter)
+    }
+
+    /// Creates hidden keyspaces for these keyspaces of the backup, or continues with those of an earlier attempt.
+    pub(super) async fn stage<'a>(
+        &self,
+        run: &'a Run,
+        keyspaces: BTreeMap<KeyspaceId, NewKeyspace>,
+    ) -> Result<Loader<'a>, Error> {
+        let staged_by = self.position.lock().await.checkpoint.staged_by;
+        Loader::stage_shared(run, keyspaces, staged_by).await
     }
 
     /// Writes the data of the loader's keyspaces. A backup has at most one visible version of a key, so its files are independent.
@@ -62,15 +147,44 @@ impl Source {
                 .cloned()
                 .collect()
         };
-        run.phase("restoring", self.chain.iter().flat_map(wanted).map(|file| file.bytes).sum());
+        let start = self.position.lock().await.checkpoint.clone();
+        let start = &start;
+        let phase = if start.backup == 0 { "restoring" } else { "continuing the restore" };
+        run.phase(phase, self.chain.iter().flat_map(wanted).map(|file| file.bytes).sum());
         for manifest in &self.chain {
-            let loads = stream::iter(wanted(manifest)).map(|file| async move {
-                loader.write(self.visible(&file).await?.into_iter()).await?;
-                run.advance(file.bytes);
-                Ok::<_, Error>(())
-            });
-            loads.buffer_unordered(FILES_AT_ONCE).try_collect::<()>().await?;
-            loader.settle().await?;
+            let number = manifest.number;
+            let loads =
+                stream::iter(wanted(manifest).into_iter().enumerate()).map(|(nth, file)| async move {
+                    if !start.has_loaded(number, nth) {
+                        loader.write(self.visible(&file).await?.into_iter()).await?;
+                        self.record_loaded(run, (number, nth), &file).await?;
+                    }
+                    run.advance(file.bytes);
+                    Ok::<_, Error>(())
+                });
+            loads.buffered(FILES_AT_ONCE).try_collect::<()>().await?;
+            // An earlier attempt's late writes matter only once this one writes.
+            if number >= start.backup {
+                loader.settle().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn record_loaded(
+        &self,
+        run: &Run,
+        (number, nth): (u64, usize),
+        file: &DataFile,
+    ) -> Result<(), Error> {
+        let mut position = self.position.lock().await;
+        position.checkpoint.record(number, nth);
+        position.unsaved += file.records;
+        if run.can_checkpoint() && (file.bytes >= CHECKPOINT_BYTES || position.unsaved >= CHECKPOINT_RECORDS)
+        {
+            position.unsaved = 0;
+            let checkpoint = Checkpoint::Restore(position.checkpoint.clone());
+            run.save_checkpoint(self.repository.url(), Some(checkpoint)).await?;
         }
         Ok(())
     }
@@ -96,7 +210,12 @@ impl Source {
     }
 
     async fn visible(&self, file: &DataFile) -> Result<Vec<KeyVersion>, Error> {
-        let records = self.repository.read_data(file).await?;
-        Ok(records.into_iter().filter_map(|record| record.visible_at(self.at)).collect())
+        match self.repository.read_data(file).await? {
+            Ok(records) => Ok(records.into_iter().filter_map(|record| record.visible_at(self.at)).collect()),
+            Err(damage) => {
+                let advice = self.advice.get_or_init(|| advise(&self.repository)).await;
+                Err(Error::invalid(format!("{damage}; {advice}")))
+            }
+        }
     }
 }

@@ -138,6 +138,7 @@ impl Beginning {
             coordinators: ArcSwap::default(),
             transactions: Transactions::default(),
             sign_ins,
+            backup_chains: Default::default(),
             feeds: Default::default(),
             large_responses: Default::default(),
             observed: ArcSwap::default(),

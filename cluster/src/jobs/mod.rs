@@ -3,17 +3,19 @@
 //! A node *claims* a job, which starts a new attempt. Commands of earlier attempts are refused from then on.
 //! A *history hold* keeps versions, dropped keyspaces and the metadata journal for a backup or a standby. Every hold expires.
 
+mod checkpoint;
 mod holds;
 mod request;
 mod spec;
 mod standby;
 
+pub use checkpoint::{BackupCheckpoint, Checkpoint, RestoreCheckpoint, ScanCursor};
 pub use holds::{HoldExpiry, LossReason, LostHold, Shortage};
 pub(crate) use holds::{is_job_hold, is_standby_hold};
 pub use request::{BackupView, JobRequest, JobResponse, JobView};
 pub use spec::{
-    Destination, HOLD_MS_DEFAULT, JobSpec, Primary, Recurrence, RestorePoint, RestoreScope, S3Credentials,
-    Schedule,
+    COMPRESSION_LEVELS, Destination, HOLD_MS_DEFAULT, JobOptions, JobSpec, Primary, Recurrence, RestorePoint,
+    RestoreScope, S3Credentials, Schedule,
 };
 pub use standby::{STOPPED, StandbyChange, StandbyState, replicated_name};
 
@@ -21,6 +23,7 @@ use crate::access::Access;
 use crate::ids::{ClusterId, KeyspaceId, NodeId};
 use crate::keyspace::NewKeyspace;
 use crate::metadata::{Journal, MetadataChange};
+use crate::settings::{SettingChanges, Settings};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -111,6 +114,12 @@ pub struct Job {
     /// Empty unless it is a standby at cluster version 8.
     #[serde(default, skip_serializing_if = "StandbyState::is_empty")]
     pub standby: StandbyState,
+    /// The default before cluster version 8.
+    #[serde(default, skip_serializing_if = "JobOptions::is_default")]
+    pub options: JobOptions,
+    /// The positions from which a later attempt continues, by destination.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checkpoints: BTreeMap<String, Checkpoint>,
 }
 
 /// A history hold.
@@ -145,6 +154,9 @@ pub struct Jobs {
     pub now: Timestamp,
     /// The log index of the last [`JobCommand`].
     pub revision: u64,
+    /// The changes of cluster settings that backups need. Recorded from cluster version 8 on.
+    #[serde(skip_serializing_if = "SettingChanges::is_empty")]
+    pub setting_changes: SettingChanges,
 }
 
 impl Jobs {
@@ -236,6 +248,8 @@ pub enum JobCommand {
     EndHold(String, Hold, LossReason),
     /// Restarts the standby with these parameters. With a token and a cluster, it copies that cluster again. Needs cluster version 8.
     ChangeStandby(Box<Primary>, Option<(u128, ClusterId)>),
+    /// [`Self::Submit`] with options. Needs cluster version 8.
+    SubmitWith(u128, Box<JobSpec>, NodeId, JobOptions),
 }
 
 /// One attempt of one job.
@@ -266,6 +280,8 @@ pub enum JobStep {
     AdoptAccess(u64, Box<Access>),
     /// A standby discards an incomplete copy, and starts a new attempt. Needs cluster version 8.
     Restart,
+    /// Stores or removes the checkpoint for a destination. Needs cluster version 8.
+    Checkpoint(String, Option<Box<Checkpoint>>),
 }
 
 /// See [`JobStep::Publish`].
@@ -277,4 +293,7 @@ pub struct Publication {
     pub access: Option<Access>,
     /// Set for a standby.
     pub following: Option<Following>,
+    /// Replaces the cluster settings. Needs cluster version 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Settings>,
 }

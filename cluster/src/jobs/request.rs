@@ -1,6 +1,6 @@
 //! The requests of administrators about jobs and backups.
 
-use super::{Destination, JobSpec, JobState, Progress, StandbyChange};
+use super::{Destination, JobOptions, JobSpec, JobState, Progress, StandbyChange};
 use crate::ids::NodeId;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -31,6 +31,17 @@ pub enum JobRequest {
     Promote,
     /// Changes how this standby reaches its primary, or copies the primary again. Returns its job.
     ChangeStandby(Box<StandbyChange>),
+    /// [`Self::Submit`] with options, which a node of an earlier release refuses.
+    SubmitWith {
+        /// A random number that only the client knows.
+        token: u128,
+        /// The work.
+        spec: Box<JobSpec>,
+        /// An encrypted cluster may write backups without a key.
+        allows_plaintext: bool,
+        /// The options.
+        options: JobOptions,
+    },
 }
 
 /// The response to a [`JobRequest`].
@@ -51,6 +62,8 @@ pub enum JobResponse {
         /// Its own current timestamp.
         now: Timestamp,
     },
+    /// [`Self::Backups`] with only the readable backups, and a description of the first damage.
+    DamagedBackups(Vec<BackupView>, u64, String),
 }
 
 /// A job or a history hold, without secrets.

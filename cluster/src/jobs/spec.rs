@@ -7,6 +7,44 @@ use serde::{Deserialize, Serialize};
 /// How long history is held for the next backup or for a disconnected standby, unless a job says otherwise: a day, with an hour to spare.
 pub const HOLD_MS_DEFAULT: u64 = 25 * 3_600_000;
 
+/// The ZSTD levels that a backup accepts.
+pub const COMPRESSION_LEVELS: std::ops::RangeInclusive<u8> = 1..=22;
+
+/// The parameters of a job that need cluster version 8.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct JobOptions {
+    /// The ZSTD level of backups.
+    pub compression_level: Option<u8>,
+    /// A restore also applies the backup's cluster settings.
+    pub restores_settings: bool,
+}
+
+impl JobOptions {
+    /// Whether no option is set.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Checks that they apply to a job.
+    ///
+    /// # Errors
+    /// A sentence that says which one does not.
+    pub fn check(&self, spec: &JobSpec) -> Result<(), String> {
+        let (min, max) = COMPRESSION_LEVELS.into_inner();
+        if self
+            .compression_level
+            .is_some_and(|level| !spec.writes_backups() || !COMPRESSION_LEVELS.contains(&level))
+        {
+            return Err(format!("only a backup has a compression level, from {min} to {max}"));
+        }
+        if self.restores_settings && !matches!(spec, JobSpec::Restore(.., RestoreScope::Cluster)) {
+            return Err("only a restore of the whole cluster applies cluster settings".to_owned());
+        }
+        Ok(())
+    }
+}
+
 /// Where backups are stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Destination {

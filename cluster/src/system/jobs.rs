@@ -26,6 +26,11 @@ impl SystemState {
         self.jobs.revision = epoch.0;
         let result = match command {
             JobCommand::Submit(token, spec, node) => self.submit(epoch, token, *spec, node),
+            JobCommand::SubmitWith(token, spec, node, options) => {
+                let submitted = self.submit(epoch, token, *spec, node);
+                self.jobs.jobs.entry(epoch.0).and_modify(|job| job.options = options);
+                submitted
+            }
             JobCommand::Claim(attempt, node) => self.claim_job(epoch, attempt, node),
             JobCommand::Step(attempt, step) => self.job_step(epoch, attempt, step),
             JobCommand::Cancel(id) => self.cancel(epoch, id),
@@ -93,6 +98,8 @@ impl SystemState {
             progress: Progress::default(),
             is_published: false,
             following: None,
+            options: Default::default(),
+            checkpoints: Default::default(),
             standby: StandbyState::default(),
         };
         self.jobs.jobs.insert(epoch.0, job);
@@ -121,7 +128,9 @@ impl SystemState {
             return Err(message);
         }
         (job.attempt, job.node) = (attempt.number, node);
-        self.drop_matching(epoch, |name| name.starts_with(&staged_prefix(attempt.job)));
+        if job.checkpoints.is_empty() {
+            self.drop_matching(epoch, |name| name.starts_with(&staged_prefix(attempt.job)));
+        }
         Ok(())
     }
 
@@ -153,6 +162,10 @@ impl SystemState {
             }
             JobStep::AdoptAccess(number, access) => self.adopt_access(epoch, attempt.job, number, *access)?,
             JobStep::Restart => self.restart_standby(epoch, attempt.job)?,
+            JobStep::Checkpoint(destination, Some(checkpoint)) => {
+                _ = job.checkpoints.insert(destination, *checkpoint)
+            }
+            JobStep::Checkpoint(destination, None) => _ = job.checkpoints.remove(&destination),
             JobStep::Finish(Ok(result)) => self.end_job(epoch, attempt.job, JobState::Succeeded, result),
             JobStep::Finish(Err(error)) => self.end_job(epoch, attempt.job, JobState::Failed, error),
         }
@@ -160,7 +173,7 @@ impl SystemState {
     }
 
     fn publish(&mut self, epoch: Epoch, id: u64, publication: Publication) -> Result<(), Refusal> {
-        let Publication { names, access, following } = publication;
+        let Publication { names, access, following, settings } = publication;
         let is_staged = |(staged, _): &(String, String)| self.keyspaces.contains_key(staged);
         if self.jobs.jobs.get(&id).is_some_and(|job| job.is_published) && !names.iter().any(is_staged) {
             return Ok(());
@@ -198,8 +211,14 @@ impl SystemState {
             }
             None => {}
         }
+        if let Some(settings) = settings {
+            for setting in crate::settings::ALL {
+                self.set_setting(setting.name.to_owned(), settings.0.get(setting.name).copied());
+            }
+        }
         self.epoch = epoch;
         let job = self.active_job(id)?;
+        job.checkpoints.clear();
         (job.is_published, job.following) = (true, following);
         Ok(())
     }
@@ -299,6 +318,7 @@ impl SystemState {
         (job.state, job.progress.message, job.following) = (state, message, None);
         job.standby = StandbyState::default();
         job.spec.erase_secrets();
+        job.checkpoints.clear();
         let was_standby = matches!(job.spec, JobSpec::Standby(_));
 
         // No restore can run beside a standby, so all hidden keyspaces are its own or copies of its primary's.

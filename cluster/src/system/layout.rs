@@ -84,12 +84,18 @@ impl SystemState {
             LayoutCommand::SetZone(node, zone) => drop(self.layout.zones.insert(node, zone)),
             LayoutCommand::SetGrpc(node, Some(addr)) => drop(self.layout.grpc.insert(node, addr)),
             LayoutCommand::SetGrpc(node, None) => drop(self.layout.grpc.remove(&node)),
-            LayoutCommand::Set(name, Some(value)) => drop(self.layout.settings.0.insert(name, value)),
-            LayoutCommand::Set(name, None) => drop(self.layout.settings.0.remove(&name)),
+            LayoutCommand::Set(name, value) => self.set_setting(name, value),
         }
         self.prune_layout();
         self.epoch = epoch;
         Ok(())
+    }
+
+    pub(super) fn set_setting(&mut self, name: String, value: Option<u64>) {
+        let previous = self.layout.settings.set(&name, value);
+        if previous != value && self.version() >= ClusterVersion::V8 {
+            self.jobs.setting_changes.push(self.jobs.now, name, previous);
+        }
     }
 
     /// Checks that enough usable nodes stay for the partitions on this node, and on those that are already leaving.

@@ -285,6 +285,7 @@ impl SystemCommand {
                 | Self::AlterKeyspace { .. }
                 | Self::DropKeyspace { .. }
                 | Self::Access(_)
+                | Self::Layout(LayoutCommand::Set(..))
                 | Self::Job(_)
         )
     }

@@ -1,52 +1,114 @@
-//! Finds the backups that a moment needs, and deletes those that no retained moment needs.
+//! Finds the backups that a moment needs.
 
-use super::Repository;
-use super::repository::{DATA, MANIFESTS, OLDEST};
+use super::repository::Checked;
+use super::{Damage, Repository};
 use crate::calendar::format_time;
-use futures_util::future::BoxFuture;
-use futures_util::{Stream, StreamExt, TryStreamExt, stream};
-use object_store::path::Path;
-use std::collections::BTreeSet;
+use futures_util::future::{BoxFuture, try_join_all};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use trandb_cluster::backup::Manifest;
 use trandb_cluster::jobs::RestorePoint;
 use trandb_cluster::{Error, Timestamp};
 
-/// Files that are read or deleted concurrently.
-const CONCURRENCY: usize = 8;
+/// Manifests that are read concurrently.
+pub const MANIFESTS_AT_ONCE: usize = 16;
+
+/// The readable backups on both sides of a moment.
+pub(super) struct Neighbors {
+    /// The last one that ends before it.
+    pub(super) before: Option<Manifest>,
+    /// The first one that ends at or after it.
+    pub(super) after: Option<Manifest>,
+    /// The first missing or damaged manifest between the two.
+    pub(super) unreadable: Option<u64>,
+}
 
 impl Repository {
-    /// The manifests with these numbers, in order.
-    pub fn manifests(
-        &self,
-        numbers: RangeInclusive<u64>,
-    ) -> impl Stream<Item = Result<Manifest, Error>> + Send {
-        stream::iter(numbers).map(|number| self.manifest(number)).buffered(CONCURRENCY)
+    /// Reads at most [`MANIFESTS_AT_ONCE`] manifests, and returns them in the order of their numbers.
+    ///
+    /// # Errors
+    /// As [`Self::manifest`].
+    pub fn manifests(&self, numbers: &[u64]) -> BoxFuture<'_, Result<Vec<Result<Manifest, Damage>>, Error>> {
+        let reads: Vec<_> = numbers.iter().map(|number| self.manifest(*number)).collect();
+        Box::pin(try_join_all(reads))
     }
 
-    /// The first backup that ends at or after `at`, or else the last one.
-    async fn first_reaching(&self, numbers: RangeInclusive<u64>, at: Timestamp) -> Result<Manifest, Error> {
-        let (mut low, mut high) = numbers.into_inner();
-        while low < high {
-            let middle = low.midpoint(high);
-            match self.manifest(middle).await?.upto < at {
-                true => low = middle + 1,
-                false => high = middle,
+    /// The newest readable manifest of a listing, up to this number.
+    pub(super) async fn last_readable(
+        &self,
+        listed: &BTreeMap<u64, u64>,
+        upto: u64,
+    ) -> Result<Option<Manifest>, Error> {
+        for (&number, _) in listed.range(..=upto).rev() {
+            if let Ok(manifest) = self.manifest(number).await? {
+                return Ok(Some(manifest));
             }
         }
-        self.manifest(low).await
+        Ok(None)
+    }
+
+    /// A binary search that steps over unreadable manifests.
+    pub(super) async fn neighbors(
+        &self,
+        listed: &BTreeMap<u64, u64>,
+        numbers: RangeInclusive<u64>,
+        at: Timestamp,
+    ) -> Result<Neighbors, Error> {
+        let (mut low, mut high) = (*numbers.start(), *numbers.end() + 1);
+        let (mut before, mut after) = (None::<Manifest>, None::<Manifest>);
+        while low < high {
+            let (middle, mut found) = (low.midpoint(high), None);
+            for (&number, _) in listed.range(middle..high) {
+                found = self.manifest(number).await?.ok();
+                if found.is_some() {
+                    break;
+                }
+            }
+            match found {
+                Some(manifest) if manifest.upto < at => (low, before) = (manifest.number + 1, Some(manifest)),
+                Some(manifest) => (high, after) = (middle, Some(manifest)),
+                None => high = middle,
+            }
+        }
+
+        let next = before.as_ref().map_or(*numbers.start(), |manifest| manifest.number + 1);
+        let end = after.as_ref().map_or(*numbers.end() + 1, |manifest| manifest.number);
+        Ok(Neighbors { before, after, unreadable: (next < end).then_some(next) })
+    }
+
+    /// The backup in which a restore ends.
+    async fn last_for(&self, point: RestorePoint) -> Checked<Manifest> {
+        let number = match point {
+            RestorePoint::Backup(number) => number,
+            RestorePoint::Latest => {
+                let extent = self.existing().await?;
+                if let Some(damage) = extent.damage.into_iter().next() {
+                    return Ok(Err(damage));
+                }
+                *extent.numbers.end()
+            }
+            RestorePoint::At(at) => {
+                let numbers = self.existing().await?.numbers;
+                let (listed, latest) = (self.list_manifests(*numbers.start()).await?, *numbers.end());
+                let Neighbors { after, unreadable, .. } = self.neighbors(&listed, numbers, at).await?;
+                match after {
+                    Some(manifest) if manifest.upto == at || unreadable.is_none() => return Ok(Ok(manifest)),
+                    _ => unreadable.unwrap_or(latest),
+                }
+            }
+        };
+        self.manifest(number).await
     }
 
     /// The chain that restores a moment, and the moment's timestamp.
     ///
     /// # Errors
-    /// No backup covers it, or a manifest is missing or damaged.
-    pub fn chain_for(&self, point: RestorePoint) -> BoxFuture<'_, Result<(Vec<Manifest>, Timestamp), Error>> {
+    /// No backup covers it, or as [`Self::manifest`].
+    pub fn chain_for(&self, point: RestorePoint) -> BoxFuture<'_, Checked<(Vec<Manifest>, Timestamp)>> {
         Box::pin(async move {
-            let last = match point {
-                RestorePoint::Backup(number) => self.manifest(number).await?,
-                RestorePoint::Latest => self.manifest(*self.existing_numbers().await?.end()).await?,
-                RestorePoint::At(at) => self.first_reaching(self.existing_numbers().await?, at).await?,
+            let last = match self.last_for(point).await? {
+                Ok(last) => last,
+                Err(damage) => return Ok(Err(damage)),
             };
             let at = if let RestorePoint::At(at) = point { at } else { last.upto };
             if at > last.upto || last.since.is_none() && at < last.upto {
@@ -58,57 +120,19 @@ impl Repository {
                 )));
             }
 
-            let chain: Vec<Manifest> = self.manifests(last.base..=last.number).try_collect().await?;
-            match chain.windows(2).find(|pair| !pair[1].follows(&pair[0])) {
-                Some(pair) => Err(self.broken_chain(pair[1].number)),
-                None => Ok((chain, at)),
+            let (numbers, mut chain) = (Vec::from_iter(last.base..=last.number), Vec::<Manifest>::new());
+            for chunk in numbers.chunks(MANIFESTS_AT_ONCE) {
+                for manifest in self.manifests(chunk).await? {
+                    match manifest {
+                        Ok(manifest) if chain.last().is_none_or(|previous| manifest.follows(previous)) => {
+                            chain.push(manifest)
+                        }
+                        Ok(manifest) => return Ok(Err(self.broken_chain(manifest.number))),
+                        Err(damage) => return Ok(Err(damage)),
+                    }
+                }
             }
+            Ok(Ok((chain, at)))
         })
-    }
-
-    /// Deletes the chains that no moment from `keep_from` on needs, and the files of interrupted backups. The newest chain always stays.
-    /// Returns the number of deleted backups.
-    ///
-    /// # Errors
-    /// A retained manifest cannot be read, in which case nothing is deleted, or a file cannot be deleted.
-    pub fn prune(&self, keep_from: Timestamp) -> BoxFuture<'_, Result<u64, Error>> {
-        Box::pin(async move {
-            let numbers = self.existing_numbers().await?;
-            let (oldest, latest) = (*numbers.start(), *numbers.end());
-            let first = self.first_reaching(numbers, keep_from).await?.base.max(oldest);
-            let mut referenced = BTreeSet::new();
-            let mut manifests = std::pin::pin!(self.manifests(first..=latest));
-            while let Some(manifest) = manifests.try_next().await? {
-                referenced.extend(manifest.files.into_iter().map(|file| file.name));
-            }
-
-            // From this write on the older backups do not exist, whether their files do or not.
-            if first > oldest {
-                self.set_marker(OLDEST, first).await?;
-            }
-            self.delete_where(MANIFESTS, |_, number| number < first).await?;
-            // Files with a higher number belong to a backup that may still be running.
-            self.delete_where(DATA, |name, number| number <= latest && !referenced.contains(name)).await?;
-            Ok(first - oldest)
-        })
-    }
-
-    /// Deletes files of a folder by their name and their backup's number. Files that no backup wrote are left alone.
-    async fn delete_where(
-        &self,
-        folder: &str,
-        is_garbage: impl Fn(&str, u64) -> bool + Sync,
-    ) -> Result<(), Error> {
-        let mut listing = self.store.list(Some(&Path::from(folder)));
-        let mut garbage = Vec::new();
-        let unlisted = |error| self.file_error(folder, format!("cannot be listed: {error}"));
-        while let Some(file) = listing.try_next().await.map_err(unlisted)? {
-            let name = file.location.to_string();
-            let digits = name.get(folder.len() + 1..).and_then(|rest| rest.split('-').next());
-            let number = digits.filter(|digits| digits.len() == 20).and_then(|digits| digits.parse().ok());
-            garbage.extend(number.is_some_and(|number| is_garbage(&name, number)).then_some(name));
-        }
-        let deletes = stream::iter(garbage).map(|name| async move { self.delete(&name).await });
-        deletes.buffer_unordered(CONCURRENCY).try_collect().await
     }
 }

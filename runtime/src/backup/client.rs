@@ -97,7 +97,7 @@ impl Repository {
             let (name, mode) = ("probe-writable", PutMode::Create.into());
             match self.store.put_opts(&Path::from(name), PutPayload::from_static(b"1"), mode).await {
                 Ok(_) | Err(object_store::Error::AlreadyExists { .. }) => {}
-                Err(error) => return Err(self.file_error(name, format!("cannot be written: {error}"))),
+                Err(error) => return Err(self.write_error(name, &error)),
             }
             self.delete_probe(name).await.or_else(|error| if must_delete { Err(error) } else { Ok(()) })
         })

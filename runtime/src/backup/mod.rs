@@ -6,23 +6,36 @@
 //! | `transport`, `connector`, `proxy` | the HTTP client of buckets |
 //! | `client`, `retries` | repeat operations after transient failures |
 //! | `envelope` | compression, encryption and the checksum of one file |
-//! | `repository` | reads and writes manifests and data files |
-//! | `chains` | finds the backups for a moment, and prunes |
+//! | `repository`, `listing` | read, write and list manifests and data files |
+//! | `extent` | the markers, the owner, and the commit of a backup |
+//! | `chains` | finds the backups for a moment |
+//! | `base`, `verify` | check a chain by its listing, and by its contents |
+//! | `prune` | deletes expired chains |
 
+mod base;
 mod bucket;
 mod chains;
 mod client;
 mod connector;
 mod credentials;
 mod envelope;
+mod extent;
+mod listing;
 mod proxy;
+mod prune;
 mod repository;
 mod retries;
 mod store;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod verify;
 
+pub use base::ChainCache;
+pub use chains::MANIFESTS_AT_ONCE;
 pub use client::StoreClient;
-pub use repository::Repository;
+pub use extent::{Extent, Tip};
+pub use prune::Pruned;
+pub use repository::{Checked, Damage, Repository, is_destination_full};
 pub use store::normalize_url;
+pub use verify::{OnRead, Report};

@@ -1,33 +1,53 @@
 //! Reads and writes the files of one destination.
-//!
-//! A backup writes its data files, then its manifest, and then the marker `latest`. The manifest is created only if there is none with its
-//! number, so of two concurrent backups one fails. The markers reveal a missing manifest at either end of the sequence.
 
-use super::{envelope, store};
+use super::envelope::{self, ALTERED, Unopened};
+use super::listing::{data_name, manifest_name};
+use super::store;
 use crate::cipher::KEY_CHARACTERS_MIN;
 use crate::pool::Pool;
 use crate::random::Random;
 use bytes::Bytes;
-use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode};
-use std::ops::RangeInclusive;
+use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use trandb_cluster::backup::{DataFile, Manifest, Record};
 use trandb_cluster::jobs::Destination;
 use trandb_cluster::system::LEVEL;
-use trandb_cluster::{Error, wire};
-
-/// Holds the number of the oldest backup that was not pruned.
-pub(super) const OLDEST: &str = "oldest";
-/// Holds the number of the newest backup, or a lower one if a backup was interrupted at its very end.
-const LATEST: &str = "latest";
-pub(super) const MANIFESTS: &str = "manifests";
-pub(super) const DATA: &str = "data";
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, ErrorCode, wire};
 
 /// Threads that compress and encrypt for one job, at a low priority.
 const THREADS: usize = 2;
+
+/// The ZSTD level, unless a job sets one.
+const LEVEL_DEFAULT: u8 = 1;
+
+/// The problem of a file that does not exist.
+pub(super) const MISSING: &str = "is missing";
+
+/// How file systems and S3-compatible servers report a lack of space. `object_store` has no error kind for it.
+const FULL_SIGNS: [&str; 4] = ["no space left", "quota exceeded", "quotaexceeded", "insufficient storage"];
+
+/// A file is missing, or is not as it was written. A wrong key or a failing store is an [`Error`] instead, because it proves no damage.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Damage(String);
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The result of a read that may find damage.
+pub type Checked<T> = Result<Result<T, Damage>, Error>;
+
+/// Whether a [`Repository`] failed to write a file for lack of space.
+pub fn is_destination_full(error: &Error) -> bool {
+    error.code == ErrorCode::TooLarge
+}
 
 /// The manifests and data files of one destination.
 pub struct Repository {
@@ -36,10 +56,11 @@ pub struct Repository {
     key: Option<Arc<str>>,
     random: Random,
     pool: Pool,
-}
-
-fn manifest_name(number: u64) -> String {
-    format!("{MANIFESTS}/{number:020}")
+    /// The format version of new files.
+    pub(super) format: u8,
+    level: u8,
+    /// The ID of the next data file: a random half and a counter.
+    next_id: AtomicU64,
 }
 
 impl Repository {
@@ -63,8 +84,24 @@ impl Repository {
             let store =
                 pool.run(move || store::open(&opened, may_create).map_err(std::io::Error::other)).await;
             let store = store.map_err(|error| Error::invalid(format!("{}: {error}", destination.url)))?;
-            Ok(Self { store, url: destination.url.clone(), key, random: random.clone(), pool })
+            Ok(Self {
+                store,
+                url: destination.url.clone(),
+                key,
+                random: random.clone(),
+                pool,
+                format: envelope::FIRST_FORMAT,
+                level: LEVEL_DEFAULT,
+                next_id: AtomicU64::new(random.next_u64() << 32),
+            })
         })
+    }
+
+    /// Selects the format of a cluster version, and a compression level.
+    #[must_use]
+    pub fn writing(self, version: ClusterVersion, level: Option<u8>) -> Self {
+        let format = if version >= ClusterVersion::V8 { envelope::FORMAT } else { envelope::FIRST_FORMAT };
+        Self { format, level: level.unwrap_or(LEVEL_DEFAULT), ..self }
     }
 
     /// The destination's URL.
@@ -78,60 +115,113 @@ impl Repository {
     }
 
     /// The error for a file. `problem` continues a sentence that starts with its name.
-    pub(super) fn file_error(&self, name: &str, problem: impl std::fmt::Display) -> Error {
+    pub(super) fn file_error(&self, name: &str, problem: impl fmt::Display) -> Error {
         Error::invalid(format!("{}/{name} {problem}", self.url.split('?').next().unwrap_or_default()))
+    }
+
+    /// The same for a damaged file.
+    pub(super) fn damage(&self, name: &str, problem: impl fmt::Display) -> Damage {
+        Damage(self.file_error(name, problem).message)
+    }
+
+    /// The damage of a manifest that does not continue its chain.
+    pub(super) fn broken_chain(&self, number: u64) -> Damage {
+        self.damage(&manifest_name(number), "does not follow the backup before it")
+    }
+
+    pub(super) fn write_error(&self, name: &str, cause: &object_store::Error) -> Error {
+        let (error, cause) =
+            (self.file_error(name, format!("cannot be written: {cause}")), cause.to_string().to_lowercase());
+        match FULL_SIGNS.iter().any(|sign| cause.contains(sign)) {
+            true => Error::too_large(format!(
+                "{}; free disk space, for example with `trandb backup prune`, or use a new destination",
+                error.message
+            )),
+            false => error,
+        }
     }
 
     /// Runs work on the job's threads.
     async fn compute<T: Send + 'static>(
         &self,
         name: &str,
-        work: impl FnOnce(&str) -> Result<T, String> + Send + 'static,
+        work: impl FnOnce(&str) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let owned = name.to_owned();
-        let result = self.pool.run(move || work(&owned).map_err(std::io::Error::other)).await;
+        let result = self.pool.run(move || Ok(work(&owned))).await;
         result.map_err(|problem| self.file_error(name, problem))
     }
 
-    async fn seal(
+    pub(super) async fn seal(
         &self,
         name: &str,
+        format: u8,
         encode: impl FnOnce() -> Vec<u8> + Send + 'static,
     ) -> Result<Bytes, Error> {
-        let (key, mut salt) = (self.key.clone(), envelope::Salt::default());
+        let (key, level, mut salt) = (self.key.clone(), self.level, envelope::Salt::default());
         self.random.fill(&mut salt);
-        let seal = move |name: &str| envelope::seal(name, &encode(), key.as_deref().map(|key| (key, salt)));
-        self.compute(name, seal).await.map(Bytes::from)
+        let seal = move |name: &str| {
+            envelope::seal(name, &encode(), (format, level), key.as_deref().map(|key| (key, salt)))
+        };
+        self.compute(name, seal).await?.map(Bytes::from).map_err(|problem| self.file_error(name, problem))
     }
 
-    async fn decode<T: wire::Message + Send + 'static>(&self, name: &str, file: Bytes) -> Result<T, Error> {
+    /// Reads and decodes a file. `expected` is its size and checksum, if a manifest lists it.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        name: &str,
+        expected: Option<(u64, u64)>,
+        decode: fn(&[u8]) -> Result<T, Error>,
+    ) -> Checked<T> {
+        let file = match self.get(name).await? {
+            Ok(file) => file,
+            Err(damage) => return Ok(Err(damage)),
+        };
+        if expected.is_some_and(|expected| expected != (file.len() as u64, envelope::stored_checksum(&file)))
+        {
+            return Ok(Err(self.damage(name, ALTERED)));
+        }
+
         let key = self.key.clone();
-        self.compute(name, move |name| {
-            let contents = envelope::open(name, &file, key.as_deref())?;
-            T::decode_from(&contents).map_err(|error| format!("cannot be decoded: {error}"))
-        })
-        .await
+        let open = move |name: &str| {
+            let contents = envelope::open(name, &file, key.as_deref());
+            drop(file);
+            contents.map(|contents| decode(&contents))
+        };
+        match self.compute(name, open).await? {
+            Ok(decoded) => {
+                Ok(decoded
+                    .map_err(|error| self.damage(name, format!("cannot be decoded: {}", error.message))))
+            }
+            Err(Unopened::Altered) => Ok(Err(self.damage(name, ALTERED))),
+            Err(Unopened::Refused(problem)) => Err(self.file_error(name, problem)),
+        }
     }
 
-    async fn get(&self, name: &str) -> Result<Option<Bytes>, Error> {
+    async fn get(&self, name: &str) -> Checked<Bytes> {
         let unreadable = |error| self.file_error(name, format!("cannot be read: {error}"));
         match self.store.get(&Path::from(name)).await {
             Ok(found) if found.meta.size > envelope::FILE_BYTES_MAX as u64 => {
-                Err(self.file_error(name, "is too large"))
+                Ok(Err(self.damage(name, "is too large")))
             }
-            Ok(found) => found.bytes().await.map(Some).map_err(unreadable),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Ok(found) => found.bytes().await.map(Ok).map_err(unreadable),
+            Err(object_store::Error::NotFound { .. }) => Ok(Err(self.damage(name, MISSING))),
             Err(error) => Err(unreadable(error)),
         }
     }
 
-    async fn get_existing(&self, name: &str) -> Result<Bytes, Error> {
-        self.get(name).await?.ok_or_else(|| self.file_error(name, "is missing"))
+    pub(super) async fn put(&self, name: &str, file: Bytes) -> Result<(), Error> {
+        let written = self.store.put(&Path::from(name), file.into()).await;
+        written.map(drop).map_err(|error| self.write_error(name, &error))
     }
 
-    async fn put(&self, name: &str, file: Bytes) -> Result<(), Error> {
-        let written = self.store.put(&Path::from(name), file.into()).await;
-        written.map(drop).map_err(|error| self.file_error(name, format!("cannot be written: {error}")))
+    /// Writes a file unless it exists. Returns false if it has other contents.
+    pub(super) async fn create(&self, name: &str, file: Bytes) -> Result<bool, Error> {
+        match self.store.put_opts(&Path::from(name), file.clone().into(), PutMode::Create.into()).await {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(self.get(name).await? == Ok(file)),
+            Err(error) => Err(self.write_error(name, &error)),
+        }
     }
 
     pub(super) async fn delete(&self, name: &str) -> Result<(), Error> {
@@ -141,127 +231,59 @@ impl Repository {
         }
     }
 
-    async fn marker(&self, name: &str) -> Result<Option<u64>, Error> {
-        match self.get(name).await? {
-            Some(file) => self.decode(name, file).await.map(Some),
-            None => Ok(None),
-        }
-    }
-
-    pub(super) async fn set_marker(&self, name: &str, number: u64) -> Result<(), Error> {
-        self.put(name, self.seal(name, move || wire::encode(&number)).await?).await
-    }
-
-    async fn has_manifests(&self) -> Result<bool, Error> {
-        let first = self.store.list(Some(&Path::from(MANIFESTS))).try_next().await;
-        first
-            .map(|first| first.is_some())
-            .map_err(|error| self.file_error(MANIFESTS, format!("cannot be listed: {error}")))
-    }
-
-    /// The numbers of the backups; none if there is no backup.
-    ///
-    /// # Errors
-    /// A marker is missing or damaged, or the key is wrong.
-    pub fn numbers(&self) -> BoxFuture<'_, Result<Option<RangeInclusive<u64>>, Error>> {
-        Box::pin(async move {
-            let (oldest, mut latest) = match (self.marker(OLDEST).await?, self.marker(LATEST).await?) {
-                (Some(oldest), Some(latest)) => (oldest, latest.max(oldest.saturating_sub(1))),
-                (None, None | Some(0)) if !self.has_manifests().await? => return Ok(None),
-                (None, _) => return Err(self.file_error(OLDEST, "is missing")),
-                (_, None) => return Err(self.file_error(LATEST, "is missing")),
-            };
-            while self.get(&manifest_name(latest + 1)).await?.is_some() {
-                latest += 1;
-            }
-            Ok((oldest <= latest).then_some(oldest..=latest))
-        })
-    }
-
-    /// The same for a destination that must have a backup.
-    ///
-    /// # Errors
-    /// As [`Self::numbers`], and `not_found`.
-    pub async fn existing_numbers(&self) -> Result<RangeInclusive<u64>, Error> {
-        self.numbers().await?.ok_or_else(|| Error::not_found(format!("there is no backup in {}", self.url)))
-    }
-
-    /// Returns the newest manifest. A destination without backups is prepared for the first one.
-    ///
-    /// # Errors
-    /// A file cannot be read or written.
-    pub fn prepare(&self) -> BoxFuture<'_, Result<Option<Manifest>, Error>> {
-        Box::pin(async move {
-            if let Some(numbers) = self.numbers().await? {
-                return self.manifest(*numbers.end()).await.map(Some);
-            }
-            self.set_marker(LATEST, 0).await?;
-            self.set_marker(OLDEST, 1).await?;
-            Ok(None)
-        })
-    }
-
     /// Reads a manifest.
     ///
     /// # Errors
-    /// It is missing or damaged, or a later release wrote it.
-    pub fn manifest(&self, number: u64) -> BoxFuture<'_, Result<Manifest, Error>> {
-        Box::pin(async move {
-            let name = manifest_name(number);
-            let manifest: Manifest = self.decode(&name, self.get_existing(&name).await?).await?;
-            if manifest.cluster_version > LEVEL {
-                return Err(self.file_error(
-                    &name,
-                    format!("needs a release with cluster version {}", manifest.cluster_version),
-                ));
-            }
-            Ok(manifest)
-        })
+    /// The key is wrong, a later release wrote it, or the store fails.
+    pub fn manifest(&self, number: u64) -> BoxFuture<'_, Checked<Manifest>> {
+        self.read_manifest(manifest_name(number))
     }
 
-    /// The error for a manifest that does not continue its chain.
-    pub fn broken_chain(&self, number: u64) -> Error {
-        self.file_error(&manifest_name(number), "does not follow the backup before it")
-    }
-
-    /// Completes a backup.
+    /// Reads a manifest by its name, or a [draft](Self::write_draft).
     ///
     /// # Errors
-    /// `conflict` if another backup has taken its number.
-    pub fn commit<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Result<(), Error>> {
+    /// As [`Self::manifest`].
+    pub fn read_manifest(&self, name: String) -> BoxFuture<'_, Checked<Manifest>> {
         Box::pin(async move {
-            let (name, contents) = (manifest_name(manifest.number), wire::encode(manifest));
-            let conflict = || Error::conflict(format!("another backup to {} finished first", self.url));
-            // A number that was pruned is free again, and must not be used.
-            if self.marker(LATEST).await? >= Some(manifest.number) {
-                return Err(conflict());
+            match self.read(&name, None, wire::decode::<Manifest>).await? {
+                Ok(Manifest { cluster_version, .. }) if cluster_version > LEVEL => {
+                    Err(self
+                        .file_error(&name, format!("needs a release with cluster version {cluster_version}")))
+                }
+                read => Ok(read),
             }
-            let file = self.seal(&name, move || contents).await?;
-            match self
-                .store
-                .put_opts(&Path::from(name.as_str()), file.clone().into(), PutMode::Create.into())
-                .await
-            {
-                Ok(_) => {}
-                Err(object_store::Error::AlreadyExists { .. }) if self.get(&name).await? == Some(file) => {}
-                Err(object_store::Error::AlreadyExists { .. }) => return Err(conflict()),
-                Err(error) => return Err(self.file_error(&name, format!("cannot be written: {error}"))),
-            }
-            self.set_marker(LATEST, manifest.number).await
         })
     }
 
-    /// Writes a data file of a backup, under a name that no other attempt uses.
+    /// A name that no other run uses.
+    fn new_data_name(&self, number: u64) -> String {
+        data_name((number, self.next_id.fetch_add(1, Ordering::Relaxed)))
+    }
+
+    /// Stores the manifest of an unfinished backup among its data files, and returns its name.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn write_draft<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Result<String, Error>> {
+        Box::pin(async move {
+            let (name, contents) = (self.new_data_name(manifest.number), wire::encode(manifest));
+            let file = self.seal(&name, self.format, move || contents).await?;
+            self.put(&name, file).await?;
+            Ok(name)
+        })
+    }
+
+    /// Writes a data file of a backup.
     ///
     /// # Errors
     /// It cannot be written.
     pub fn write_data(&self, number: u64, records: Vec<Record>) -> BoxFuture<'_, Result<DataFile, Error>> {
         Box::pin(async move {
-            let name = format!("{DATA}/{number:020}-{:016x}", self.random.next_u64());
+            let name = self.new_data_name(number);
             let (count, mut keyspaces) =
                 (records.len() as u64, records.iter().map(Record::keyspace).collect::<Vec<_>>());
             keyspaces.dedup();
-            let file = self.seal(&name, move || wire::encode(&records)).await?;
+            let file = self.seal(&name, self.format, move || wire::encode(&records)).await?;
             let (bytes, checksum) = (file.len() as u64, envelope::stored_checksum(&file));
             self.put(&name, file).await?;
             Ok(DataFile { name, bytes, checksum, records: count, keyspaces: keyspaces.into_iter().collect() })
@@ -271,15 +293,15 @@ impl Repository {
     /// Reads a data file, and checks it against its manifest.
     ///
     /// # Errors
-    /// It is missing or damaged.
-    pub fn read_data<'a>(&'a self, listed: &'a DataFile) -> BoxFuture<'a, Result<Vec<Record>, Error>> {
-        Box::pin(async move {
-            let file = self.get_existing(&listed.name).await?;
-            if (file.len() as u64, envelope::stored_checksum(&file)) != (listed.bytes, listed.checksum) {
-                return Err(self.file_error(&listed.name, "is truncated or altered"));
-            }
-            self.decode(&listed.name, file).await
-        })
+    /// As [`Self::manifest`].
+    pub fn read_data<'a>(&'a self, listed: &'a DataFile) -> BoxFuture<'a, Checked<Vec<Record>>> {
+        Box::pin(self.read(&listed.name, Some((listed.bytes, listed.checksum)), wire::decode::<Vec<Record>>))
+    }
+
+    /// The same without keeping the records.
+    pub(super) async fn check_data(&self, listed: &DataFile) -> Checked<()> {
+        let expected = Some((listed.bytes, listed.checksum));
+        self.read(&listed.name, expected, |contents| wire::decode::<Vec<Record>>(contents).map(drop)).await
     }
 
     /// Creates an empty file by which other nodes can tell that they see the same directory. Returns its name.

@@ -18,15 +18,15 @@ proptest! {
         flip in 1u8..,
     ) {
         let key = is_encrypted.then_some(KEY);
-        let mut file = envelope::seal("a", &contents, key.map(|key| (key, [7; 16]))).unwrap();
+        let mut file = envelope::seal("a", &contents, (envelope::FORMAT, 1), key.map(|key| (key, [7; 16]))).unwrap();
         prop_assert_eq!(envelope::open("a", &file, key).unwrap(), contents);
         prop_assert!(envelope::open("b", &file, key).is_err());
         prop_assert!(envelope::open("a", &file, Some(&KEY[1..])).is_err());
 
         let place = place.index(file.len());
-        prop_assert_eq!(envelope::open("a", &file[..place], key).unwrap_err(), "is truncated or altered");
+        prop_assert_eq!(envelope::open("a", &file[..place], key).unwrap_err(), envelope::Unopened::Altered);
         file[place] ^= flip;
-        prop_assert_eq!(envelope::open("a", &file, key).unwrap_err(), "is truncated or altered");
+        prop_assert_eq!(envelope::open("a", &file, key).unwrap_err(), envelope::Unopened::Altered);
     }
 
     #[test]
@@ -45,7 +45,7 @@ async fn open(directory: &Path) -> Repository {
 
 /// Writes the data of a backup that ends at this millisecond, and returns its manifest.
 async fn backup(repository: &Repository, millis: u64, is_full: bool) -> Manifest {
-    let previous = repository.prepare().await.unwrap();
+    let previous = repository.prepare(ClusterId::default()).await.unwrap().previous.map(Result::unwrap);
     let (number, upto) = (previous.as_ref().map_or(1, |it| it.number + 1), Timestamp::from_millis(millis));
     let previous = previous.filter(|_| !is_full);
     let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, b"k");
@@ -57,12 +57,14 @@ async fn backup(repository: &Repository, millis: u64, is_full: bool) -> Manifest
         base_at: previous.as_ref().map_or(upto, |it| it.base_at),
         cluster: ClusterId::default(),
         cluster_version: 4,
-        since: previous.map(|it| it.upto),
+        since: previous.as_ref().map(|it| it.upto),
         upto,
-        metadata: None,
+        metadata: previous.is_none().then(Default::default),
         changes: Vec::new(),
         journal_next: 0,
         files: vec![repository.write_data(number, vec![record]).await.unwrap()],
+        origin: None,
+        settings: None,
     }
 }
 
@@ -76,9 +78,10 @@ async fn three_chains(directory: &Path) -> Repository {
 }
 
 async fn chain(repository: &Repository, millis: u64) -> Option<Vec<u64>> {
-    let (chain, _) = repository.chain_for(RestorePoint::At(Timestamp::from_millis(millis))).await.ok()?;
+    let (chain, _) =
+        repository.chain_for(RestorePoint::At(Timestamp::from_millis(millis))).await.ok()?.unwrap();
     for file in chain.iter().flat_map(|manifest| &manifest.files) {
-        repository.read_data(file).await.unwrap();
+        repository.read_data(file).await.unwrap().unwrap();
     }
     Some(chain.iter().map(|manifest| manifest.number).collect())
 }
@@ -113,7 +116,8 @@ async fn pruning_keeps_every_retained_moment_and_the_files_of_a_running_backup()
             covered.extend(chain(&repository, millis).await.map(|_| millis));
         }
 
-        let pruned = repository.prune(Timestamp::from_millis(keep_from)).await.unwrap();
+        let pruned =
+            repository.prune(Timestamp::from_millis(keep_from), &|_| ()).await.unwrap().deleted as u64;
         assert_eq!(
             pruned,
             [0, 2, 4][usize::from(keep_from > 20) + usize::from(keep_from > 30)],
@@ -138,7 +142,7 @@ async fn of_two_concurrent_backups_one_fails_and_its_files_are_pruned() {
     std::fs::write(directory.path().join("latest"), marker).unwrap();
 
     assert_eq!(repository.commit(&loser).await.unwrap_err().code, ErrorCode::Conflict);
-    repository.prune(Timestamp::from_millis(100)).await.unwrap();
+    repository.prune(Timestamp::from_millis(100), &|_| ()).await.unwrap();
     assert_eq!(chain(&repository, 10).await, Some(vec![1]));
-    assert!(repository.read_data(&loser.files[0]).await.is_err());
+    assert!(repository.read_data(&loser.files[0]).await.unwrap().is_err());
 }

@@ -1,0 +1,107 @@
+//! Checks the chain that an increment continues: all its manifests are intact, and all its data files exist with their sizes.
+//!
+//! The check compares two listings with the manifests. A node remembers the manifests that it has read, and reads one again only if the
+//! listing shows that it has changed, so a backup every ten seconds reads one manifest.
+
+use super::envelope::ALTERED;
+use super::listing::{DataId, data_name, parse_data_name};
+use super::repository::{Checked, MISSING};
+use super::{Damage, MANIFESTS_AT_ONCE, Repository};
+use futures_util::future::BoxFuture;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, PoisonError};
+use trandb_cluster::Timestamp;
+use trandb_cluster::backup::{DataFile, Manifest};
+
+/// Destinations whose newest chain a node remembers. The least recently used one is forgotten.
+const DESTINATIONS_MAX: usize = 16;
+
+/// The part of a manifest that the check needs.
+struct Summary {
+    fingerprint: u64,
+    since: Option<Timestamp>,
+    upto: Timestamp,
+    files: Vec<(DataId, u64)>,
+}
+
+type Chain = BTreeMap<u64, Summary>;
+
+/// The manifests that a node has read, by destination.
+#[derive(Default)]
+pub struct ChainCache(Mutex<VecDeque<(String, Chain)>>);
+
+impl ChainCache {
+    fn take(&self, url: &str) -> Chain {
+        let mut chains = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = chains.iter().position(|(known, _)| known == url);
+        place.and_then(|place| chains.remove(place)).map(|(_, chain)| chain).unwrap_or_default()
+    }
+
+    fn put(&self, url: &str, chain: Chain) {
+        let mut chains = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        chains.push_front((url.to_owned(), chain));
+        chains.truncate(DESTINATIONS_MAX);
+    }
+}
+
+/// A name that no backup can have written becomes an ID that no listing has.
+fn sizes(files: &[DataFile]) -> Vec<(DataId, u64)> {
+    files.iter().map(|file| (parse_data_name(&file.name).unwrap_or_default(), file.bytes)).collect()
+}
+
+impl Repository {
+    /// Checks the chain that ends with `last`. See the module.
+    ///
+    /// # Errors
+    /// As [`Self::manifest`].
+    pub fn check_base<'a>(&'a self, last: &'a Manifest, cache: &'a ChainCache) -> BoxFuture<'a, Checked<()>> {
+        Box::pin(async move {
+            let (numbers, listed) = (last.base..=last.number, self.list_manifests(last.base).await?);
+            let mut chain = cache.take(self.url());
+            chain.retain(|number, summary| {
+                numbers.contains(number) && listed.get(number) == Some(&summary.fingerprint)
+            });
+
+            let unknown: Vec<u64> = numbers.filter(|number| !chain.contains_key(number)).collect();
+            for chunk in unknown.chunks(MANIFESTS_AT_ONCE) {
+                for manifest in self.manifests(chunk).await? {
+                    let Manifest { number, since, upto, files, .. } = match manifest {
+                        Ok(manifest) => manifest,
+                        Err(damage) => return Ok(Err(damage)),
+                    };
+                    let fingerprint = listed.get(&number).copied().unwrap_or_default();
+                    chain.insert(number, Summary { fingerprint, since, upto, files: sizes(&files) });
+                }
+            }
+
+            let (data, mut end) = (self.list_data(last.base).await?, None);
+            let checked = chain.iter().try_for_each(|(number, summary)| {
+                match summary.since == end.replace(summary.upto) {
+                    true => self.check_sizes(&summary.files, &data),
+                    false => Err(self.broken_chain(*number)),
+                }
+            });
+            cache.put(self.url(), chain);
+            Ok(checked)
+        })
+    }
+
+    /// Checks that the data files of one backup exist with their sizes.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn check_files<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Checked<()>> {
+        Box::pin(async move {
+            let data = self.list_data(manifest.number).await?;
+            Ok(self.check_sizes(&sizes(&manifest.files), &data))
+        })
+    }
+
+    fn check_sizes(&self, files: &[(DataId, u64)], listed: &BTreeMap<DataId, u64>) -> Result<(), Damage> {
+        files.iter().try_for_each(|(file, bytes)| match listed.get(file) {
+            Some(size) if size == bytes => Ok(()),
+            Some(_) => Err(self.damage(&data_name(*file), ALTERED)),
+            None => Err(self.damage(&data_name(*file), MISSING)),
+        })
+    }
+}
