@@ -89,8 +89,13 @@ impl Actor for OracleActor {
         pace(oracle.context.node, "oracle").await;
         match message {
             OracleMessage::Grant(call, reply) => {
-                let sink: GrantSink = Box::new(move |grant| {
+                let context = oracle.context.clone();
+                let sink: GrantSink = Box::new(move |mut grant| {
                     reach("granted");
+                    // Checked after the timestamps were issued, so those that pass either precede the fence or go to a node that enforces it.
+                    if call.fence < context.fence_index() {
+                        grant = Err(Error::unavailable("the node is behind the system group"));
+                    }
                     reply.send(grant.map_err(|error| error.message));
                 });
                 if !(1..=GRANT_MAX).contains(&call.count) {
@@ -218,9 +223,10 @@ impl OracleState {
         }
         let counts: Vec<u64> =
             self.asked.iter().map(|call| call.iter().map(|waiter| waiter.count).sum()).collect();
-        let (hub, me) = (self.context.hub.clone(), self.me.clone());
+        let (hub, me, fence) = (self.context.hub.clone(), self.me.clone(), self.context.fence_index());
         tokio::spawn(async move {
-            let calls: Vec<_> = counts.into_iter().map(|count| ask(&hub, leader, count)).collect();
+            let calls: Vec<_> =
+                counts.into_iter().map(|count| ask(&hub, leader, GrantCall { count, fence })).collect();
             let answers = join_all(calls).await;
             let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(answers)));
         });
@@ -264,8 +270,12 @@ impl OracleState {
     }
 }
 
-async fn ask(hub: &trandb_runtime::peer::PeerHub, leader: NodeId, count: u64) -> Result<Timestamp, String> {
-    let make = |reply| OracleMessage::Grant(GrantCall { count }, reply);
+async fn ask(
+    hub: &trandb_runtime::peer::PeerHub,
+    leader: NodeId,
+    call: GrantCall,
+) -> Result<Timestamp, String> {
+    let make = |reply| OracleMessage::Grant(call, reply);
     match hub.call(leader, "oracle", REMOTE_DEADLINE + hub.round_trip() * ROUND_TRIPS, 64, make).await {
         Ok(answer) => answer,
         Err(error) => Err(format!("{leader}: {error}")),

@@ -165,7 +165,7 @@ pub(super) async fn wait(
     }
 }
 
-fn print_result(job: &JobView, format: Format) -> Result<(), Failure> {
+pub(super) fn print_result(job: &JobView, format: Format) -> Result<(), Failure> {
     let out = &mut std::io::stdout().lock();
     match format {
         Format::Table if job.state.is_active() => {

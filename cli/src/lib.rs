@@ -40,6 +40,7 @@ mod soak;
 mod sql;
 mod standby;
 mod standby_change;
+mod switchover;
 mod takeover;
 mod txn;
 mod upgrade;

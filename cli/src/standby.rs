@@ -1,11 +1,11 @@
 //! The `standby` commands. All are sent to the standby.
 
 use super::args::{Global, addresses};
-use super::confirm::Confirm;
 use super::failure::{Failure, USAGE};
 use super::job::{self, Detach};
 use super::output;
 use super::standby_change::{Connection, Resync, Update};
+use super::switchover::{Promote, Switchover};
 use serde_json::json;
 use trandb_client::Client;
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec, Primary};
@@ -21,11 +21,10 @@ pub(crate) enum Command {
     Update(Update),
     /// Copy the primary again. The old copy stays readable until the new one is complete. With PRIMARY, that may be another cluster.
     Resync(Resync),
-    /// Apply the last changes if the primary is reachable, and make this cluster writable.
-    Promote {
-        #[command(flatten)]
-        confirm: Confirm,
-    },
+    /// Make this cluster writable, after applying the primary's last changes. Fails if the primary answers but cannot be drained.
+    Promote(Promote),
+    /// Exchange roles with the primary, without loss. Repeating the command resumes it.
+    Switchover(Switchover),
 }
 
 #[derive(clap::Args)]
@@ -64,13 +63,8 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
         Command::Update(update) => update.run(global, client).await,
         Command::Resync(resync) => resync.run(global, client).await,
         Command::Status => status(global, client).await,
-        Command::Promote { confirm } => {
-            confirm.ask("Promote this standby? Stop all writes to the primary first.")?;
-            let JobResponse::Job(job) = client.job(JobRequest::Promote).await? else {
-                return Err(job::unexpected());
-            };
-            job::wait(client, JobRequest::List, job.id, |_| false, global.output).await
-        }
+        Command::Promote(promote) => promote.run(global, client).await,
+        Command::Switchover(switchover) => switchover.run(global, client).await,
     }
 }
 

@@ -132,6 +132,10 @@ pub enum Planted {
     ProbesIgnoreSiblings,
     /// Cursors and the positions of backups and standbys are accepted from any timeline.
     TimelinesIgnored,
+    /// A standby becomes writable although its primary has not confirmed the demotion.
+    SwitchoverAssumesDemotion,
+    /// Only the node that receives a write checks the fence of a switchover.
+    PartitionsIgnoreFence,
 }
 
 /// All of them, by name.
@@ -196,6 +200,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
     ("timelines-ignored", Planted::TimelinesIgnored),
+    ("switchover-assumes-demotion", Planted::SwitchoverAssumesDemotion),
+    ("partitions-ignore-fence", Planted::PartitionsIgnoreFence),
 ];
 
 #[cfg(debug_assertions)]

@@ -60,6 +60,7 @@ pub mod shared;
 pub mod span;
 #[cfg(feature = "raft")]
 pub mod stored;
+pub mod switchover;
 pub mod system;
 pub mod table;
 pub mod timeline;

@@ -4,6 +4,7 @@ use crate::feed::FeedPosition;
 use crate::history::{HistoryPage, KeyVersion, ScanPosition};
 use crate::ids::{ClusterId, NodeId, PartitionId};
 use crate::metadata::{Metadata, MetadataChange};
+use crate::switchover::{SwitchoverReply, SwitchoverRequest};
 use crate::timeline::Origin;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,8 @@ pub enum ReplicationRequest {
     },
     /// Moves a standby's hold to this timestamp and journal entry, or releases it.
     Hold(ClusterId, Option<(Timestamp, u64)>),
+    /// A step of a switchover. Needs cluster version 8.
+    Switchover(Box<SwitchoverRequest>),
 }
 
 /// The response to a [`ReplicationRequest`].
@@ -91,4 +94,6 @@ pub enum ReplicationResponse {
     Done,
     /// The response of a primary that has checked the request's origin. Earlier releases ignore the origin.
     Verified(Box<Self>),
+    /// To [`ReplicationRequest::Switchover`].
+    Switchover(SwitchoverReply),
 }

@@ -7,6 +7,7 @@
 //! | before each message of an actor | [`pace`] | it takes longer, or the actor panics |
 //! | at a step of a commit | [`dies`] | the coordinator is gone |
 //! | at a step of a node | [`reach`] | the process ends, or stands still |
+//! | at a step of a switchover | [`linger`] | it takes longer, once |
 //! | where something is decided | [`is_planted`] | it is decided wrongly |
 //!
 //! Choices are global: a simulation, or a node that is tested from outside, is the only thing in its process.
@@ -46,6 +47,19 @@ pub const STEPS: &[&str] = &[
     "reserving",
     "reserved",
     "snapshot-going",
+];
+
+/// Points after the steps of a switchover. At those that end in `-unanswered`, the primary has yet to answer.
+pub const SWITCHOVER_STEPS: &[&str] = &[
+    "switchover-recorded",
+    "switchover-caught-up",
+    "switchover-fence-unanswered",
+    "switchover-fenced",
+    "switchover-drained",
+    "switchover-demotion-unanswered",
+    "switchover-demoted",
+    "switchover-checked",
+    "switchover-final",
 ];
 
 /// What a test can choose for a point.
@@ -141,6 +155,27 @@ pub async fn pace(node: NodeId, actor: &str) {
         }
     }
     let _ = (node, actor);
+}
+
+/// Waits if this step was chosen to be slow, and takes that choice back.
+#[allow(clippy::unused_async, reason = "it waits in debug builds")]
+pub async fn linger(step: &str) {
+    #[cfg(debug_assertions)]
+    if let Some(Happens::Slow(by)) = chosen::take(|choice| choice.1 == step) {
+        tokio::time::sleep(by).await;
+    }
+    let _ = step;
+}
+
+/// Whether something is still to happen at this point.
+pub fn is_chosen(point: &str) -> bool {
+    #[cfg(debug_assertions)]
+    return chosen::choices().iter().any(|choice| choice.1 == point);
+    #[cfg(not(debug_assertions))]
+    {
+        let _ = point;
+        false
+    }
 }
 
 /// Whether a coordinator of this node dies at this step.

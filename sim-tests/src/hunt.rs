@@ -29,6 +29,8 @@ const SCENARIOS: [(Planted, &str); 31] = [
     (Planted::FeedIgnoresIntents, "standby"),
     (Planted::StandbySplitsTransactions, "standby"),
     (Planted::TimelinesIgnored, "rollback"),
+    (Planted::SwitchoverAssumesDemotion, "switchover"),
+    (Planted::PartitionsIgnoreFence, "switchover"),
     (Planted::ReshapeSkipsTail, "reshapes"),
     (Planted::FenceIgnoresIntents, "reshapes"),
     (Planted::RetiredServesReads, "reshapes"),

@@ -16,6 +16,7 @@ mod repair;
 mod snapshot_resume;
 mod standby;
 mod storage;
+mod switchover;
 mod timelines;
 mod traces;
 mod uninvited_nodes;

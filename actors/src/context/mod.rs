@@ -17,6 +17,7 @@ mod meters;
 mod observed;
 mod others;
 mod primary_client;
+mod reachability;
 mod replica_health;
 mod replica_state;
 mod routes;
@@ -71,6 +72,7 @@ use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
 use tokio::time::Instant;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::replica::Now;
+use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::Announcement;
 use trandb_cluster::wire::{Fields, Message};
@@ -226,7 +228,18 @@ impl NodeContext {
             write_rate: None,
             oldest_snapshot: self.oldest_snapshot(),
             history_hold: self.history_hold(),
+            fence: self.write_fence(),
         }
+    }
+
+    /// The fence of a switchover, as far as this node knows.
+    pub(crate) fn write_fence(&self) -> Option<WriteFence> {
+        self.system.borrow().jobs.roles.fence.as_ref().map(|fence| fence.writes)
+    }
+
+    /// The log index of that fence.
+    pub(crate) fn fence_index(&self) -> Option<u64> {
+        self.system.borrow().jobs.roles.fence.as_ref().map(|fence| fence.index)
     }
 
     /// The oldest timestamp that a backup or standby needs. A node that has just started may not know all holds.

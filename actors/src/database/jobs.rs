@@ -12,6 +12,7 @@ use trandb_cluster::jobs::{
 };
 use trandb_cluster::keyspace::{DEFAULT_KEYSPACE, SQL_CATALOG, check_name, is_hidden};
 use trandb_cluster::limits::HISTORY_MS_MAX;
+use trandb_cluster::switchover::PromotionRequest;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::ScanRequest;
@@ -74,7 +75,16 @@ impl Database {
                 let action = if change.is_resync { "resync" } else { "update" };
                 (format!("{action} standby {:.256}", change.addresses.as_deref().unwrap_or_default()), true)
             }
-            JobRequest::Promote => ("promote".to_owned(), true),
+            JobRequest::Promote
+            | JobRequest::Promotion(PromotionRequest::Promote { accepts_loss: false, .. }) => {
+                ("promote".to_owned(), true)
+            }
+            JobRequest::Promotion(PromotionRequest::Promote { .. }) => {
+                ("promote, accepting loss".to_owned(), true)
+            }
+            JobRequest::Promotion(PromotionRequest::Switchover(..)) => ("switchover".to_owned(), true),
+            JobRequest::Promotion(PromotionRequest::Abandon) => ("abandon switchover".to_owned(), true),
+            JobRequest::Promotion(PromotionRequest::Status(_)) => ("list".to_owned(), false),
             JobRequest::List | JobRequest::Backups(_) | JobRequest::Standby => ("list".to_owned(), false),
         };
         let allowed = self.allow(context, &Need::Administrator);
@@ -123,11 +133,8 @@ impl Database {
                 let applied = self.standby_position(context).await?.map(|position| position.applied);
                 Ok(JobResponse::Standby { job: job.view(id), applied, now: self.timestamp(context).await? })
             }
-            JobRequest::Promote => {
-                let id = self.context.system().jobs.standby().map(|(id, _)| id).ok_or_else(not_a_standby)?;
-                let state = self.change_jobs(JobCommand::Promote, context).await?;
-                state.jobs.jobs.get(&id).map(|job| JobResponse::Job(job.view(id))).ok_or_else(not_a_standby)
-            }
+            JobRequest::Promote => Box::pin(self.promote_for_good(false, context)).await,
+            JobRequest::Promotion(request) => Box::pin(self.promotion(request, context)).await,
         }
     }
 

@@ -55,8 +55,11 @@ impl Database {
         context: &RequestContext,
     ) -> Result<ReplicationResponse, Error> {
         let allowed = self.allow(context, &Need::Administrator);
-        let standby =
-            if let ReplicationRequest::Begin(standby) = request { Some(hold_name(standby)) } else { None };
+        let standby = match &request {
+            ReplicationRequest::Begin(standby) => Some(hold_name(*standby)),
+            ReplicationRequest::Switchover(request) => request.call.change().map(str::to_owned),
+            _ => None,
+        };
         let asked =
             Asked { action: "replicate", is_write: standby.is_some(), on: standby.unwrap_or_default() };
         self.operate(context, allowed, asked, self.replication(request, context)).await
@@ -95,6 +98,9 @@ impl Database {
                 } else {
                     response
                 })
+            }
+            ReplicationRequest::Switchover(request) => {
+                Box::pin(self.switchover(*request, context)).await.map(ReplicationResponse::Switchover)
             }
             ReplicationRequest::Hold(standby, from) => {
                 let name = hold_name(standby);

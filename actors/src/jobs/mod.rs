@@ -30,7 +30,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use trandb_cluster::jobs::{Attempt, JobSpec, JobState, Jobs};
+use trandb_cluster::jobs::{Attempt, JobCommand, JobSpec, JobState, Jobs};
+use trandb_cluster::switchover::RoleCommand;
 use trandb_cluster::{Error, PartitionId, Timestamp};
 
 /// The interval of housekeeping.
@@ -173,11 +174,12 @@ impl Runner {
         export_metrics(jobs, now);
         self.ages.export(jobs, now);
         let endings = self.holds.tick(context, now);
-        if (!endings.is_empty() || jobs.standby().is_some())
+        let fence = jobs.roles.expired_fence(now).filter(|_| leads);
+        if (!endings.is_empty() || fence.is_some() || jobs.standby().is_some())
             && self.housekeeping.as_ref().is_none_or(|task| task.0.is_finished())
         {
             self.housekeeping =
-                Some(Task::spawn(housekeeping(Database::for_jobs(context.clone()), endings, now)));
+                Some(Task::spawn(housekeeping(Database::for_jobs(context.clone()), endings, fence, now)));
         }
     }
 }
@@ -216,8 +218,16 @@ fn export_metrics(jobs: &Jobs, now: Timestamp) {
 }
 
 /// The part of a tick that waits for other nodes. The next tick repeats what fails.
-async fn housekeeping(database: Database, endings: Vec<Ending>, now: Timestamp) {
+async fn housekeeping(database: Database, endings: Vec<Ending>, expired_fence: Option<u128>, now: Timestamp) {
     let context = RequestContext::until(Instant::now() + 2 * TICK);
+    if let Some(token) = expired_fence {
+        tracing::warn!("a switchover has not completed in time, so the cluster accepts writes again");
+        if let Err(error) =
+            database.change_jobs(JobCommand::Role(token, RoleCommand::Release), &context).await
+        {
+            tracing::debug!(%error, "the fence was not released");
+        }
+    }
     for ending in endings {
         if let Err(error) = database.end_hold(ending, &context).await {
             tracing::debug!(%error, "a history hold was not released");

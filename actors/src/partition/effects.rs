@@ -61,7 +61,7 @@ impl Partition {
             }
         }
         let write_rate = write_rate(self.context.write_pressure(self.merges.runs));
-        let now = Now { write_rate, ..self.context.turn_now(self.id) };
+        let mut now = Now { write_rate, ..self.context.turn_now(self.id) };
         let (due, lead, is_cut_off, patience) = loop {
             let (effects, then) = self.core(|core| {
                 core.group_mut().set_round_trip(self.context.hub.round_trip());
@@ -76,7 +76,10 @@ impl Partition {
             effects.stamps = effects.stamps.filter(|_| first.is_none());
             self.carry_out(effects);
             match first {
-                Some(first) => inputs = vec![Input::Stamped(Ok(first))],
+                Some(first) => {
+                    now.fence = self.context.write_fence();
+                    inputs = vec![Input::Stamped(Ok(first))];
+                }
                 None => break then,
             }
         };

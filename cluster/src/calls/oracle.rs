@@ -14,6 +14,9 @@ crate::messages!(GrantAnswer);
 pub struct GrantCall {
     /// How many.
     pub count: u64,
+    /// The log index of the [fence](crate::switchover::Fence) that the caller knows, which must be the current one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<u64>,
 }
 
 /// The first timestamp, or why there is none.

@@ -24,6 +24,7 @@ use crate::ids::{ClusterId, KeyspaceId, NodeId};
 use crate::keyspace::NewKeyspace;
 use crate::metadata::{Journal, MetadataChange};
 use crate::settings::{SettingChanges, Settings};
+use crate::switchover::{FENCED, RoleCommand, Roles};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -157,6 +158,9 @@ pub struct Jobs {
     /// The changes of cluster settings that backups need. Recorded from cluster version 8 on.
     #[serde(skip_serializing_if = "SettingChanges::is_empty")]
     pub setting_changes: SettingChanges,
+    /// Promotions and switchovers, from cluster version 8 on.
+    #[serde(skip_serializing_if = "Roles::is_empty")]
+    pub roles: Roles,
 }
 
 impl Jobs {
@@ -176,7 +180,8 @@ impl Jobs {
 
     /// The reason why clients cannot write.
     pub fn read_only_reason(&self) -> Option<&'static str> {
-        self.active().find_map(|(_, job)| job.spec.read_only_reason())
+        let of_job = self.active().find_map(|(_, job)| job.spec.read_only_reason());
+        of_job.or(self.roles.fence.as_ref().map(|_| FENCED))
     }
 
     /// The oldest timestamp that a hold keeps readable.
@@ -250,6 +255,8 @@ pub enum JobCommand {
     ChangeStandby(Box<Primary>, Option<(u128, ClusterId)>),
     /// [`Self::Submit`] with options. Needs cluster version 8.
     SubmitWith(u128, Box<JobSpec>, NodeId, JobOptions),
+    /// A step of the promotion or switchover with this token. Needs cluster version 8.
+    Role(u128, RoleCommand),
 }
 
 /// One attempt of one job.

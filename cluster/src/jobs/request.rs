@@ -2,6 +2,7 @@
 
 use super::{Destination, JobOptions, JobSpec, JobState, Progress, StandbyChange};
 use crate::ids::NodeId;
+use crate::switchover::PromotionRequest;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +43,8 @@ pub enum JobRequest {
         /// The options.
         options: JobOptions,
     },
+    /// Promotes this standby or switches over, with a result that can be a failure. Earlier releases know only [`Self::Promote`].
+    Promotion(PromotionRequest),
 }
 
 /// The response to a [`JobRequest`].

@@ -13,6 +13,7 @@
 //! | `turn.rs` | nothing: it names what goes into a turn and comes out |
 //! | `hand_over.rs` | when another replica may lead |
 //! | `writes.rs` | batches |
+//! | `fence.rs` | which writes a switchover refuses |
 //! | `apply.rs` | what became of them |
 //! | `backlog.rs` | committed entries that wait for the disk |
 //! | `loads.rs` | requests that wait for the disk |
@@ -25,6 +26,7 @@ mod answer;
 mod apply;
 mod backlog;
 mod blocked;
+mod fence;
 mod hand_over;
 mod history;
 mod key_locks;
@@ -380,6 +382,9 @@ impl<C: Caller> Replica<C> {
         let refusal = match first {
             Ok(timestamp) => {
                 batch.refuse_late(timestamp, effects);
+                if let Some(fence) = now.fence.filter(|_| !is_planted(Planted::PartitionsIgnoreFence)) {
+                    batch.apply_fence(fence, &self.state, effects);
+                }
                 let floor = now.gc_floor(timestamp, self.history_ms);
                 let command = Writes::command(&mut batch, timestamp, floor);
                 match self.group.propose(command) {

@@ -7,6 +7,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::partition::{Load, Loaded, gc_floor};
 use crate::placement::Members;
 use crate::raft::{GroupMessage, LogId, Record, SnapshotOffer};
+use crate::switchover::WriteFence;
 use crate::timestamp::Timestamp;
 use crate::txn::{Blocker, HeldLock, Tickets, TxnApplied, TxnId, TxnStep};
 use crate::wire::{KeyOp, RangeScan};
@@ -42,6 +43,8 @@ pub struct Now {
     pub oldest_snapshot: Option<Timestamp>,
     /// The oldest timestamp that a backup or standby still needs.
     pub history_hold: Option<Timestamp>,
+    /// The fence of a switchover. It must have been read after the timestamps of this turn were issued.
+    pub fence: Option<WriteFence>,
 }
 
 impl Now {

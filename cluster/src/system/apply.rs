@@ -21,6 +21,9 @@ impl SystemState {
     /// Applies the log entry at `index` and answers what its proposer is told. The epoch becomes `index` when
     /// nodes, keyspaces or partitions change, and only then.
     pub fn apply(&mut self, index: u64, command: SystemCommand) -> SystemApplied {
+        if let Err(refusal) = self.check_fence(&command) {
+            return SystemApplied::Refused(refusal);
+        }
         let epoch = Epoch(index);
         let applied = match command {
             SystemCommand::Found { cluster_id, nodes, partitions, replication, token, version } => {

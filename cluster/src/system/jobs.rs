@@ -9,6 +9,7 @@ use crate::jobs::{
 };
 use crate::keyspace::{NewKeyspace, is_hidden};
 use crate::metadata::MetadataChange;
+use crate::switchover::FenceState;
 use crate::version::ClusterVersion;
 
 /// Jobs that run at once. At the limit a new one is refused.
@@ -42,6 +43,7 @@ impl SystemState {
                 Ok(())
             }
             JobCommand::Tick => Ok(()),
+            JobCommand::Role(token, command) => self.change_role(epoch, token, command),
             JobCommand::ChangeStandby(primary, resync) => self.change_standby(epoch, *primary, resync),
             JobCommand::EndHold(name, hold, reason) => {
                 if self.jobs.holds.get(&name) == Some(&hold) {
@@ -57,7 +59,13 @@ impl SystemState {
         result
     }
 
-    fn submit(&mut self, epoch: Epoch, token: u128, spec: JobSpec, node: NodeId) -> Result<(), Refusal> {
+    pub(super) fn submit(
+        &mut self,
+        epoch: Epoch,
+        token: u128,
+        spec: JobSpec,
+        node: NodeId,
+    ) -> Result<(), Refusal> {
         if self.jobs.jobs.values().any(|job| job.token == token) {
             return Ok(());
         }
@@ -72,6 +80,9 @@ impl SystemState {
             return Err(format!("{ACTIVE_MAX} jobs are running, which is the limit"));
         }
         let loads_data = |spec: &JobSpec| matches!(spec, JobSpec::Restore(..) | JobSpec::Standby(_));
+        if loads_data(&spec) && self.jobs.roles.fence_state(token) != FenceState::Fenced {
+            self.check_unfenced()?;
+        }
         for (id, other) in self.jobs.active() {
             let is_exclusive = spec.read_only_reason().or(other.spec.read_only_reason()).is_some();
             let shares_destination = spec
@@ -293,7 +304,7 @@ impl SystemState {
         }
     }
 
-    fn promote(&mut self) -> Result<(), Refusal> {
+    pub(super) fn promote(&mut self) -> Result<(), Refusal> {
         let (id, _) = self.jobs.standby().ok_or("this cluster is not a standby")?;
         let job = self.active_job(id)?;
         if !job.is_published {
@@ -320,6 +331,10 @@ impl SystemState {
         job.spec.erase_secrets();
         job.checkpoints.clear();
         let was_standby = matches!(job.spec, JobSpec::Standby(_));
+        if was_standby {
+            let result = job.progress.message.clone();
+            self.end_standby_role(id, &result);
+        }
 
         // No restore can run beside a standby, so all hidden keyspaces are its own or copies of its primary's.
         self.drop_matching(epoch, |name| {

@@ -8,6 +8,7 @@ mod journal;
 mod keyspaces;
 mod layout;
 mod standby;
+mod switchover;
 mod timelines;
 
 pub use crate::keyspace::DEFAULT_KEYSPACE;

@@ -155,6 +155,8 @@ pub struct Commit {
     others: Vec<PartitionId>,
     /// An earlier run of the same named batch may have committed it.
     again: bool,
+    /// See [`TxnStep::Commit`].
+    is_replicated: bool,
     unlocked: Unlocked,
     phase: Phase,
     /// What is still to be prepared: each partition takes one part after the other.
@@ -201,6 +203,11 @@ impl Commit {
         })
     }
 
+    /// Makes it pass the fence of a switchover.
+    pub fn mark_replicated(&mut self) {
+        self.is_replicated = true;
+    }
+
     /// One that its anchor has decided already, and whose coordinator is gone: `others` are told.
     pub fn decided(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, at: Timestamp) -> Self {
         Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Telling) }
@@ -212,6 +219,7 @@ impl Commit {
             anchor,
             others,
             again: false,
+            is_replicated: false,
             unlocked: Unlocked::default(),
             phase,
             parts: BTreeMap::new(),
@@ -454,7 +462,13 @@ impl Commit {
     /// Has the anchor commit: all else is prepared.
     fn decide(&mut self, now: Duration, effects: &mut Vec<Effect>) {
         let (participants, last) = (self.others.clone(), std::mem::take(&mut self.last));
-        let step = TxnStep::Commit { txn: self.txn, participants, effects: last, before: self.before };
+        let step = TxnStep::Commit {
+            txn: self.txn,
+            participants,
+            effects: last,
+            before: self.before,
+            is_replicated: self.is_replicated,
+        };
         self.send(now, PURSUE_MAX, self.anchor, step, Purpose::Decide, effects);
     }
 

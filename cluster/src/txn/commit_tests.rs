@@ -187,7 +187,13 @@ fn a_locked_write_does_not_wait_long_in_a_write_skew() {
     // The key may have been read before it was locked, or not.
     for reads in [Vec::new(), vec![read]] {
         let effects = Effects { reads, ..effects.clone() };
-        let step = TxnStep::Commit { txn: TxnId::default(), participants: Vec::new(), effects, before: None };
+        let step = TxnStep::Commit {
+            txn: TxnId::default(),
+            participants: Vec::new(),
+            effects,
+            before: None,
+            is_replicated: false,
+        };
         let waits = |reads, writes| patience(&blocked(false), &step, Unlocked { reads, writes });
         assert_eq!(waits(true, false), BLOCKED_MAX);
         assert_eq!(waits(false, true), OLDER_MAX);
@@ -200,7 +206,13 @@ fn a_locked_write_does_not_wait_long_in_a_write_skew() {
 fn of_two_commits_that_may_block_each_other_the_older_gives_up_soon() {
     let mut effects = effects();
     effects.writes[0].is_locked = true;
-    let step = TxnStep::Commit { txn: TxnId::default(), participants: Vec::new(), effects, before: None };
+    let step = TxnStep::Commit {
+        txn: TxnId::default(),
+        participants: Vec::new(),
+        effects,
+        before: None,
+        is_replicated: false,
+    };
     assert_eq!(patience(&blocked(true), &step, Unlocked { reads: true, writes: false }), OLDER_MAX);
     assert_eq!(patience(&blocked(true), &step, Unlocked::default()), LOCKED_MAX);
 }

@@ -68,6 +68,9 @@ pub enum TxnStep {
         /// When the first of the values ends that it has read in what was prepared: it can only commit before.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         before: Option<Timestamp>,
+        /// A former primary applies changes of the new one, which its fence admits. Requires cluster version 8.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_replicated: bool,
     },
     /// Checks, and holds on to what was read and is to be written until the anchor has decided.
     Prepare(Prepare),

@@ -221,5 +221,8 @@ pub(crate) fn steps(
         let prepare = move |(part, effects)| Prepare { txn, anchor, part, effects };
         (0..).zip(parts).map(prepare).map(move |prepare| (partition, TxnStep::Prepare(prepare)))
     });
-    (prepares.collect(), TxnStep::Commit { txn, participants, effects: last, before: None })
+    (
+        prepares.collect(),
+        TxnStep::Commit { txn, participants, effects: last, before: None, is_replicated: false },
+    )
 }

@@ -28,6 +28,7 @@ mod scale;
 mod slow_links;
 mod standby;
 mod storm;
+mod switchover;
 mod timestamps_ahead;
 mod uninvited_nodes;
 mod voter_demotion;
@@ -84,6 +85,7 @@ pub const SCENARIOS: &[Scenario] = &[
     broken_link::SCENARIO,
     slow_links::SCENARIO,
     standby::SCENARIO,
+    switchover::SCENARIO,
     rollback::SCENARIO,
     elastic::SCENARIO,
     elastic::CALM,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
+use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
 use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, TxnApplied, TxnStep};
 use trandb_cluster::wire::TraceContext;
@@ -57,6 +58,9 @@ impl Failed {
         let aborted = failure.aborted();
         match (failure, aborted) {
             (Failure::Refused(conflict), _) => Self::refused(database, &conflict),
+            (Failure::Aborted(why), _) if why.starts_with(READ_ONLY) => {
+                Self { error: Error::denied(why.clone()), aborted: Some(why) }
+            }
             (Failure::Aborted(why), _) => Self::conflict("aborted", why),
             (Failure::Unprepared(..), Some(why)) => {
                 metrics::counter!("trandb_txn_aborts_total", "cause" => "unavailable").increment(1);
@@ -98,7 +102,10 @@ pub(super) async fn commit(
     }
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
         None => ("read", Ok(core.read_at())),
-        Some(commit) => {
+        Some(mut commit) => {
+            if database.is_job && database.context.write_fence().is_some() {
+                commit.mark_replicated();
+            }
             let kind = if commit.has_phases() { "several" } else { "one" };
             (kind, Run::new(database, core.txn(), commit, request.trace).answer().await)
         }

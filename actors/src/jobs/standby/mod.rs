@@ -8,6 +8,7 @@ mod copy;
 mod follow;
 mod promote;
 mod stop;
+mod switchover;
 
 use super::run::{Run, request};
 use super::transaction::{Transaction, put};
@@ -16,7 +17,7 @@ use crate::database::{STANDBY_POSITION, StandbyPosition};
 use std::time::Duration;
 use trandb_client::Client;
 use trandb_cluster::feed::FeedPosition;
-use trandb_cluster::jobs::{Following, JobState, Primary, standby_keyspace};
+use trandb_cluster::jobs::{Following, Primary, standby_keyspace};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::timeline::{Foreign, Origin};
 use trandb_cluster::txn::TxnWrite;
@@ -41,22 +42,7 @@ pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Er
     if !run.job()?.is_published {
         Box::pin(standby.copy()).await?;
     }
-
-    let mut states = run.context.system.subscribe();
-    let promoting = async {
-        let job = run.attempt.job;
-        drop(
-            states
-                .wait_for(|state| state.jobs.jobs.get(&job).is_none_or(|job| job.state != JobState::Running))
-                .await,
-        );
-    };
-    tokio::select! {
-        biased;
-        () = promoting => {}
-        () = Box::pin(standby.follow()) => {}
-    }
-    Box::pin(standby.promote()).await
+    Box::pin(standby.serve(primary)).await
 }
 
 struct Standby<'a> {

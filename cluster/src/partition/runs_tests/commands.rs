@@ -134,6 +134,7 @@ impl Commands {
                 participants: Vec::new(),
                 effects,
                 before: None,
+                is_replicated: false,
             },
             (6..9, _) => {
                 let txn =
@@ -145,7 +146,9 @@ impl Commands {
                 effects.writes.retain(|write| write.key.as_bytes().len() % 3 == part);
                 TxnStep::Prepare(Prepare { txn, anchor: PartitionId(9), part: part as u32, effects })
             }
-            _ => TxnStep::Commit { txn, participants: Vec::new(), effects, before: None },
+            _ => {
+                TxnStep::Commit { txn, participants: Vec::new(), effects, before: None, is_replicated: false }
+            }
         }
     }
 

@@ -68,7 +68,13 @@ fn apply(state: &mut PartitionState, entry: TxnEntry) -> Vec<TxnApplied> {
 }
 
 fn commit(txn: TxnId) -> TxnStep {
-    TxnStep::Commit { txn, participants: Vec::new(), effects: Effects::default(), before: None }
+    TxnStep::Commit {
+        txn,
+        participants: Vec::new(),
+        effects: Effects::default(),
+        before: None,
+        is_replicated: false,
+    }
 }
 
 /// Commits until the first outcome is forgotten; answers after how many.

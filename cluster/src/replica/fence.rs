@@ -1,0 +1,42 @@
+//! Enforces the fence of a switchover on a batch that has just received its timestamps.
+
+use super::Effects;
+use super::answer::Refusal;
+use super::writes::Batch;
+use crate::access::READ_ONLY;
+use crate::command::Write;
+use crate::error::Error;
+use crate::partition::PartitionState;
+use crate::switchover::{FENCED, WriteFence};
+use crate::txn::TxnStep;
+
+impl<C> Batch<C> {
+    /// Refuses writes, and turns commits into aborts. An abort also reports a commit that an earlier copy of the step has made.
+    pub(super) fn apply_fence(
+        &mut self,
+        fence: WriteFence,
+        state: &PartitionState,
+        effects: &mut Effects<C>,
+    ) {
+        let reason = format!("{READ_ONLY}: {FENCED}");
+        match self {
+            Self::Writes(callers) => {
+                let is_fenced = |write: &Write| !fence.admits(write.key.keyspace());
+                for caller in callers.extract_if(.., |caller| caller.writes.iter().any(is_fenced)) {
+                    caller.refuse(&Refusal::Failed(Error::denied(reason.clone())), effects);
+                }
+            }
+            Self::Steps(steps) => {
+                for queued in steps {
+                    if let TxnStep::Commit { txn, participants, effects, is_replicated: false, .. } =
+                        &queued.step
+                        && (!effects.writes.is_empty() || !participants.is_empty() || state.holds(*txn))
+                    {
+                        queued.step = TxnStep::Abort { txn: *txn, why: reason.clone() };
+                    }
+                }
+            }
+            Self::Floor => {}
+        }
+    }
+}
