@@ -9,7 +9,7 @@ const KEYS: usize = 40;
 const EX_CONFIG: Option<i32> = Some(78);
 
 /// What the program says and how it ends, asked to recover from this node's data.
-fn recover(node: &Node, confirmation: &str) -> (i32, String, String) {
+pub(super) fn recover(node: &Node, confirmation: &str) -> (i32, String, String) {
     let output = program(env!("CARGO_BIN_EXE_trandb-node"))
         .arg("--data-dir")
         .arg(node.data_dir())

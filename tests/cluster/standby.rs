@@ -6,12 +6,12 @@ use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::connect;
 use serde_json::Value;
 
-fn status(standby: &Cluster) -> Value {
+pub(crate) fn status(standby: &Cluster) -> Value {
     serde_json::from_str(&cli(standby, "standby status -o json")).expect("is JSON")
 }
 
 /// Waits until the standby has everything that the primary has committed.
-fn catch_up(primary: &Cluster, standby: &Cluster) {
+pub(crate) fn catch_up(primary: &Cluster, standby: &Cluster) {
     let written = primary.client().put("clock", "tick").expect("is written").version;
     eventually("the standby to catch up", || {
         let status = status(standby);

@@ -4,3 +4,4 @@ mod archives;
 mod earlier;
 mod releases;
 mod rolling_upgrade;
+mod standby;

@@ -28,11 +28,11 @@ const RETRY: Duration = Duration::from_millis(50);
 type Acknowledged = Mutex<BTreeSet<i64>>;
 
 /// A command line that runs the program that `link` points to, instead of the one that the harness names.
-fn through(link: &Path) -> Vec<String> {
+pub(super) fn through(link: &Path) -> Vec<String> {
     ["sh", "-c", "shift; exec \"$0\" \"$@\"", link.to_str().expect("is text")].map(str::to_owned).into()
 }
 
-fn point(link: &Path, program: &Path) {
+pub(super) fn point(link: &Path, program: &Path) {
     let next = link.with_extension("next");
     std::os::unix::fs::symlink(program, &next).expect("the folder is ours");
     std::fs::rename(next, link).expect("the folder is ours");
@@ -85,7 +85,7 @@ fn check_sql(addr: &str, acknowledged: &BTreeSet<i64>, tables: i64) {
 }
 
 /// The node programs of the previous release and of this one.
-fn programs() -> [PathBuf; 2] {
+pub(super) fn programs() -> [PathBuf; 2] {
     let previous =
         PathBuf::from(std::env::var_os(PREVIOUS).unwrap_or_else(|| panic!("{PREVIOUS} is not set")));
     [previous, chosen(env!("CARGO_BIN_EXE_trandb-node"))]
@@ -260,7 +260,7 @@ fn check_refused(cluster: &mut Cluster, link: &Path, previous: &Path) {
     drop(late);
 }
 
-fn stop_in_order(node: &mut Node) {
+pub(super) fn stop_in_order(node: &mut Node) {
     node.sigterm();
     assert_eq!(node.wait_exit(), Some(0), "{}", node.log());
 }
