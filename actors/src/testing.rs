@@ -92,6 +92,14 @@ impl SqlService for NoSql {
         Box::pin(async { Vec::new() })
     }
 
+    fn rewrite_rows(
+        &self,
+        _backend: Arc<dyn Backend>,
+        _copy: &trandb_backend::DatabaseCopy,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async { Err(Error::invalid("this node has no SQL")) })
+    }
+
     fn workload(&self, _is_under_pressure: bool) -> Bytes {
         Bytes::new()
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 use trandb_cluster::Error;
-use trandb_cluster::access::{Rules, UserId};
+use trandb_cluster::access::{Access, AclChange, Rules, UserId};
 
 /// The key of the catalog's version.
 pub const CATALOG_VERSION: &[u8] = b"version";
@@ -49,6 +49,7 @@ pub trait CatalogSnapshot: Any + Send + Sync {
     fn sequence_generations(&self) -> Vec<Bytes>;
 
     /// Copies a database's entries from the first name to the second, for the catalog `target` whose OID counter is `counter`.
+    /// `access` has the users and roles of the source and of the target.
     ///
     /// # Errors
     /// `not_found` if there is no such database, `invalid` for an invalid name.
@@ -57,6 +58,7 @@ pub trait CatalogSnapshot: Any + Send + Sync {
         entries: &BTreeMap<Bytes, Bytes>,
         names: (&str, &str),
         target: &dyn CatalogSnapshot,
+        access: [&Access; 2],
         counter: i64,
     ) -> Result<DatabaseCopy, Error>;
 }
@@ -93,8 +95,22 @@ pub struct SchemaChange {
 pub struct DatabaseCopy {
     /// The keys and values to write to the catalog's keyspace.
     pub entries: Vec<(Bytes, Bytes)>,
-    /// The old and the new name of each keyspace.
+    /// The old and the new name of each keyspace that is to be loaded.
     pub keyspaces: Vec<(String, String)>,
-    /// The new OID for each old one.
+    /// The same for those that start empty, and that [`rewrite_rows`](crate::SqlService::rewrite_rows) fills.
+    pub rewritten: Vec<(String, String)>,
+    /// The loaded keyspaces that are not needed after that.
+    pub temporary: Vec<String>,
+    /// The new OID for each old one, except those of roles.
     pub ids: BTreeMap<u32, u32>,
+    /// The number of new OIDs.
+    pub oids: u32,
+    /// The roles to create, which replace missing owners.
+    pub new_roles: Vec<String>,
+    /// The markers that tie the new records of roles to the cluster's users and roles.
+    pub markers: Vec<AclChange>,
+    /// The name and the marker of each role that the entries refer to.
+    pub roles: Vec<(String, u32)>,
+    /// The input of `rewrite_rows`.
+    pub plan: Arc<dyn Any + Send + Sync>,
 }

@@ -1,7 +1,7 @@
 //! The calls from the key-value node up into SQL.
 
 use crate::request::RequestContext;
-use crate::sql_catalog::CatalogSnapshot;
+use crate::sql_catalog::{CatalogSnapshot, DatabaseCopy};
 use crate::traits::Backend;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -35,6 +35,13 @@ pub trait SqlService: Send + Sync {
         backend: Arc<dyn Backend>,
         context: RequestContext,
     ) -> BoxFuture<'static, Vec<JobView>>;
+
+    /// Fills the keyspaces of a copied database whose rows contain OIDs. `backend` must be that of a job.
+    fn rewrite_rows(
+        &self,
+        backend: Arc<dyn Backend>,
+        copy: &DatabaseCopy,
+    ) -> BoxFuture<'static, Result<(), Error>>;
 
     /// This node's statements, encoded for another node's index advisor.
     fn workload(&self, is_under_pressure: bool) -> Bytes;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_backend::{CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER};
-use trandb_cluster::access::{Access, Acl, AclChange, Grantee};
+use trandb_cluster::access::{Access, AccessRequest, Acl, AclChange, Grantee};
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::keyspace::{KeyspaceRequest, NewKeyspace, SQL_CATALOG};
@@ -36,14 +36,21 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     let snapshot = run.context.sql.parse_catalog(&mut entries.iter())?;
 
     if run.database.keyspace(Some(SQL_CATALOG)).is_err() {
-        let create = &KeyspaceRequest::Make(definition.clone());
-        persist(|context| Box::pin(async move { run.database.keyspaces(create.clone(), &context).await }))
-            .await?;
+        change_keyspace(run, &KeyspaceRequest::Make(definition.clone())).await?;
     }
     let target = persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
-    let copy = |counter| snapshot.copy_database(&entries, (name, new_name), &*target, counter);
-    let oids = copy(0)?.ids.len() as i64;
-    let copy = copy(source.keep_oid_counter(allocate_oids(run, oids).await? - oids).await)?;
+    let own = run.context.system().access.clone();
+    let access = [&source.metadata.access, &own];
+    let copy = |counter| snapshot.copy_database(&entries, (name, new_name), &*target, access, counter);
+    let oids = i64::from(copy(0)?.oids);
+    // The new OIDs follow those of the source too, so that a stored OID of a dropped object names no object of the copy.
+    let used =
+        entries.get(OID_COUNTER).and_then(|counter| String::from_utf8_lossy(counter).parse::<i64>().ok());
+    let mut counter = allocate_oids(run, oids).await?;
+    if let Some(used) = used.filter(|used| counter - oids < *used) {
+        counter = allocate_oids(run, oids.max(used + oids - counter)).await?;
+    }
+    let copy = copy(counter - oids)?;
 
     let mut keyspaces = BTreeMap::new();
     for (old, new) in &copy.keyspaces {
@@ -54,12 +61,81 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     source.load(run, &loader).await?;
     loader.publish(None, None).await?;
 
-    let grants = &grants(&source.metadata.access, &run.context.system().access, &copy);
-    if !grants.is_empty() {
-        persist(|context| Box::pin(async move { run.database.change_acls(grants.clone(), &context).await }))
-            .await?;
+    create_roles(run, &copy).await?;
+    change_acls(run, &copy.markers).await?;
+    let grants = grants(&source.metadata.access, &run.context.system().access, &copy);
+    change_acls(run, &grants).await?;
+    if !copy.rewritten.is_empty() {
+        rewrite_rows(run, source, &copy).await?;
     }
     commit_catalog(run, new_name, &copy).await
+}
+
+async fn change_acls(run: &Run, changes: &[AclChange]) -> Result<(), Error> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    persist(|context| Box::pin(async move { run.database.change_acls(changes.to_vec(), &context).await }))
+        .await
+}
+
+/// Creates the roles that replace missing owners.
+async fn create_roles(run: &Run, copy: &DatabaseCopy) -> Result<(), Error> {
+    for name in &copy.new_roles {
+        let system = run.context.system();
+        if system.access.has_role(name) || system.access.users.contains_key(name) {
+            return Err(Error::invalid(format!("the role {name} already exists: run the restore again")));
+        }
+        let create = &AccessRequest::PutRole { name: name.clone(), grants: Vec::new(), was: None };
+        persist(|context| Box::pin(async move { run.database.access(create.clone(), &context).await }))
+            .await?;
+    }
+    Ok(())
+}
+
+/// Fills the keyspaces of the tables whose rows contain OIDs, and drops those that were loaded for them.
+async fn rewrite_rows(run: &Run, source: &Source, copy: &DatabaseCopy) -> Result<(), Error> {
+    run.phase("rewriting the rows that contain OIDs", 0);
+    for (old, new) in &copy.rewritten {
+        let definition = NewKeyspace { name: new.clone(), ..source.keyspace(old)?.1.clone() };
+        let made = change_keyspace(run, &KeyspaceRequest::Make(definition)).await;
+        // A request whose outcome was unknown may have created it.
+        made.or_else(|error| run.database.keyspace(Some(new.as_str())).map(drop).map_err(|_| error))?;
+    }
+    run.context.sql.rewrite_rows(Arc::new(run.database.clone()), copy).await?;
+
+    for name in &copy.temporary {
+        match change_keyspace(run, &KeyspaceRequest::Drop { name: name.clone() }).await {
+            Err(error) if error.code != ErrorCode::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+async fn change_keyspace(run: &Run, change: &KeyspaceRequest) -> Result<(), Error> {
+    persist(|context| Box::pin(async move { run.database.keyspaces(change.clone(), &context).await }))
+        .await
+        .map(drop)
+}
+
+/// Fails if a role or a keyspace of the copy was dropped during the restore.
+fn check_references(run: &Run, copy: &DatabaseCopy) -> Result<(), Error> {
+    let dropped =
+        |what: String| Error::invalid(format!("{what} was dropped during the restore: run it again"));
+    let system = run.context.system();
+    let Access { users, acls, .. } = &system.access;
+    for (name, marker) in &copy.roles {
+        let of_user = users.get(name).and_then(|user| acls.users.get(&user.id));
+        if !of_user.into_iter().chain(acls.roles.get(name)).any(|acl| acl.contains_key(marker)) {
+            return Err(dropped(format!("the role {name}")));
+        }
+    }
+    let mut names = copy.keyspaces.iter().chain(&copy.rewritten).map(|(_, name)| name);
+    match names.find(|name| !system.keyspaces.contains_key(*name) && !copy.temporary.contains(name)) {
+        Some(name) => Err(dropped(format!("the keyspace {name}"))),
+        None => Ok(()),
+    }
 }
 
 /// Returns the current catalog.
@@ -130,6 +206,7 @@ async fn try_commit(run: &Run, name: &str, copy: &DatabaseCopy) -> Result<(), Er
         return Ok(());
     }
     check_name_is_free(run, name).await?;
+    check_references(run, copy)?;
 
     let version = version.map_or(Ok(0), |version| String::from_utf8_lossy(&version).parse::<i64>());
     let version = version.map_err(|_| Error::internal("the catalog's version is not a number"))? + 1;

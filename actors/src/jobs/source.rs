@@ -84,7 +84,6 @@ impl Source {
             last,
             at,
             staged_by: run.attempt.number,
-            oid_counter: None,
             backup: 0,
             files: 0,
             ahead: BTreeSet::new(),
@@ -120,11 +119,6 @@ impl Source {
         found.map(|(id, keyspace)| (*id, keyspace)).ok_or_else(|| {
             Error::not_found(format!("the backup has no keyspace called {name} at {}", format_time(self.at)))
         })
-    }
-
-    /// The OID counter that an earlier attempt has used, or else this one. The loaded rows depend on it.
-    pub(super) async fn keep_oid_counter(&self, counter: i64) -> i64 {
-        *self.position.lock().await.checkpoint.oid_counter.get_or_insert(counter)
     }
 
     /// Creates hidden keyspaces for these keyspaces of the backup, or continues with those of an earlier attempt.

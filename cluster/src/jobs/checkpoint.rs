@@ -49,8 +49,6 @@ pub struct RestoreCheckpoint {
     pub at: Timestamp,
     /// The attempt that has created the staged keyspaces.
     pub staged_by: u32,
-    /// For a SQL database, the OID counter before its objects were numbered.
-    pub oid_counter: Option<i64>,
     /// The backups with lower numbers are loaded.
     pub backup: u64,
     /// So are this many of this backup's wanted files, counted from the first.

@@ -56,7 +56,7 @@ mod view;
 pub use analyze::sample_table;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
-pub use index::{ROWS_AT_ONCE, duplicate, fill_next};
+pub use index::{ROWS_AT_ONCE, duplicate, fill_next, write_entries};
 pub use overloads::Overloads;
 pub use renames::follow_renames;
 pub use statement::Fill;

@@ -4,6 +4,7 @@
 
 mod activity;
 pub mod connection;
+mod copied_rows;
 mod engine;
 mod job_list;
 mod jobs;

@@ -1,13 +1,16 @@
 //! Serves the calls of the key-value node.
 
+use crate::engine::SqlEngine;
 use crate::kv::sessions::Sessions;
 use crate::kv::{external, pushdown};
 use crate::options::SqlOptions;
-use crate::{activity, job_list};
+use crate::{activity, copied_rows, job_list};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_backend::{Activity, Backend, CatalogSnapshot, RequestContext, SessionRequest, SqlService};
+use trandb_backend::{
+    Activity, Backend, CatalogSnapshot, DatabaseCopy, RequestContext, SessionRequest, SqlService,
+};
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
 use trandb_cluster::jobs::JobView;
@@ -44,6 +47,15 @@ impl SqlService for Service {
         context: RequestContext,
     ) -> BoxFuture<'static, Vec<JobView>> {
         Box::pin(job_list::views(backend, self.sessions.of_node.clone(), self.options.clone(), context))
+    }
+
+    fn rewrite_rows(
+        &self,
+        backend: Arc<dyn Backend>,
+        copy: &DatabaseCopy,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let engine = SqlEngine::new(backend, self.sessions.clone(), self.options.clone());
+        Box::pin(copied_rows::rewrite(engine, copy.plan.clone()))
     }
 
     fn workload(&self, is_under_pressure: bool) -> Bytes {

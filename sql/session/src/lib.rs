@@ -17,6 +17,7 @@ mod channels;
 mod constraints;
 mod continuous;
 mod control;
+mod copied_rows;
 mod copy;
 mod cursors;
 mod data;

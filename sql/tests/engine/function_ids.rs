@@ -105,11 +105,3 @@ fn a_definition_that_is_shown_as_written_names_no_other_overload() {
     run(&mut session, "CREATE FUNCTION kind(int) RETURNS text RETURN 'int'").expect("is created");
     assert!(shown(&mut session, body).contains(" ON pg_function_"));
 }
-
-#[test]
-fn a_copied_definition_gets_the_new_oids_of_its_function_literals() {
-    let text = "f('20000'::regproc, '20000'::regprocedure, '20000', '20001'::regproc)";
-    let copied =
-        trandb_sql_planner::bind::function_ids::renumbered(text, |id| (id == 20_000).then_some(30_000));
-    assert_eq!(copied, "f('30000'::regproc, '30000'::regprocedure, '20000', '20001'::regproc)");
-}

@@ -153,7 +153,10 @@ fn a_restored_database_keeps_no_old_oid() {
 
     let entries = catalog_entries(&memory);
     let snapshot = CatalogSnapshot::parse(&entries).expect("is parsed");
-    let copy = snapshot.copy_database(&entries, ("trandb", "copy"), &snapshot, 1_000_000).expect("is copied");
+    let roles = trandb_sql::privileges::Roles::default();
+    let copy = snapshot
+        .copy_database(&entries, ("trandb", "copy"), &snapshot, [&roles; 2], 1_000_000)
+        .expect("is copied");
     let records = copy.entries.iter().filter(|(key, _)| key.starts_with(b"object/"));
     let records: Vec<String> = records
         .map(|(_, record)| format!("{:?}", rmp_serde::from_slice::<Object>(record).expect("is a record")))

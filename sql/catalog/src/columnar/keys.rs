@@ -102,6 +102,15 @@ impl BatchKey {
         [&prefix(chunk, &self.series)[..], &[SEPARATOR], &times, &random.to_be_bytes()].concat().into()
     }
 
+    /// The key of a batch with other hashes.
+    pub fn with_series(key: &[u8], series: &[SeriesHash]) -> Result<Bytes> {
+        let end = key.iter().position(|byte| *byte == SEPARATOR).ok_or_else(corrupt)?;
+        let mut new = key.get(..1 + SPAN_DIGITS).ok_or_else(corrupt)?.to_vec();
+        series.iter().for_each(|hash| new.extend(format!("{hash:0HASH_DIGITS$x}").bytes()));
+        new.extend(&key[end..]);
+        Ok(new.into())
+    }
+
     pub fn decode(key: &[u8]) -> Result<Self> {
         let end = key.iter().position(|byte| *byte == SEPARATOR).ok_or_else(corrupt)?;
         let hashes = key.get(1 + SPAN_DIGITS..end).ok_or_else(corrupt)?.chunks(HASH_DIGITS);

@@ -122,6 +122,16 @@ impl Directory {
         directory
     }
 
+    /// The roles of a cluster outside of any session. Without users, the bootstrap role has an empty name.
+    pub fn of_cluster(cluster: &Roles, catalog: &Catalog) -> Self {
+        Self::new(Arc::new(cluster.clone()), cluster.users.is_empty(), "", catalog)
+    }
+
+    /// All OIDs that name a role, including the earlier ones.
+    pub fn ids(&self) -> impl Iterator<Item = RoleId> {
+        self.names.keys().copied()
+    }
+
     fn add(&mut self, id: RoleId, name: &str) -> &mut Entry {
         self.names.insert(id, name.to_owned());
         let role = Role { name: name.to_owned(), ..Role::default() };

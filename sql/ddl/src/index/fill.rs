@@ -86,7 +86,11 @@ async fn entries_of(
     Ok(puts)
 }
 
-async fn write_entries(
+/// Writes entries of an index, which may be there already.
+///
+/// # Errors
+/// `23505` if a unique one belongs to another row.
+pub async fn write_entries(
     store: &mut dyn KvTransaction,
     puts: Vec<Put>,
     table: &Table,

@@ -6,7 +6,7 @@ mod automatic;
 mod fill;
 mod options;
 
-pub use fill::{ROWS_AT_ONCE, duplicate, fill_next};
+pub use fill::{ROWS_AT_ONCE, duplicate, fill_next, write_entries};
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 
 use super::Schema;

@@ -204,6 +204,7 @@ impl Exec<'_> {
             .environment
             .catalog
             .sequence(id)
+            .filter(|_| !self.environment.catalog.is_foreign(id))
             .cloned()
             .ok_or_else(|| SqlError::new(state::WRONG_OBJECT_TYPE, "the relation is not a sequence"))?;
         self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;

@@ -207,7 +207,7 @@ pub(super) const TABLES: &[Definition] = &[
         relminmxid: Oid = 0,
         relacl: ACL = catalog.object(class.id).map(|_| acl_value(class.id, environment)),
         reloptions: TEXTS = class.options(),
-        relpartbound: Text = class.table.and_then(|table| bound_text(table, catalog)),
+        relpartbound: Text = class.table.and_then(|table| bound_text(table, environment)),
     },
     computed! {
         2615 PG_CATALOG.pg_namespace(environment, catalog)

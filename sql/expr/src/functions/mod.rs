@@ -59,7 +59,10 @@ pub mod variables;
 mod wire;
 
 pub(crate) use cast::Cast;
-pub use cast::{CastKind, can_cast, cast, common_type, fit, has_constrained_members, with_object_names};
+pub use cast::{
+    CastKind, can_cast, cast, common_type, fit, has_constrained_members, with_names_in_path,
+    with_object_names,
+};
 pub use environment::{Environment, Introspection};
 pub use legacy::{is_legacy_name, is_version_7_name};
 pub(crate) use like::LikePattern;

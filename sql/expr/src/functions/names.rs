@@ -185,6 +185,16 @@ fn routine_with_signature(
 
 /// The name of the object of that number, with its schema where that is not looked through.
 pub fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> String {
+    name_in_path(number, ty, environment, environment.map_or(&[][..], |environment| &environment.path[..]))
+}
+
+/// The same for another search path.
+pub(super) fn name_in_path(
+    number: i64,
+    ty: Type,
+    environment: Option<&Environment>,
+    path: &[String],
+) -> String {
     let plain = || if number == 0 { "-".to_owned() } else { number.to_string() };
     match ty {
         Type::Regconfig => return text_search::configuration_name(number as u32).unwrap_or_else(plain),
@@ -192,8 +202,9 @@ pub fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> Stri
         _ => {}
     }
     let (Some(environment), Ok(id)) = (environment, u32::try_from(number)) else { return plain() };
-    let (catalog, path) = (&environment.catalog, &environment.path[..]);
+    let catalog = &environment.catalog;
     match ty {
+        _ if ty != Type::Regrole && catalog.is_foreign(id) => plain(),
         Type::Regclass => relation_name(id, catalog, path).unwrap_or_else(plain),
         Type::Regtype => catalog
             .declared_type(id)
@@ -214,7 +225,7 @@ pub fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> Stri
             let types = routine
                 .parameters
                 .iter()
-                .map(|(_, ty)| name_of((*ty).into(), Type::Regtype, Some(environment)));
+                .map(|(_, ty)| name_in_path((*ty).into(), Type::Regtype, Some(environment), path));
             format!(
                 "{}({})",
                 name_in(routine.schema, &routine.name, catalog, path),
@@ -260,6 +271,7 @@ pub fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option
         Some((table.schema, table.name.to_owned()))
     };
     let named = match catalog.object(id) {
+        Some(object) if matches!(object, Object::Access(_)) || catalog.is_foreign(id) => None,
         Some(object) => object.qualified_name(),
         None => of_system().or_else(of_index),
     };
@@ -313,9 +325,14 @@ fn spatial_type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[St
     }
 }
 
+/// An argument as an OID, unless it names an object of another database.
+pub(super) fn own_id(number: i64, catalog: &Catalog) -> Option<ObjectId> {
+    u32::try_from(number).ok().filter(|id| !catalog.is_foreign(*id))
+}
+
 /// The object of that number, if it can stand in `FROM`.
 pub(super) fn object(number: i64, environment: &Environment) -> Option<&Object> {
-    environment.catalog.object(u32::try_from(number).ok()?)
+    environment.catalog.object(own_id(number, &environment.catalog)?)
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 
 use super::rows::{self, Rows, RowsFunction, one};
 use super::text::quote_text;
-use super::{ANY, Environment, Function, f, local, stable, variadic};
+use super::{ANY, Environment, Function, f, local, stable, variadic, with_object_names};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, PartitionBound, RangeDatum, Table, partition_hash};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Oid, Regclass, Text};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Value, from_text, to_text};
 
 /// Takes a modulus and a key. Only the constraint of a hash partition calls it.
 pub static HASH_REMAINDER: Function = local(variadic("hash_remainder", &[Int8, ANY], Int8, |args, _| {
@@ -45,7 +45,7 @@ fn oid(id: ObjectId) -> Value {
 
 /// Returns the table that the first argument names, if it is partitioned or a partition.
 fn member<'a>(args: &[Value], catalog: &'a Catalog) -> Option<&'a Table> {
-    let table = catalog.table(args[0].as_int()?.try_into().ok()?)?;
+    let table = catalog.table(super::names::own_id(args[0].as_int()?, catalog)?)?;
     (table.is_partitioned() || table.is_partition()).then_some(table)
 }
 
@@ -88,28 +88,33 @@ fn literal(text: &str, ty: Type) -> String {
 }
 
 /// Returns the bound of a partition as SQL.
-pub fn bound_text(table: &Table, catalog: &Catalog) -> Option<String> {
-    let parent = catalog.table(table.partition_parent()?)?;
+pub fn bound_text(table: &Table, environment: &Environment) -> Option<String> {
+    let parent = environment.catalog.table(table.partition_parent()?)?;
+    let shown = |at: usize, text: &String| -> Result<String> {
+        match parent.partition_type(at) {
+            ty if ty.contains(&Type::is_catalog_name) => {
+                Ok(quote_text(&to_text(&with_object_names(&from_text(text, ty)?, ty, Some(environment)), ty)))
+            }
+            ty => Ok(literal(text, ty)),
+        }
+    };
     let datum = |datum| match datum {
         RangeDatum::Min => "MINVALUE".to_owned(),
         RangeDatum::Value(text) => text,
         RangeDatum::Max => "MAXVALUE".to_owned(),
     };
     let limit = |limit: Vec<RangeDatum>| limit.into_iter().map(datum).collect::<Vec<_>>().join(", ");
-    Some(
-        match table.bound.as_ref()?.try_map(|at, text| Ok(literal(text, parent.partition_type(at)))).ok()? {
-            PartitionBound::Default => "DEFAULT".to_owned(),
-            PartitionBound::List(values) => {
-                let values: Vec<&str> =
-                    values.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect();
-                format!("FOR VALUES IN ({})", values.join(", "))
-            }
-            PartitionBound::Range { from, to } => {
-                format!("FOR VALUES FROM ({}) TO ({})", limit(from), limit(to))
-            }
-            PartitionBound::Hash { modulus, remainder } => {
-                format!("FOR VALUES WITH (modulus {modulus}, remainder {remainder})")
-            }
-        },
-    )
+    Some(match table.bound.as_ref()?.try_map(shown).ok()? {
+        PartitionBound::Default => "DEFAULT".to_owned(),
+        PartitionBound::List(values) => {
+            let values: Vec<&str> = values.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect();
+            format!("FOR VALUES IN ({})", values.join(", "))
+        }
+        PartitionBound::Range { from, to } => {
+            format!("FOR VALUES FROM ({}) TO ({})", limit(from), limit(to))
+        }
+        PartitionBound::Hash { modulus, remainder } => {
+            format!("FOR VALUES WITH (modulus {modulus}, remainder {remainder})")
+        }
+    })
 }

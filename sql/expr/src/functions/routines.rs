@@ -71,7 +71,8 @@ fn describe(
     environment: &Environment,
     text: impl Fn(&Routine, &Environment) -> Option<String>,
 ) -> Result<Value> {
-    let routine = u32::try_from(int_at(args, 0)).ok().and_then(|id| environment.catalog.routine(id));
+    let routine = super::names::own_id(int_at(args, 0), &environment.catalog)
+        .and_then(|id| environment.catalog.routine(id));
     Ok(routine.and_then(|routine| text(routine, environment)).map_or(Value::Null, Value::text))
 }
 
@@ -195,7 +196,7 @@ fn create_statement(routine: &Routine, environment: &Environment) -> Option<Stri
 
 fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
     let Environment { catalog, path, .. } = environment;
-    let routine = u32::try_from(int_at(args, 0)).ok().and_then(|id| catalog.routine(id));
+    let routine = super::names::own_id(int_at(args, 0), catalog).and_then(|id| catalog.routine(id));
     Ok(Value::Bool(routine.is_none_or(|routine| {
         let name = trandb_sql_catalog::catalog::Name { schema: None, name: routine.name.clone() };
         catalog.routines(&name, path).iter().any(|visible| visible.id == routine.id)

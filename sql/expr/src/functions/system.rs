@@ -82,7 +82,8 @@ fn type_called(args: &[Value], environment: &Environment) -> Option<String> {
         .get(1)
         .and_then(Value::as_int)
         .map_or(Modifier::NONE, |modifier| Modifier(modifier.max(-1) as i32));
-    let ty = environment.catalog.declared_type(args[0].as_int()? as u32);
+    let id = args[0].as_int()? as u32;
+    let ty = environment.catalog.declared_type(id).filter(|_| !environment.catalog.is_foreign(id));
     let name = |(ty, domain): (Type, Modifier)| match ty {
         _ if domain.domain().is_some() => type_name(ty, domain, &environment.catalog, &environment.path),
         Type::Bit if args.get(1) == Some(&Value::Int(-1)) => "\"bit\"".to_owned(),
@@ -126,6 +127,9 @@ pub(super) fn yes(_: &[Value], _: &Environment) -> Result<Value> {
 
 /// Bytes of the values in a table or an index, in a table's indexes, or in both. It is an estimate from the last `ANALYZE`.
 fn size(args: &[Value], environment: &Environment, of_itself: bool, of_indexes: bool) -> Result<Value> {
+    if super::names::relation_name(int_at(args, 0) as u32, &environment.catalog, &[]).is_none() {
+        return Ok(Value::Null);
+    }
     let is_asked = |id: u32| i64::from(id) == int_at(args, 0);
     let mut bytes = 0;
     for table in environment.catalog.tables() {

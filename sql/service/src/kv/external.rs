@@ -9,7 +9,7 @@ use trandb_backend::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };
 use trandb_cluster::Error;
-use trandb_cluster::access::{Rules, UserId};
+use trandb_cluster::access::{Access, Acl, AclChange, Grantee, Rules, UserId};
 use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_sql::kv::catalog;
 use trandb_sql::privileges::Privileges;
@@ -98,11 +98,34 @@ impl CatalogSnapshot for Snapshot {
         entries: &BTreeMap<Bytes, Bytes>,
         names: (&str, &str),
         target: &dyn CatalogSnapshot,
+        access: [&Access; 2],
         counter: i64,
     ) -> Result<DatabaseCopy, Error> {
-        let copy =
-            self.0.copy_database(entries, names, &Self::downcast(target).0, counter).map_err(from_sql)?;
-        Ok(DatabaseCopy { entries: copy.entries, keyspaces: copy.keyspaces, ids: copy.ids })
+        let roles = access.map(|access| roles_of(access, None));
+        let copy = self.0.copy_database(entries, names, &Self::downcast(target).0, roles.each_ref(), counter);
+        let mut copy = copy.map_err(from_sql)?;
+
+        let marker = |role: &external::CopiedRole| AclChange {
+            grantee: match access[1].users.contains_key(&role.name) {
+                true => Grantee::User(role.name.clone()),
+                false => Grantee::Role(role.name.clone()),
+            },
+            grant: Acl::from([(role.id, Privileges::ROLE_MARKER.0)]),
+            revoke: Acl::new(),
+            converted: None,
+        };
+        Ok(DatabaseCopy {
+            entries: std::mem::take(&mut copy.entries),
+            keyspaces: std::mem::take(&mut copy.keyspaces),
+            rewritten: std::mem::take(&mut copy.rewritten),
+            temporary: copy.loaded_as.values().map(ToString::to_string).collect(),
+            ids: copy.ids.clone(),
+            oids: copy.oids,
+            new_roles: copy.roles.iter().filter(|role| role.is_new).map(|role| role.name.clone()).collect(),
+            markers: copy.roles.iter().filter(|role| role.has_new_record).map(marker).collect(),
+            roles: copy.roles.iter().map(|role| (role.name.clone(), role.id)).collect(),
+            plan: Arc::new(copy),
+        })
     }
 }
 

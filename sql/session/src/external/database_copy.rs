@@ -1,39 +1,47 @@
-//! Copies the catalog of one database under a new name. Every object gets a new OID. Rows contain none, so they are copied as they are.
+//! Copies the catalog of one database under a new name. Every object gets a new OID, in the order of the old ones.
 
 use super::CatalogSnapshot;
-use super::access_copy::AccessCopy;
+use super::access_copy::{AccessCopy, CopiedRole};
+use super::value_copy::stores_oids;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
-    Dependency, Dependent, FIRST_ID, Index, OBJECT_ID_END, Object, ObjectId, PUBLIC, ReplicaIdentity, Schema,
-    Table, Trigger, TypeKind, TypeReference, UserType,
+    Catalog, Dependency, Dependent, FIRST_ID, Index, OBJECT_ID_END, Object, ObjectId, PUBLIC,
+    ReplicaIdentity, RoleId, Schema, Table, Trigger, TypeKind, TypeReference, UserType,
 };
+use trandb_sql_catalog::privileges::Roles;
 use trandb_sql_exec::kv::catalog::{corrupt, key_of};
 use trandb_sql_exec::sequences;
-use trandb_sql_planner::bind::function_ids;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
 use trandb_sql_types::types::Modifier;
-
-/// Follows the OID of a sequence in the text of a default.
-const REGCLASS: &str = "::regclass";
 
 /// The catalog entries of a copied database.
 #[derive(Debug, Default)]
 pub struct DatabaseCopy {
     /// The keys and values to write to the catalog's keyspace.
     pub entries: Vec<(Bytes, Bytes)>,
-    /// The old and the new name of each keyspace.
+    /// The old and the new name of each keyspace that is to be loaded.
     pub keyspaces: Vec<(String, String)>,
-    /// The new OID for each old one.
+    /// The same for those that start empty, because the rows of their table contain OIDs and are rewritten.
+    pub rewritten: Vec<(String, String)>,
+    /// For those with rows or batches among them, the temporary keyspace that is loaded instead.
+    pub loaded_as: BTreeMap<Arc<str>, Arc<str>>,
+    /// The new OID for each old one, except those of roles.
     pub ids: BTreeMap<ObjectId, ObjectId>,
+    pub roles: Vec<CopiedRole>,
+    /// The number of new OIDs.
+    pub oids: u32,
+    pub(crate) name: String,
+    pub(crate) objects: Vec<Object>,
+    pub(super) role_values: BTreeMap<RoleId, RoleId>,
     first: ObjectId,
 }
 
 impl CatalogSnapshot {
-    /// Copies a database into `target`. `entries` are those that this snapshot was parsed from. The new OIDs follow the value `counter` of
-    /// [`OID_COUNTER`](super::OID_COUNTER); their number does not depend on it.
+    /// Copies a database into `target`. `entries` are those that this snapshot was parsed from, and `roles` those of both clusters. The new
+    /// OIDs follow the value `counter` of [`OID_COUNTER`](super::OID_COUNTER); their number does not depend on it.
     ///
     /// # Errors
     /// `3D000` if there is no such database, `22023` for an invalid name.
@@ -42,6 +50,7 @@ impl CatalogSnapshot {
         entries: &BTreeMap<Bytes, Bytes>,
         (name, new_name): (&str, &str),
         target: &Self,
+        roles: [&Roles; 2],
         counter: i64,
     ) -> Result<DatabaseCopy> {
         let catalog = self.database(name).ok_or_else(|| {
@@ -57,8 +66,36 @@ impl CatalogSnapshot {
         let first = first.ok_or_else(|| {
             SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects")
         })?;
-        let mut copy = DatabaseCopy { first: FIRST_ID + first + 1, ..DatabaseCopy::default() };
 
+        let key = catalog.find_database(name)?;
+        let numbered = |old_ids: Vec<ObjectId>| {
+            let mut copy = DatabaseCopy {
+                first: FIRST_ID + first + 1,
+                name: new_name.to_owned(),
+                ..DatabaseCopy::default()
+            };
+            old_ids.into_iter().for_each(|id| _ = copy.new_id(id));
+            let access = AccessCopy::new((&catalog, roles[0]), (&target.0, roles[1]), key);
+            copy.fill(&catalog, entries, access, key);
+            copy
+        };
+        // The first pass finds the old OIDs. Keeping their order keeps ranges and partition bounds valid.
+        let mut copy = numbered(numbered(Vec::new()).ids.into_keys().collect());
+        for object in &copy.objects {
+            copy.entries.push((key_of(object.id()), object.encode().map_err(corrupt)?.into()));
+        }
+        Ok(copy)
+    }
+}
+
+impl DatabaseCopy {
+    fn fill(
+        &mut self,
+        catalog: &Catalog,
+        entries: &BTreeMap<Bytes, Bytes>,
+        mut access: AccessCopy<'_>,
+        key: ObjectId,
+    ) {
         let mut objects: Vec<Object> =
             catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
         if catalog.database.is_none() && catalog.object(PUBLIC).is_none() {
@@ -68,35 +105,26 @@ impl CatalogSnapshot {
                 ..Schema::default()
             })));
         }
-        // Text refers to relations by number, and must find them numbered.
-        let indexes = catalog.tables().flat_map(|table| table.all_indexes()).map(|index| index.id);
-        objects.iter().map(Object::id).chain(indexes).for_each(|mut id| copy.map(&mut id));
-        let mut access = AccessCopy::new(&catalog, &target.0);
         for object in &mut objects {
-            access.object(object.id(), &mut copy);
+            access.object(object.id(), self);
             match object {
-                Object::Sequence(sequence) => copy.copy_counters(sequence.id, entries),
+                Object::Sequence(sequence) => self.copy_counters(sequence.id, entries),
                 Object::Table(table) => {
-                    let roles = Arc::make_mut(table)
-                        .security
-                        .policies
-                        .iter_mut()
-                        .flat_map(|policy| &mut policy.roles);
-                    roles.for_each(|role| *role = access.role(*role, &mut copy));
+                    let table = Arc::make_mut(table);
+                    access.policies(&mut table.security.policies, self);
+                    table.prune_dependencies();
                 }
                 _ => {}
             }
-            copy.renumber(object, new_name);
         }
-        objects.extend(access.finish(catalog.find_database(name)?, &mut copy));
-        for object in objects {
-            copy.entries.push((key_of(object.id()), object.encode().map_err(corrupt)?.into()));
-        }
-        Ok(copy)
-    }
-}
+        access.database(key, self);
+        let records = access.finish(self);
 
-impl DatabaseCopy {
+        objects.iter_mut().for_each(|object| self.renumber(object, catalog));
+        objects.extend(records);
+        self.objects = objects;
+    }
+
     /// Replaces an OID, unless it is built in. One that is derived from another, as for a row type, keeps its highest bits.
     pub(super) fn map(&mut self, id: &mut ObjectId) {
         let old = *id % OBJECT_ID_END;
@@ -125,8 +153,14 @@ impl DatabaseCopy {
     }
 
     pub(super) fn new_id(&mut self, old: ObjectId) -> ObjectId {
-        let next = self.first + self.ids.len() as ObjectId;
-        *self.ids.entry(old).or_insert(next)
+        let id = self.ids.get(&old).copied().unwrap_or_else(|| self.unused_id());
+        self.ids.insert(old, id);
+        id
+    }
+
+    pub(super) fn unused_id(&mut self) -> ObjectId {
+        self.oids += 1;
+        self.first + self.oids - 1
     }
 
     /// The keys of a sequence's counters contain its OID and theirs.
@@ -146,18 +180,6 @@ impl DatabaseCopy {
         id.to_string()
     }
 
-    fn map_expression(&self, text: &mut String) {
-        let parts = text.split_inclusive(REGCLASS).map(|part| {
-            let before = part.strip_suffix(REGCLASS).unwrap_or_default();
-            let head = before.trim_end_matches(|character: char| character.is_ascii_digit());
-            match before[head.len()..].parse().ok().and_then(|id| self.ids.get(&id)) {
-                Some(id) => format!("{head}{id}{REGCLASS}"),
-                None => part.to_owned(),
-            }
-        });
-        *text = function_ids::renumbered(&parts.collect::<String>(), |id| self.ids.get(&id).copied());
-    }
-
     fn map_dependencies(&mut self, dependencies: Option<&mut Vec<Dependency>>) {
         for Dependency { dependent, object, .. } in dependencies.into_iter().flatten() {
             self.map(object);
@@ -167,16 +189,23 @@ impl DatabaseCopy {
         }
     }
 
-    fn renumber(&mut self, object: &mut Object, database: &str) {
-        object.definitions_mut().into_iter().for_each(|(_, text)| self.map_expression(text));
+    fn renumber(&mut self, object: &mut Object, catalog: &Catalog) {
+        object.definitions_mut().into_iter().for_each(|(_, text)| self.map_definition(text, catalog));
         match object {
             Object::Access(_) => {}
             Object::Schema(schema) => {
                 let schema = Arc::make_mut(schema);
                 self.map_schema(&mut schema.id);
-                schema.database = Some(database.to_owned());
+                schema.database = Some(self.name.clone());
             }
-            Object::Table(table) => self.renumber_table(Arc::make_mut(table)),
+            Object::Table(table) => {
+                let table = Arc::make_mut(table);
+                self.map_table_values(table, catalog);
+                self.renumber_table(table);
+                if stores_oids(table) {
+                    self.plan_rewrite(table);
+                }
+            }
             Object::View(view) => {
                 let view = Arc::make_mut(view);
                 self.map_schema(&mut view.schema);
@@ -258,6 +287,20 @@ impl DatabaseCopy {
         }
         if let Some(held) = &mut table.holds {
             held.needs.iter_mut().for_each(|id| self.map(id));
+        }
+    }
+
+    /// Lets the keyspaces of a table start empty. Its rows and batches are loaded into temporary ones.
+    fn plan_rewrite(&mut self, table: &Table) {
+        for keyspace in table.all_indexes().map(|index| &index.keyspace).chain(table.batch_keyspace()) {
+            let Some(at) = self.keyspaces.iter().rposition(|(_, new)| **new == **keyspace) else { continue };
+            let (old, new) = self.keyspaces.remove(at);
+            if table.indexes.iter().all(|index| index.keyspace != *keyspace) {
+                let loaded = format!("sql-{}.{}", table.id, self.unused_id());
+                self.loaded_as.insert(keyspace.clone(), loaded.as_str().into());
+                self.keyspaces.push((old.clone(), loaded));
+            }
+            self.rewritten.push((old, new));
         }
     }
 

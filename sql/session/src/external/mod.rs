@@ -4,8 +4,10 @@ mod access_copy;
 mod database_copy;
 mod schema_change;
 mod table_rows;
+mod value_copy;
 mod version_gate;
 
+pub use access_copy::CopiedRole;
 pub use database_copy::DatabaseCopy;
 pub use schema_change::SchemaChange;
 pub use table_rows::TableRows;

@@ -171,12 +171,14 @@ fn refuse_arguments(call: &Call<'_>, names: &[&str]) -> Result<()> {
 
 fn hypertable(id: ObjectId, environment: &Environment) -> Result<Arc<Table>> {
     let Environment { catalog, path, .. } = environment;
-    catalog.table(id).filter(|table| table.hypertable.is_some()).cloned().ok_or_else(|| {
-        match relation_name(id, catalog, path) {
+    catalog
+        .table(id)
+        .filter(|table| table.hypertable.is_some() && !catalog.is_foreign(id))
+        .cloned()
+        .ok_or_else(|| match relation_name(id, catalog, path) {
             Some(name) => not_a_hypertable(&name),
             None => SqlError::new(state::UNDEFINED_TABLE, format!("relation with OID {id} does not exist")),
-        }
-    })
+        })
 }
 
 fn owned_hypertable(id: ObjectId, environment: &Environment) -> Result<Arc<Table>> {

@@ -42,9 +42,12 @@ impl Call<'_> {
         self.arg(name) == Value::Bool(true)
     }
 
-    /// A `regclass` or `oid` argument. Fails with `22004` if it is NULL.
+    /// A `regclass` or `oid` argument. Fails with `22004` if it is NULL, and with `42P01` if it belongs to another database.
     pub(crate) fn object(&self, name: &str) -> Result<ObjectId> {
         match self.arg(name) {
+            Value::Int(id) if self.session.cached_catalog().is_foreign(id as ObjectId) => {
+                Err(SqlError::new(state::UNDEFINED_TABLE, format!("relation with OID {id} does not exist")))
+            }
             Value::Int(id) => Ok(id as ObjectId),
             _ => Err(SqlError::new(state::NULL_VALUE_NOT_ALLOWED, format!("{name} cannot be NULL"))),
         }

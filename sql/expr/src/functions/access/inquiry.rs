@@ -59,6 +59,9 @@ impl<'a> Inquiry<'a> {
     /// None if there is no such object.
     fn held(&self, id: ObjectId, kind: AclKind) -> Option<Held> {
         let (rights, catalog) = (&self.rights, &self.environment.catalog);
+        if catalog.is_foreign(id) {
+            return None;
+        }
         let is_built_in = match kind {
             AclKind::Relation => catalog.system_tables().any(|table| table.id == id),
             AclKind::Function => id < FIRST_ID,
@@ -192,5 +195,6 @@ pub(super) fn has_role(args: &[Value], environment: &Environment) -> Result<Valu
 pub(super) fn is_row_security_active(args: &[Value], environment: &Environment) -> Result<Value> {
     let Environment { authority, catalog, .. } = environment;
     let table = catalog.table(object_id(&args[0], Type::Regclass, environment)?);
+    let table = table.filter(|table| !catalog.is_foreign(table.id));
     Ok(Value::Bool(table.is_some_and(|table| authority.is_subject_to_policies(table, catalog))))
 }

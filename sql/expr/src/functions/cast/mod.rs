@@ -188,17 +188,32 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
 
 /// Prepares a value for output: replaces each `regclass` and the like, also in arrays and records, by the object's name.
 pub fn with_object_names(value: &Value, ty: Type, environment: Option<&Environment>) -> Value {
+    with_names_in_path(
+        value,
+        ty,
+        environment,
+        environment.map_or(&[][..], |environment| &environment.path[..]),
+    )
+}
+
+/// The same for another search path.
+pub fn with_names_in_path(
+    value: &Value,
+    ty: Type,
+    environment: Option<&Environment>,
+    path: &[String],
+) -> Value {
+    let named = |value: &Value, ty: Type| with_names_in_path(value, ty, environment, path);
     match (value, ty) {
         _ if !ty.contains(&Type::is_catalog_name) => value.clone(),
-        (Value::Int(oid), _) => names::name_of(*oid, ty, environment).into(),
+        (Value::Int(oid), _) => names::name_in_path(*oid, ty, environment, path).into(),
         (Value::Array(array), Type::Array(element)) => {
-            let elements =
-                array.elements.iter().map(|value| with_object_names(value, *element, environment)).collect();
+            let elements = array.elements.iter().map(|value| named(value, *element)).collect();
             Array { dimensions: array.dimensions.clone(), elements }.into()
         }
-        (Value::Record(fields), _) => Value::Record(
-            typed_fields(fields, ty).map(|(value, ty)| with_object_names(value, ty, environment)).collect(),
-        ),
+        (Value::Record(fields), _) => {
+            Value::Record(typed_fields(fields, ty).map(|(value, ty)| named(value, ty)).collect())
+        }
         _ => value.clone(),
     }
 }

@@ -4,7 +4,7 @@ use super::classes::{
     CLASS, CONSTRAINT, DATABASE, EXTENSION, POLICY, ROLE, SCHEMA, TRIGGER, class_of, relation_of,
 };
 use super::constraints::Constraint;
-use crate::functions::names::likely_owners;
+use crate::functions::names::{likely_owners, own_id};
 use crate::functions::system::{DATABASE_ID, optional};
 use crate::functions::{Environment, int_at};
 use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Object, PUBLIC};
@@ -106,7 +106,7 @@ fn find(all: Vec<Comment>, args: &[Value], catalog: &Catalog) -> Result<Value> {
 
 pub(super) fn description(args: &[Value], environment: &Environment) -> Result<Value> {
     let catalog = &environment.catalog;
-    let id = int_at(args, 0) as u32;
+    let Some(id) = own_id(int_at(args, 0), &environment.catalog) else { return Ok(Value::Null) };
     let contains = |object: &&Object| {
         matches!(object, Object::Table(table) if table.all_indexes().any(|index| index.id == id))
             || Constraint::of(object).iter().any(|constraint| constraint.id == id)

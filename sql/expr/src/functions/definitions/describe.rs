@@ -21,6 +21,7 @@ pub(super) fn describe(args: &[Value], environment: &Environment) -> Result<Valu
     let part = |kind: &str, name: &str, owner| Some(format!("{kind} {name} on {}", relation(owner)?));
 
     optional(match class {
+        CLASS | TYPE | FUNCTION if catalog.is_foreign(id) => None,
         CLASS if column == 0 => relation(id),
         CLASS => catalog
             .column_names(id)

@@ -1,6 +1,7 @@
 //! `pg_get_partition_constraintdef`.
 
 use super::indexes::key_text;
+use crate::functions::names::own_id;
 use crate::functions::system::optional;
 use crate::functions::text::quote_text;
 use crate::functions::{Environment, int_at};
@@ -65,7 +66,8 @@ fn of_level(table: &Table, environment: &Environment) -> Option<String> {
 }
 
 pub(super) fn constraint(args: &[Value], environment: &Environment) -> Result<Value> {
-    let Some(table) = environment.catalog.table(int_at(args, 0) as u32) else { return Ok(Value::Null) };
+    let id = own_id(int_at(args, 0), &environment.catalog);
+    let Some(table) = id.and_then(|id| environment.catalog.table(id)) else { return Ok(Value::Null) };
     let levels = environment.catalog.ancestors(table).into_iter().rev().chain([table]);
     optional(
         levels.filter_map(|level| of_level(level, environment)).reduce(|all, next| all + " AND " + &next),

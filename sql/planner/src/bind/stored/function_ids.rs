@@ -29,7 +29,7 @@ pub(super) fn name_with_id(id: ObjectId, name: &str) -> String {
     format!("{PREFIX}{id}.{}", quote_name(name))
 }
 
-/// Returns the replacement for a literal that `rest` follows. It always has a cast, by which [`renumbered`] finds it.
+/// Returns the replacement for a literal that `rest` follows. It always has a cast, by which a copy of the database finds it.
 pub(super) fn literal_with_id(id: ObjectId, ty: Type, rest: &str) -> String {
     if rest.starts_with(CAST) { format!("'{id}'") } else { format!("'{id}'::{ty}") }
 }
@@ -67,14 +67,9 @@ fn replace(text: &str, name: impl Fn(ObjectId, &str) -> Option<String>) -> Strin
     edited(text, qualified_calls(text).into_iter().filter_map(edit).collect())
 }
 
-/// Gives the functions of a definition their OIDs in a copy of its database.
+/// Gives the calls of a definition their OIDs in a copy of its database.
 pub fn renumbered(text: &str, new_id: impl Fn(ObjectId) -> Option<ObjectId>) -> String {
-    let literal = |token: Token<'_>| {
-        let id = new_id(token.string()?.parse().ok()?)?;
-        text[token.range().end..].starts_with(CAST).then(|| (span_of(token.range()), format!("'{id}'")))
-    };
-    let text = edited(text, significant(text).filter_map(literal).collect());
-    replace(&text, |id, label| Some(name_with_id(new_id(id)?, label)))
+    replace(text, |id, label| Some(name_with_id(new_id(id)?, label)))
 }
 
 /// Names the functions of a definition by their schemas, so that its calls are resolved again.

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::extensions::extension_of;
 use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine};
-use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::{name_in, name_of, relation_name, type_name};
 use trandb_sql_expr::functions::text::{quote_name, quote_text};
+use trandb_sql_expr::functions::{Environment, with_names_in_path};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::parse::ast::{self, QualifiedName, Span, TypeName};
 use trandb_sql_types::types::Type;
@@ -34,7 +34,7 @@ struct Literal {
     span: Span,
     /// Shared with the bound constant, which identifies the literal when it gets its type.
     text: Arc<str>,
-    /// For each type that it was given: its text with a UTC offset, if that type is `timestamptz`.
+    /// For each type that it was given: its text with a UTC offset for `timestamptz`, or with schemas for `regclass` and the like.
     absolute: Vec<Option<String>>,
 }
 
@@ -158,7 +158,8 @@ impl Record {
 
     /// Returns the edits that make literals independent of the session.
     pub(super) fn absolute_times(&self) -> impl Iterator<Item = Edit> {
-        self.literals.iter().filter_map(|literal| {
+        let is_mention = |literal: &Literal| self.mentions.iter().any(|mention| mention.span == literal.span);
+        self.literals.iter().filter(move |literal| !is_mention(literal)).filter_map(|literal| {
             let (first, others) = literal.absolute.split_first()?;
             let absolute = first.as_ref().filter(|_| others.iter().all(|other| other == first))?;
             Some((literal.span, quote_text(absolute)))
@@ -292,10 +293,14 @@ impl Binder<'_> {
             return;
         }
         self.record(|record| {
+            // The name of an overloaded function would not lead back to it.
+            let is_name = ty.contains(&Type::is_catalog_name) && !ty.contains(&|ty| ty == Type::Regproc);
             if let Some(literal) = record.literals.iter_mut().rfind(|other| Arc::ptr_eq(&other.text, text)) {
-                literal
-                    .absolute
-                    .push(crate::bind::literals::depends_on_session(ty).then(|| to_text(value, ty)));
+                literal.absolute.push(if is_name {
+                    Some(to_text(&with_names_in_path(value, ty, Some(self.environment), &[]), ty))
+                } else {
+                    crate::bind::literals::depends_on_session(ty).then(|| to_text(value, ty))
+                });
                 if let (Type::Regproc | Type::Regprocedure, Value::Int(id)) = (ty, value)
                     && let Some(routine) = self.environment.catalog.routine(*id as ObjectId)
                     && !Routine::NATIVE_IDS.contains(&routine.id)
