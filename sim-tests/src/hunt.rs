@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
-const SCENARIOS: [(Planted, &str); 31] = [
+const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::VoteAfterRestart, "followers_restart_in_lease"),
     (Planted::ForgetInFlight, "followers_crash"),
     (Planted::LeaseWhenGivenAway, "leadership_transfer"),
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn scenarios_of_faults_exist() {
-        for (_, name) in SCENARIOS {
+        for &(_, name) in SCENARIOS {
             assert!(find(name).is_some(), "{name}");
         }
     }
