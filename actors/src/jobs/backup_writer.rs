@@ -127,7 +127,7 @@ impl<'a> Writer<'a> {
 
     async fn write_and_commit(&self) -> Result<Manifest, Error> {
         // After a failure the other readers finish the file that they are writing, so that it is known and can be deleted.
-        let readers: Vec<_> = (0..READERS).map(|_| self.read_or_stop()).collect();
+        let readers: Vec<_> = (0..self.run.context.streams(READERS)).map(|_| self.read_or_stop()).collect();
         join_all(readers).await.into_iter().collect::<Result<(), Error>>()?;
 
         let database = &self.run.database;

@@ -156,7 +156,7 @@ impl Source {
                     run.advance(file.bytes);
                     Ok::<_, Error>(())
                 });
-            loads.buffered(FILES_AT_ONCE).try_collect::<()>().await?;
+            loads.buffered(run.context.streams(FILES_AT_ONCE)).try_collect::<()>().await?;
             // An earlier attempt's late writes matter only once this one writes.
             if number >= start.backup {
                 loader.settle().await?;

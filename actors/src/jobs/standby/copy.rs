@@ -22,6 +22,9 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, wire};
 /// The pause before a resync starts again.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
 
+/// The interval at which the hold on the primary is renewed during a copy.
+const RENEW_INTERVAL: Duration = Duration::from_secs(3600);
+
 /// Partitions that are copied concurrently.
 const PARTITIONS_AT_ONCE: usize = 4;
 
@@ -108,7 +111,12 @@ impl Standby<'_> {
         self.run.phase("copying the primary", baseline.bytes);
         let copies = stream::iter(baseline.partitions.clone())
             .map(|id| self.copy_partition(&loader, id, &baseline, shifted.as_ref()));
-        copies.buffer_unordered(self.run.context.streams(PARTITIONS_AT_ONCE)).try_collect::<()>().await?;
+        let copies = copies.buffer_unordered(self.run.context.streams(PARTITIONS_AT_ONCE));
+        tokio::select! {
+            biased;
+            copied = copies.try_collect::<()>() => copied?,
+            () = self.renew_hold(&baseline) => {}
+        }
         // This fails if the hold was lost meanwhile, in which case a dropped keyspace may be missing from the copy.
         let changes = self.changes(&following, FeedPosition::after(baseline.at), baseline.origin);
         persist(|_| Box::pin(self.ask(changes.clone(), None))).await?;
@@ -126,6 +134,16 @@ impl Standby<'_> {
         });
         loader.write(versions.into_iter()).await?;
         Ok((loader, baseline, following))
+    }
+
+    /// Keeps the hold of a long copy from expiring. It never returns.
+    async fn renew_hold(&self, baseline: &Baseline) {
+        loop {
+            tokio::time::sleep(RENEW_INTERVAL).await;
+            let hold = ReplicationRequest::Hold(self.cluster, Some((baseline.at, baseline.journal_next)));
+            // The hold outlasts many failures.
+            let _ = self.ask(hold, None).await;
+        }
     }
 
     fn position_keyspace(&self) -> NewKeyspace {
