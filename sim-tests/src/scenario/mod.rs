@@ -24,7 +24,7 @@ mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
 pub mod rollback;
-mod scale;
+pub mod scale;
 mod slow_links;
 mod standby;
 mod storm;
