@@ -23,7 +23,7 @@ mod overlapping_address_changes;
 mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
-pub mod rollback;
+mod rollback;
 pub mod scale;
 mod slow_links;
 mod standby;
