@@ -1,6 +1,7 @@
 //! Backups and restores, through the command line.
 
 mod buckets;
+mod chains;
 mod credentials;
 mod damage;
 mod data_models;
@@ -10,8 +11,10 @@ mod jobs;
 mod mock_store;
 mod moments;
 mod outages;
+mod resuming;
 mod schedules;
 mod scopes;
+mod settings;
 mod small_nodes;
 
 use crate::harness::{Cluster, trandb};
