@@ -119,7 +119,7 @@ pub(super) struct Slot {
 /// Creates the keyspaces and tables, and returns their keys.
 pub(super) fn create_schema(sql: &mut postgres::Client, cli: impl Fn(&str)) -> Vec<Slot> {
     cli("keyspace create texts");
-    cli("keyspace create binary --keys bytes --placement range --compression zstd");
+    cli("keyspace create binary --keys bytes --placement range --compression lz4");
     let texts =
         ["a".to_owned(), "山西/ü".to_owned(), "k".repeat(1024)].map(|key| ("texts", key.into_bytes()));
     let binary = [vec![0], vec![0xff, 0xbf], vec![0xff; 16 << 10]].map(|key| ("binary", key));
