@@ -23,6 +23,7 @@ pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
-    FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod, SqlIdentity,
+    FaultInjection, KeyValue, MemoryReservation, Notifications, OpReply, Place, RemoteSql, Resources,
+    SignInMethod, SqlIdentity,
 };
 pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

@@ -4,8 +4,10 @@
 //! the limit, so queries have room on a full node, too.
 
 use super::memory::FILLED_PER_SECOND;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use trandb_backend::MemoryReservation;
 use trandb_cluster::Error;
 use trandb_runtime::memory::Meter;
 
@@ -15,11 +17,26 @@ pub(crate) struct Headroom {
     meter: Arc<dyn Meter>,
     /// The time of the last reading, and the bytes that were free then and have not been promised since.
     last: Mutex<(Duration, u64)>,
+    /// The sum of the reservations.
+    reserved: Arc<AtomicU64>,
 }
 
 impl Headroom {
     pub(crate) fn new(limit: Option<u64>, meter: Arc<dyn Meter>) -> Self {
-        Self { limit, meter, last: Mutex::default() }
+        Self { limit, meter, last: Mutex::default(), reserved: Arc::default() }
+    }
+
+    /// The meter cannot tell how much of a reservation is in use, so each counts in full. [`Self::check`] ignores them: their holders call it.
+    pub(crate) fn reserve(&self, bytes: u64, now: Duration) -> Result<MemoryReservation, Error> {
+        // Even an idle node uses some of its memory.
+        if let Some(limit) = self.limit.filter(|limit| bytes > limit - limit / 8) {
+            let [bytes, limit] = [bytes, limit].map(|bytes| bytes.div_ceil(1 << 20));
+            return Err(Error::too_large(format!(
+                "the request needs {bytes} MiB of memory, and memory.limit is {limit} MiB: send it in parts"
+            )));
+        }
+        let (reservation, total) = MemoryReservation::add_to(&self.reserved, bytes);
+        self.check(total, now).map(|()| reservation)
     }
 
     /// Whether so many more bytes fit below the limit.

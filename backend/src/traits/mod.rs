@@ -24,7 +24,7 @@ pub use fault_injection::FaultInjection;
 pub use key_value::{KeyValue, OpReply};
 pub use notifications::Notifications;
 pub use remote_sql::RemoteSql;
-pub use resources::Resources;
+pub use resources::{MemoryReservation, Resources};
 
 use std::sync::Arc;
 

@@ -1,7 +1,28 @@
 //! The memory and size limits of the node.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use trandb_cluster::Error;
 use trandb_cluster::txn::Bounds;
+
+/// Memory that is promised to a request until this is dropped.
+#[derive(Debug, Default)]
+pub struct MemoryReservation(Option<(Arc<AtomicU64>, u64)>);
+
+impl MemoryReservation {
+    /// Adds so many bytes to the node's total. Also returns the new total.
+    pub fn add_to(total: &Arc<AtomicU64>, bytes: u64) -> (Self, u64) {
+        (Self(Some((total.clone(), bytes))), total.fetch_add(bytes, Ordering::Relaxed) + bytes)
+    }
+}
+
+impl Drop for MemoryReservation {
+    fn drop(&mut self) {
+        if let Some((total, bytes)) = &self.0 {
+            total.fetch_sub(*bytes, Ordering::Relaxed);
+        }
+    }
+}
 
 /// The memory and size limits of the node.
 pub trait Resources {
@@ -10,6 +31,19 @@ pub trait Resources {
     /// # Errors
     /// `overloaded`, with the figures.
     fn check_memory(&self, bytes: u64) -> Result<(), Error>;
+
+    /// Reserves the memory that a request will take, beside the reservations of all others.
+    ///
+    /// # Errors
+    /// `overloaded` if it does not fit now, `too_large` if it never will.
+    fn reserve_memory(&self, bytes: u64) -> Result<MemoryReservation, Error> {
+        self.check_memory(bytes).map(|()| MemoryReservation::default())
+    }
+
+    /// Whether a restore is running. The catalog does not refer to the keyspaces of a restored database before its end.
+    fn is_restoring(&self) -> bool {
+        false
+    }
 
     /// The configured size limits of a transaction.
     fn transaction_bounds(&self) -> Bounds;

@@ -2,6 +2,8 @@
 
 use super::budget::Reservation;
 use super::call::Call;
+use super::quota::StreamKind;
+use super::sql::memory::request_bytes;
 use super::status::status;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::stream;
@@ -38,6 +40,11 @@ async fn receive(body: &mut Incoming, buffer: &mut BytesMut, call: &Call) -> Res
     let mut deadline = None;
     loop {
         if let Some(message) = split_message(buffer)? {
+            if matches!(call.stream.get(), Some((StreamKind::Session, _)))
+                && let Some(bytes) = request_bytes(&message[HEADER_BYTES..])
+            {
+                call.keep_decoded(call.client.shared.backend.reserve_memory(bytes)?);
+            }
             return Ok(Some(message));
         }
         let frame = if buffer.is_empty() {

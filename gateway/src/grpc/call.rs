@@ -18,7 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
-use trandb_backend::{Backend, LARGE_BYTES, Place, RequestContext, request_span, rules};
+use trandb_backend::{Backend, LARGE_BYTES, MemoryReservation, Place, RequestContext, request_span, rules};
 use trandb_cluster::access::{SignedIn, UserId};
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode};
@@ -101,6 +101,8 @@ pub(super) struct Call {
     pub(super) deadline: Option<Instant>,
     /// The request that is being received or processed.
     pub(super) received: Reservation,
+    /// The node's memory for the decoded values of a SQL request.
+    decoded: Mutex<MemoryReservation>,
     /// Responses that are not encoded yet.
     pub(super) unsent: Reservation,
     /// Unset for a unary call.
@@ -122,6 +124,7 @@ impl Call {
             trace: text("traceparent").and_then(parse_traceparent),
             deadline: timeout.transpose()?.and_then(|timeout| Instant::now().checked_add(timeout)),
             received: Reservation::default(),
+            decoded: Mutex::default(),
             unsent: Reservation::default(),
             stream: OnceLock::new(),
         })
@@ -195,6 +198,11 @@ impl Call {
             self.backend().check_memory(bytes as u64)?;
         }
         self.client.budget.reserve(bytes, &self.received)
+    }
+
+    /// Replaces the reservation for decoded values.
+    pub(super) fn keep_decoded(&self, reservation: MemoryReservation) {
+        *self.decoded.lock().unwrap_or_else(PoisonError::into_inner) = reservation;
     }
 
     pub(super) fn reserve_response(&self, message: &impl prost::Message) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 
 mod arguments;
 mod command;
+pub(super) mod memory;
 mod session;
 mod values;
 mod worker;

@@ -26,6 +26,7 @@ impl Failed {
             (state::INVALID_CATALOG_NAME, _) => Error::not_found(message),
             (_, Some("28")) => Error::unauthenticated(message),
             (state::UNIQUE_VIOLATION, _) => Error::unavailable(message),
+            (state::PROGRAM_LIMIT_EXCEEDED, _) => Error::too_large(message),
             (_, Some("22" | "23")) => Error::invalid(message),
             _ => Error::unavailable(message),
         };
@@ -80,17 +81,38 @@ impl Connection<'_> {
         params: &[Value],
         take: TakeRow<'_>,
     ) -> Result<(), Failed> {
+        self.run(text, params, take, true).await
+    }
+
+    /// Runs a statement in a transaction that the next one continues.
+    pub(super) async fn begin_with(&mut self, text: &str, params: &[Value]) -> Result<(), Failed> {
+        let result = self.run(text, params, &mut |_| Ok(()), false).await;
+        if result.is_err() {
+            let mut results = Results { take: &mut |_| Ok(()), failed: None, rows_since_yield: 0 };
+            let ended = self.0.sync(&mut results).await;
+            results.finish(ended)?;
+        }
+        result
+    }
+
+    async fn run(
+        &mut self,
+        text: &str,
+        params: &[Value],
+        take: TakeRow<'_>,
+        commits: bool,
+    ) -> Result<(), Failed> {
         let mut results = Results { take, failed: None, rows_since_yield: 0 };
         let parameters = params.iter().cloned().map(Parameter::Value).collect();
         let ended = match self.0.prepare(&mut results, "", text, &[]).await {
-            Ok(()) => self.0.run_unnamed(&mut results, parameters, true).await,
+            Ok(()) => self.0.run_unnamed(&mut results, parameters, commits).await,
             ended => ended,
         };
         results.finish(ended)
     }
 }
 
-type TakeRow<'a> = &'a mut (dyn FnMut(&[Value]) -> Result<(), Error> + Send);
+pub(super) type TakeRow<'a> = &'a mut (dyn FnMut(&[Value]) -> Result<(), Error> + Send);
 
 struct Results<'a> {
     take: TakeRow<'a>,

@@ -1,10 +1,13 @@
 //! Prometheus remote write 1.0 and remote read, on the tables of `schema.sql`. Each request is a SQL session of its user.
 
+mod batch;
 mod connection;
 mod matcher;
 mod messages;
 mod reading;
+mod selection;
 mod series;
+mod spans;
 #[cfg(test)]
 mod tests;
 mod writing;
@@ -19,14 +22,20 @@ use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use connection::{Connection, Failed};
 use futures_util::future::BoxFuture;
-use prost::Message;
 use std::sync::Arc;
-use trandb_cluster::Error;
+use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::{Backend, MemoryReservation};
+use trandb_cluster::{Error, ErrorCode};
 
 pub(super) const WRITE_PATH: &str = "/prometheus/write";
 
-/// The memory that a byte of a request takes at most once it is decoded.
+/// The memory that a byte of a read request takes at most once it is decoded.
 const DECODED_BYTES_PER_BYTE: usize = 48;
+
+/// How long a request waits for others to release their memory, and how often it looks.
+const MEMORY_WAIT: Duration = Duration::from_secs(5);
+const MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Prometheus repeats a write only after a 5xx status, and discards its samples after any other.
 pub(super) fn for_retry(failure: Failure) -> Failure {
@@ -54,32 +63,47 @@ fn check_format(request: &Request) -> Result<(), Failure> {
     Err(Failure::from(error).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE))
 }
 
-/// Opens the request's session, and decodes and handles its body in that session's task.
-async fn serve<M: Message + Default + 'static, T: Send + 'static>(
+async fn reserve(backend: &dyn Backend, bytes: usize) -> Result<MemoryReservation, Error> {
+    let until = Instant::now() + MEMORY_WAIT;
+    loop {
+        match backend.reserve_memory(bytes as u64) {
+            Err(error) if error.code == ErrorCode::Overloaded && Instant::now() < until => {}
+            result => return result,
+        }
+        tokio::time::sleep(MEMORY_PAUSE).await;
+    }
+}
+
+/// Opens the request's session, and decompresses and handles its body in that session's task.
+///
+/// `working_bytes` gives the memory that `handle` needs for a message of some size.
+async fn serve<T: Send + 'static>(
     http: &Arc<Http>,
     request: Request,
-    handle: impl for<'a> FnOnce(Connection<'a>, M) -> BoxFuture<'a, Result<T, Failed>> + Send + 'static,
+    working_bytes: fn(usize) -> usize,
+    handle: impl for<'a> FnOnce(Connection<'a>, Vec<u8>) -> BoxFuture<'a, Result<T, Failed>> + Send + 'static,
 ) -> Result<T, Failure> {
     let (query, caller) = (Query::parse(request.uri().query(), &["database"])?, Caller::of(&request));
     check_format(&request)?;
     let body = body::read(request.into_body(), Purpose::Batch, http).await?;
 
-    let shared = http.clone();
-    let result = caller.with_session(http, query.text("database")?, |session| {
-        Box::pin(async move { handle(Connection(session), decode(&shared, body)?).await })
+    let backend = http.backend.clone();
+    let result = caller.with_session(http, query.text("database")?, move |session| {
+        Box::pin(async move {
+            let bytes = messages::decompressed_bytes(&body.bytes)?;
+            let _reservation = reserve(&*backend, bytes + working_bytes(bytes)).await?;
+            let message = messages::decompress(&body.bytes)?;
+            drop(body);
+            handle(Connection(session), message).await
+        })
     });
     Ok(result.await?.map_err(|error| Failed::reported(&error))??)
 }
 
-fn decode<M: Message + Default>(http: &Http, body: body::Value) -> Result<M, Error> {
-    let bytes = messages::decompress(&body.bytes)?;
-    http.backend.check_memory((bytes.len() * DECODED_BYTES_PER_BYTE) as u64)?;
-    M::decode(&*bytes).map_err(|error| Error::invalid(error.to_string()))
-}
-
 pub(super) async fn write(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
-    serve(&http, request, |mut connection, message| {
-        Box::pin(async move { writing::Batch::new(message)?.store(&mut connection).await })
+    let backend = http.backend.clone();
+    serve(&http, request, writing::working_bytes, move |mut connection, message| {
+        Box::pin(async move { writing::store(&message, &mut connection, &*backend).await })
     })
     .await?;
     Ok(StatusCode::NO_CONTENT)
@@ -88,11 +112,18 @@ pub(super) async fn write(State(http): State<Arc<Http>>, request: Request) -> Re
 pub(super) async fn read(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let dot_matches_newline = !header_text(&request, header::USER_AGENT).starts_with("Prometheus/2.");
     let backend = http.backend.clone();
-    let response = serve(&http, request, move |connection, message| {
-        Box::pin(async move {
-            reading::Reader::new(connection, &*backend, dot_matches_newline).answer(message).await
-        })
-    })
+    let response = serve(
+        &http,
+        request,
+        |bytes| bytes * DECODED_BYTES_PER_BYTE,
+        move |connection, message| {
+            Box::pin(async move {
+                reading::Reader::new(connection, &*backend, dot_matches_newline)
+                    .answer(messages::decode(&message)?)
+                    .await
+            })
+        },
+    )
     .await?;
 
     let headers = [(header::CONTENT_TYPE, "application/x-protobuf"), (header::CONTENT_ENCODING, "snappy")];

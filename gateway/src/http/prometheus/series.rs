@@ -16,7 +16,7 @@ pub(super) const TIMES_MS: RangeInclusive<i64> = -62_135_596_800_000..=253_402_3
 const SQL_EPOCH_MS: i64 = 946_684_800_000;
 
 /// The series that one statement reads.
-const SERIES_AT_ONCE: usize = 500;
+pub(super) const SERIES_AT_ONCE: usize = 500;
 
 const SELECT_SAMPLES: &str = "SELECT series_id, time, value FROM prometheus.samples \
     WHERE series_id = ANY($1::uuid[]) AND time >= $2::timestamptz AND time < $3::timestamptz";

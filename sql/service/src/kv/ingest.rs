@@ -72,6 +72,10 @@ impl Source {
     }
 
     pub(super) async fn list_table_keyspaces(&self) -> Result<TableKeyspaces> {
+        // None of them is an orphan for certain.
+        if self.backend.is_restoring() {
+            return Ok(TableKeyspaces::default());
+        }
         let listed =
             self.ask(REQUEST_MAX, |context| self.backend.keyspaces(KeyspaceRequest::List, context)).await;
         let KeyspaceResponse::List(all) = listed.map_err(translated)? else {

@@ -20,6 +20,7 @@ const MISSING: RoleId = RoleId::MAX;
 /// A role that the records of a copy refer to.
 #[derive(Debug, Clone)]
 pub struct CopiedRole {
+    /// Its name in the target.
     pub name: String,
     /// The OID of its record. The cluster must have it as the role's marker when the copy is committed.
     pub id: RoleId,

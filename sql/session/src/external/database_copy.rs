@@ -30,6 +30,7 @@ pub struct DatabaseCopy {
     pub loaded_as: BTreeMap<Arc<str>, Arc<str>>,
     /// The new OID for each old one, except those of roles.
     pub ids: BTreeMap<ObjectId, ObjectId>,
+    /// The roles that its records refer to.
     pub roles: Vec<CopiedRole>,
     /// The number of new OIDs.
     pub oids: u32,
