@@ -3,7 +3,7 @@
 use super::mock_store::{Fault, MockStore};
 use super::outages::{node_with_s3_keys, wait_message};
 use super::{KEY, cli, file, listed, refused, single_node};
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Ports, eventually};
 use std::path::Path;
 
 fn manifests(directory: &Path) -> usize {
@@ -114,4 +114,30 @@ fn an_unmounted_directory_is_neither_created_nor_filled() {
 
     eventually("the directory to return", || std::fs::rename(&volume, &mount));
     wait_manifests(|| manifests(&mount), 1);
+}
+
+/// Each node has its own working directory, in which a link stands for the mount.
+#[test]
+#[ignore = "ci"]
+fn each_run_checks_that_its_directory_is_the_shared_one() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let volume = folder.path().join("volume");
+    std::fs::create_dir(&volume).expect("is created");
+    let mounts = ["a", "b", "c"].map(|node| folder.path().join(node).join("mount"));
+    let hosts = Ports::free(3).into_iter().zip(&mounts).map(|(ports, mount)| {
+        let home = mount.parent().expect("has a parent");
+        std::fs::create_dir(home).expect("is created");
+        std::os::unix::fs::symlink(&volume, mount).expect("is linked");
+        (ports, vec!["env".to_owned(), format!("--chdir={}", home.display())])
+    });
+    let cluster = Cluster::start_on(hosts.collect(), &["--partitions", "1"]);
+    cli(&cluster, "backup schedule /proc/self/cwd/mount --continuous=1s");
+    wait_manifests(|| manifests(&volume), 1);
+
+    for mount in &mounts {
+        std::fs::remove_file(mount).expect("is removed");
+        std::fs::create_dir(mount).expect("is created");
+    }
+    wait_message(&cluster, "schedule", "is not the same directory");
+    assert!(mounts.iter().all(|mount| manifests(mount) == 0));
 }
