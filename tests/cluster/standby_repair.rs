@@ -6,6 +6,8 @@ use crate::backups::{cli, entries, file, fill, listed, refused, single_node, try
 use crate::harness::{Cluster, Node, eventually};
 use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::connect;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 /// Waits until the standby has stopped with a message that contains `way_out`.
@@ -18,10 +20,13 @@ fn wait_stopped(standby: &Cluster, credentials: &str, way_out: &str) {
     });
 }
 
-fn wait_metric(standby: &Cluster, expected: f64) {
-    eventually("the metric", || match standby.nodes[0].metric("trandb_standby_stopped", &[]) {
-        value if value == expected => Ok(()),
-        value => Err(value),
+fn wait_metric(standby: &Cluster, expected: u8) {
+    let basic = format!("Basic {}", STANDARD.encode("ada:first"));
+    eventually("the metric", || {
+        let metrics = standby.nodes[0].http("GET", "/metrics", &[("authorization", &basic)], b"").text();
+        let sample =
+            metrics.lines().find(|line| line.starts_with("trandb_standby_stopped")).unwrap_or_default();
+        if sample.ends_with(&format!(" {expected}")) { Ok(()) } else { Err(sample.to_owned()) }
     });
 }
 
@@ -41,10 +46,14 @@ fn a_standby_takes_new_credentials_only_for_the_same_primary() {
         |user: &str, password: &str| format!("--primary-user {user} --primary-password-file {password}");
     cli(&standby, &format!("standby start {} --plaintext {}", primary.addrs(), as_user("copier", &first)));
 
+    cli(&primary, &format!("{ada} user alter copier --new-password-file {first}"));
+    cli(&primary, &format!("{ada} put earlier 1"));
+    eventually("a new sign-in", || try_cli(&standby.addrs(), &format!("{ada} get earlier")));
+
     cli(&primary, &format!("{ada} user alter copier --new-password-file {second}"));
     cli(&primary, &format!("{ada} put later 1"));
     wait_stopped(&standby, &ada, "trandb standby update");
-    wait_metric(&standby, 1.0);
+    wait_metric(&standby, 1);
 
     let update = |arguments: String| format!("{ada} standby update {arguments}");
     refused(&standby, &update(String::new()), "name the new addresses");
@@ -54,7 +63,7 @@ fn a_standby_takes_new_credentials_only_for_the_same_primary() {
     refused(&primary, &update(as_user("ada", &first)), "not a standby");
     cli(&standby, &update(as_user("copier", &second)));
     eventually("the write", || try_cli(&standby.addrs(), &format!("{ada} get later")));
-    wait_metric(&standby, 0.0);
+    wait_metric(&standby, 0);
 }
 
 #[test]

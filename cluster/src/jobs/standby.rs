@@ -15,7 +15,9 @@ pub const STOPPED: &str = "stopped: ";
 #[serde(default)]
 pub struct StandbyState {
     /// The primary's users at the standby's position in the journal. Journal entries are applied to these, so they fail only if the
-    /// histories differ. None until a standby that began without them has caught up.
+    /// histories differ. The roles are left out, because the standby's own equal them.
+    ///
+    /// None until a standby that began without them has caught up.
     pub primary_access: Option<Arc<Access>>,
     /// The primary that is being copied again.
     pub resync: Option<ClusterId>,

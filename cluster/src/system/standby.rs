@@ -7,7 +7,7 @@ use crate::ids::{ClusterId, Epoch};
 use crate::jobs::{JobSpec, JobState, Primary, Progress, STANDBY_PREFIX, staged_prefix};
 use crate::metadata::{Metadata, MetadataChange};
 use crate::version::ClusterVersion;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl SystemState {
@@ -95,6 +95,7 @@ impl SystemState {
         let Some(primary) = self.active_job(id)?.standby.primary_access.clone() else {
             return self.replay_access_unmirrored(epoch, id, change);
         };
+        let primary = Access { roles: self.access.roles.clone(), ..Access::clone(&primary) };
         let next = after(&primary, &change).map_err(|why| {
             format!("a change of the primary's users does not follow from the earlier ones: {why}")
         })?;
@@ -129,9 +130,10 @@ impl SystemState {
         primary: Access,
         change: MetadataChange,
     ) -> Result<(), Refusal> {
-        let primary = Arc::new(primary);
-        let previous = self.active_job(id)?.standby.primary_access.replace(primary.clone());
+        let previous = self.active_job(id)?.standby.primary_access.take();
         let next = self.access.mirroring(previous.as_deref(), &primary);
+        let stored = Access { roles: BTreeMap::new(), ..primary };
+        self.active_job(id)?.standby.primary_access = Some(Arc::new(stored));
         if next != self.access {
             let is_equivalent = after(&self.access, &change).is_ok_and(|changed| changed == next);
             self.record(if is_equivalent { change } else { MetadataChange::SetAccess(next.clone()) });

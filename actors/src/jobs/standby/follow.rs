@@ -1,7 +1,7 @@
 //! Applies the primary's changes in commit order.
 
 use super::catalog_version::{CATALOG_OFFSET, parse, shift};
-use super::stop::stop_message;
+use super::stop::{needs_new_client, stop_message};
 use super::{RETRY, Standby, unexpected};
 use crate::database::StandbyPosition;
 use crate::jobs::run::request;
@@ -27,7 +27,7 @@ const HOLD_INTERVAL: Duration = Duration::from_secs(10);
 const JOURNAL_HOLD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval at which a stopped standby tries again, in case the cause was removed at the primary.
-const STOPPED_RETRY: Duration = Duration::from_secs(1);
+const STOPPED_RETRY: Duration = Duration::from_secs(2);
 
 /// The interval at which a standby without its primary's users asks for them.
 const ADOPT_INTERVAL: Duration = Duration::from_secs(5);
@@ -41,12 +41,12 @@ impl Standby<'_> {
 
         let (mut node, mut held, mut adopt_at) =
             (None, (Instant::now(), self.journal_next()), Instant::now());
-        let mut was_stopped = false;
+        let (mut was_stopped, mut has_reconnected) = (false, false);
         loop {
             match self.advance(&mut node).await {
                 Ok((applied, _)) => {
                     self.run.phase("following the primary", 0);
-                    was_stopped = false;
+                    (was_stopped, has_reconnected) = (false, false);
                     self.move_hold(applied, &mut held).await;
                     if self.lacks_primary_access() && Instant::now() >= adopt_at {
                         adopt_at = Instant::now() + ADOPT_INTERVAL;
@@ -57,6 +57,13 @@ impl Standby<'_> {
                 }
                 Err(error) => {
                     tracing::debug!(%error, "the standby did not advance");
+                    if needs_new_client(&error) {
+                        self.reconnect();
+                        // Setting the same password again also ends a connection's sign-in.
+                        if !std::mem::replace(&mut has_reconnected, true) {
+                            continue;
+                        }
+                    }
                     let stop = stop_message(&error);
                     if let Some(reason) = stop.as_ref().filter(|_| !was_stopped) {
                         tracing::warn!(reason, "the standby has stopped");

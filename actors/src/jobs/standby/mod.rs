@@ -14,6 +14,7 @@ use super::run::{Run, request};
 use super::transaction::{Transaction, put};
 use crate::context::at_primary;
 use crate::database::{STANDBY_POSITION, StandbyPosition};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use trandb_client::Client;
 use trandb_cluster::feed::FeedPosition;
@@ -37,8 +38,8 @@ fn unexpected() -> Error {
 /// Runs until the standby is promoted. After the initial copy no failure ends it, because the cluster would become writable.
 pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Error> {
     let cluster = run.context.system().standby_id();
-    let client = run.context.primary_client(primary)?;
-    let standby = Standby { run, client, cluster, keyspace: standby_keyspace(cluster) };
+    let client = Mutex::new(run.context.primary_client(primary)?);
+    let standby = Standby { run, primary, client, cluster, keyspace: standby_keyspace(cluster) };
     if !run.job()?.is_published {
         Box::pin(standby.copy()).await?;
     }
@@ -47,7 +48,8 @@ pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Er
 
 struct Standby<'a> {
     run: &'a Run,
-    client: Client,
+    primary: &'a Primary,
+    client: Mutex<Client>,
     /// The ID by which the primary knows this standby. A recovery from a minority does not change it.
     cluster: ClusterId,
     /// The hidden keyspace with the position.
@@ -55,13 +57,24 @@ struct Standby<'a> {
 }
 
 impl Standby<'_> {
+    fn client(&self) -> Client {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the client. It never signs in again on an open connection, and never leaves the first cluster that it has reached.
+    fn reconnect(&self) {
+        if let Ok(client) = self.run.context.primary_client(self.primary) {
+            *self.client.lock().unwrap_or_else(PoisonError::into_inner) = client;
+        }
+    }
+
     async fn ask(
         &self,
         asked: ReplicationRequest,
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
         let has_origin = matches!(asked, ReplicationRequest::Changes { origin: Some(_), .. });
-        let response = match self.client.replicate(asked, node).await.map_err(at_primary)? {
+        let response = match self.client().replicate(asked, node).await.map_err(at_primary)? {
             ReplicationResponse::Verified(response) => *response,
             // The primary was rolled back to a release without timelines.
             _ if has_origin => {
@@ -76,7 +89,7 @@ impl Standby<'_> {
     }
 
     async fn reach(&self) -> Result<(), Error> {
-        self.client.with_timeout(REACH_MAX).ping().await.map_err(at_primary)
+        self.client().with_timeout(REACH_MAX).ping().await.map_err(at_primary)
     }
 
     fn version(&self) -> ClusterVersion {

@@ -11,6 +11,11 @@ fn is_other_cluster(error: &Error) -> bool {
     ["belongs to another cluster", "belongs to cluster"].iter().any(|text| error.message.contains(text))
 }
 
+/// Whether the error would repeat on the same connections after its cause is removed.
+pub(super) fn needs_new_client(error: &Error) -> bool {
+    error.code == ErrorCode::Unauthenticated || is_other_cluster(error)
+}
+
 /// The progress message of a standby that is stopped by this error. None if the error can pass by itself.
 pub(super) fn stop_message(error: &Error) -> Option<String> {
     let Error { code, message, .. } = error;

@@ -142,7 +142,7 @@ impl Standby<'_> {
         node: Option<NodeId>,
     ) -> Result<SwitchoverReply, Error> {
         let request = SwitchoverRequest { cluster: Some(self.following()?.primary), token, call };
-        let client = self.client.with_timeout(CALL_MAX);
+        let client = self.client().with_timeout(CALL_MAX);
         match client.replicate(ReplicationRequest::Switchover(Box::new(request)), node).await {
             Ok(ReplicationResponse::Switchover(reply)) => Ok(reply),
             Ok(_) => Err(unexpected()),
