@@ -172,7 +172,7 @@ fn timestamps_keep_to_the_clock_at_two_million_per_second() {
     let mut history = History::new(1);
     history.restart(1_000);
     for ms in (1_000..5_000).step_by(10) {
-        let last = (0..20).map(|_| history.issue(ms, 1_024)).last().expect("some");
+        let last = (0..20).map(|_| history.issue(ms, 1_024)).max().expect("some");
         assert!(last.millis() < ms + 10, "{} at {ms}", last.millis());
     }
 }

@@ -6,6 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use trandb_client::{Batch, ErrorCode};
+use trandb_cluster::Timestamp;
+use trandb_cluster::timeline::Tag;
 
 /// The exit code for a refusal.
 const DENIED: i32 = 77;
@@ -56,25 +58,25 @@ fn key_value_clients_cannot_damage_tables() {
 #[test]
 #[ignore = "ci"]
 fn key_value_clients_cannot_commit_a_transaction_of_sql() {
-    /// Bits of a timestamp below its milliseconds.
-    const COUNTER_BITS: u32 = 18;
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];
     let mut sql = sign_in(node, "ada");
     run(&mut sql, "CREATE TABLE t (k int PRIMARY KEY)");
-    let now_ms = || {
+    let now = || {
         let begun = node.http("POST", "/txn", &[], b"").json();
         let id = begun["id"].as_str().expect("an id");
         node.http("POST", &format!("/txn/{id}/abort"), &[], b"");
-        id.split('-').next().and_then(|begin| begin.parse::<u64>().ok()).expect("a timestamp") >> COUNTER_BITS
+        id.split('-').next().and_then(|begin| begin.parse::<Timestamp>().ok()).expect("a timestamp")
     };
 
     // The transaction's id is a timestamp between those of two others.
     eventually("the transaction is found", || {
         run(&mut sql, "ROLLBACK");
-        let first = now_ms();
+        let first = now();
+        let tag = Tag::of(first).expect("a tag");
         run(&mut sql, "BEGIN; INSERT INTO t VALUES (1); SELECT * FROM t");
-        let mut ids = (first..=now_ms()).flat_map(|ms| (0..4).map(move |count| ms << COUNTER_BITS | count));
+        let mut ids = (first.millis()..=now().millis())
+            .flat_map(|ms| (0..4).map(move |count| tag.align(Timestamp::from_millis(ms), 1).plus(count)));
         ids.find(|id| node.http("POST", &format!("/txn/{id}-1/commit"), &[], b"").status == 403).ok_or("none")
     });
     expect(&mut sql, &[("ROLLBACK", ""), ("SELECT count(*) FROM t", "0")]);
