@@ -77,7 +77,11 @@ fn a_revoke_ends_the_idle_feed_of_a_table() {
     let script = "REVOKE SELECT ON t FROM PUBLIC; INSERT INTO t VALUES (1);";
     cli(
         &cluster,
-        &format!("{admin} sql --file {}", file(&node.data_dir().with_file_name(""), "revoke.sql", script)),
+        &format!(
+            "{admin} sql --pg {} --file {}",
+            node.ports.postgres,
+            file(&node.data_dir().with_file_name(""), "revoke.sql", script)
+        ),
     );
     let (kind, data) = next_event(&mut feed);
     assert_eq!((kind.as_str(), data["code"].as_str()), ("error", Some("denied")));
