@@ -61,8 +61,7 @@ fn a_backup_after_any_damage_is_a_full_one_that_lists_and_restores() {
     let cases = names
         .into_iter()
         .flat_map(|name| [Harm::Remove, Harm::Truncate, Harm::Overwrite].map(|harm| (name, harm)));
-    // An increment checks only the sizes of data files.
-    for (nth, (name, harm)) in cases.filter(|case| !matches!(case, ("data", Harm::Overwrite))).enumerate() {
+    for (nth, (name, harm)) in cases.enumerate() {
         let directory = folder.path().join(nth.to_string());
         let url = directory.display().to_string();
         for value in ["one", "two", "three"] {

@@ -2,6 +2,8 @@
 
 use super::{cli, listed, refused, single_node};
 use crate::harness::Cluster;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 
 fn setting(cluster: &Cluster, name: &str) -> String {
     let settings = listed(cluster, "setting list");
@@ -48,9 +50,9 @@ fn a_restore_applies_the_settings_of_its_moment_only_if_asked() {
 #[ignore = "ci"]
 fn a_higher_compression_level_writes_smaller_files() {
     let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
-    let text: Vec<String> = (0..20_000u64)
-        .map(|number| format!("order {} of customer {}", number, number * number % 97))
-        .collect();
+    let (words, mut random) =
+        (["order", "of", "customer", "paid", "shipped", "to", "store"], StdRng::seed_from_u64(1));
+    let text: Vec<&str> = (0..10_000).map(|_| words[random.next_u32() as usize % words.len()]).collect();
     cluster.client().put("k", text.join("\n")).expect("is written");
     let url = |name: &str| folder.path().join(name).display().to_string();
     let bytes = |name: &str| {
@@ -58,12 +60,12 @@ fn a_higher_compression_level_writes_smaller_files() {
     };
 
     cli(&cluster, &format!("backup create {}", url("default")));
-    cli(&cluster, &format!("backup create {} --compression-level 19", url("high")));
-    assert!(bytes("high") < bytes("default"), "{} and {}", bytes("high"), bytes("default"));
+    cli(&cluster, &format!("backup create {} --compression-level 9", url("high")));
+    assert!(bytes("high") + 200 < bytes("default"), "{} and {}", bytes("high"), bytes("default"));
     cli(&cluster, &format!("backup verify {}", url("high")));
-    cli(&cluster, &format!("backup schedule {} --cron @daily --compression-level 19", url("scheduled")));
+    cli(&cluster, &format!("backup schedule {} --cron @daily --compression-level 9", url("scheduled")));
     super::outages::wait_message(&cluster, "schedule", "full backup 1");
-    assert!(bytes("scheduled").abs_diff(bytes("high")) < 100);
+    assert!(bytes("scheduled").abs_diff(bytes("high")) < 200);
 
     for level in ["0", "23", "-1", "best"] {
         refused(

@@ -1,10 +1,11 @@
 //! Checks the chain that an increment continues: all its manifests are intact, and all its data files exist with their sizes.
 //!
 //! The check compares two listings with the manifests. A node remembers the manifests that it has read, and reads one again only if the
-//! listing shows that it has changed, so a backup every ten seconds reads one manifest.
+//! listing shows that it has changed, so a backup every ten seconds reads one manifest. A data file is read only if it was modified
+//! after its manifest, which no backup does.
 
 use super::envelope::ALTERED;
-use super::listing::{DataId, data_name, parse_data_name};
+use super::listing::{DataId, Listed, data_name, parse_data_name};
 use super::repository::{Checked, MISSING};
 use super::{Damage, MANIFESTS_AT_ONCE, Repository};
 use futures_util::future::BoxFuture;
@@ -18,7 +19,9 @@ const DESTINATIONS_MAX: usize = 16;
 
 /// The part of a manifest that the check needs.
 struct Summary {
-    fingerprint: u64,
+    listed: Listed,
+    /// Its data files that were last modified up to this time are not read.
+    trusted_until_us: i64,
     since: Option<Timestamp>,
     upto: Timestamp,
     files: Vec<(DataId, u64)>,
@@ -59,7 +62,7 @@ impl Repository {
             let (numbers, listed) = (last.base..=last.number, self.list_manifests(last.base).await?);
             let mut chain = cache.take(self.url());
             chain.retain(|number, summary| {
-                numbers.contains(number) && listed.get(number) == Some(&summary.fingerprint)
+                numbers.contains(number) && listed.get(number) == Some(&summary.listed)
             });
 
             let unknown: Vec<u64> = numbers.filter(|number| !chain.contains_key(number)).collect();
@@ -69,8 +72,17 @@ impl Repository {
                         Ok(manifest) => manifest,
                         Err(damage) => return Ok(Err(damage)),
                     };
-                    let fingerprint = listed.get(&number).copied().unwrap_or_default();
-                    chain.insert(number, Summary { fingerprint, since, upto, files: sizes(&files) });
+                    let listed = listed.get(&number).copied().unwrap_or_default();
+                    chain.insert(
+                        number,
+                        Summary {
+                            listed,
+                            trusted_until_us: listed.modified_us,
+                            since,
+                            upto,
+                            files: sizes(&files),
+                        },
+                    );
                 }
             }
 
@@ -81,9 +93,29 @@ impl Repository {
                     false => Err(self.broken_chain(*number)),
                 }
             });
+            let checked =
+                if checked.is_ok() { self.check_modified(&mut chain, &data).await? } else { checked };
             cache.put(self.url(), chain);
             Ok(checked)
         })
+    }
+
+    /// Reads the data files that were modified after their manifest, or after they were last read.
+    async fn check_modified(&self, chain: &mut Chain, data: &BTreeMap<DataId, Listed>) -> Checked<()> {
+        for summary in chain.values_mut() {
+            let mut newest_us = summary.trusted_until_us;
+            for (file, _) in &summary.files {
+                let modified_us = data.get(file).map_or(0, |listed| listed.modified_us);
+                if modified_us > summary.trusted_until_us
+                    && let Err(damage) = self.read(&data_name(*file), None, |_| Ok(())).await?
+                {
+                    return Ok(Err(damage));
+                }
+                newest_us = newest_us.max(modified_us);
+            }
+            summary.trusted_until_us = newest_us;
+        }
+        Ok(Ok(()))
     }
 
     /// Checks that the data files of one backup exist with their sizes.
@@ -97,9 +129,9 @@ impl Repository {
         })
     }
 
-    fn check_sizes(&self, files: &[(DataId, u64)], listed: &BTreeMap<DataId, u64>) -> Result<(), Damage> {
+    fn check_sizes(&self, files: &[(DataId, u64)], listed: &BTreeMap<DataId, Listed>) -> Result<(), Damage> {
         files.iter().try_for_each(|(file, bytes)| match listed.get(file) {
-            Some(size) if size == bytes => Ok(()),
+            Some(found) if found.bytes == *bytes => Ok(()),
             Some(_) => Err(self.damage(&data_name(*file), ALTERED)),
             None => Err(self.damage(&data_name(*file), MISSING)),
         })

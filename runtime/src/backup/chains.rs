@@ -1,5 +1,6 @@
 //! Finds the backups that a moment needs.
 
+use super::listing::Listed;
 use super::repository::Checked;
 use super::{Damage, Repository};
 use crate::calendar::format_time;
@@ -36,7 +37,7 @@ impl Repository {
     /// The newest readable manifest of a listing, up to this number.
     pub(super) async fn last_readable(
         &self,
-        listed: &BTreeMap<u64, u64>,
+        listed: &BTreeMap<u64, Listed>,
         upto: u64,
     ) -> Result<Option<Manifest>, Error> {
         for (&number, _) in listed.range(..=upto).rev() {
@@ -50,7 +51,7 @@ impl Repository {
     /// A binary search that steps over unreadable manifests.
     pub(super) async fn neighbors(
         &self,
-        listed: &BTreeMap<u64, u64>,
+        listed: &BTreeMap<u64, Listed>,
         numbers: RangeInclusive<u64>,
         at: Timestamp,
     ) -> Result<Neighbors, Error> {

@@ -2,7 +2,6 @@
 
 use super::Repository;
 use futures_util::TryStreamExt;
-use object_store::ObjectMeta;
 use object_store::path::Path;
 use std::collections::BTreeMap;
 use trandb_cluster::Error;
@@ -16,6 +15,15 @@ const NUMBER_MAX: u64 = 1 << 62;
 
 /// A data file: the number of its backup, and an ID whose upper half identifies the run that wrote it.
 pub(super) type DataId = (u64, u64);
+
+/// A file as a listing shows it.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Listed {
+    pub(super) bytes: u64,
+    /// By the store's clock.
+    pub(super) modified_us: i64,
+    etag_hash: u64,
+}
 
 pub(super) fn manifest_name(number: u64) -> String {
     format!("{MANIFESTS}/{number:020}")
@@ -37,19 +45,14 @@ pub(super) fn parse_data_name(name: &str) -> Option<DataId> {
 }
 
 impl Repository {
-    /// The manifests from this number on, each with a fingerprint that changes when the file is rewritten.
-    pub(super) async fn list_manifests(&self, from: u64) -> Result<BTreeMap<u64, u64>, Error> {
-        let entry = |file: &ObjectMeta| {
-            let number = parse_manifest_name(file.location.as_ref())?;
-            Some((number, xxh3_64(format!("{:?}", (file.size, file.last_modified, &file.e_tag)).as_bytes())))
-        };
-        Ok(self.list(MANIFESTS, from, entry).await?.split_off(&from))
+    /// The manifests from this number on.
+    pub(super) async fn list_manifests(&self, from: u64) -> Result<BTreeMap<u64, Listed>, Error> {
+        Ok(self.list(MANIFESTS, from, parse_manifest_name).await?.split_off(&from))
     }
 
-    /// The data files of the backups from this number on, with their sizes.
-    pub(super) async fn list_data(&self, from: u64) -> Result<BTreeMap<DataId, u64>, Error> {
-        let entry = |file: &ObjectMeta| Some((parse_data_name(file.location.as_ref())?, file.size));
-        Ok(self.list(DATA, from, entry).await?.split_off(&(from, 0)))
+    /// The data files of the backups from this number on.
+    pub(super) async fn list_data(&self, from: u64) -> Result<BTreeMap<DataId, Listed>, Error> {
+        Ok(self.list(DATA, from, parse_data_name).await?.split_off(&(from, 0)))
     }
 
     /// The result may include files before `from`.
@@ -57,8 +60,8 @@ impl Repository {
         &self,
         folder: &str,
         from: u64,
-        entry: fn(&ObjectMeta) -> Option<(K, u64)>,
-    ) -> Result<BTreeMap<K, u64>, Error> {
+        parse: fn(&str) -> Option<K>,
+    ) -> Result<BTreeMap<K, Listed>, Error> {
         let prefix = Path::from(folder);
         let mut listing = match from {
             0 | 1 => self.store.list(Some(&prefix)),
@@ -70,7 +73,10 @@ impl Repository {
         let unlisted =
             |error: object_store::Error| self.file_error(folder, format!("cannot be listed: {error}"));
         while let Some(file) = listing.try_next().await.map_err(unlisted)? {
-            files.extend(entry(&file));
+            let etag_hash = xxh3_64(file.e_tag.unwrap_or_default().as_bytes());
+            let listed =
+                Listed { bytes: file.size, modified_us: file.last_modified.timestamp_micros(), etag_hash };
+            files.extend(parse(file.location.as_ref()).map(|key| (key, listed)));
         }
         Ok(files)
     }

@@ -5,7 +5,7 @@
 //! only a few manifests.
 
 use super::chains::Neighbors;
-use super::listing::{DataId, data_name, manifest_name, parse_data_name};
+use super::listing::{DataId, Listed, data_name, manifest_name, parse_data_name};
 use super::{Damage, MANIFESTS_AT_ONCE, OnRead, Repository, is_destination_full};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -83,7 +83,7 @@ impl Repository {
     /// The first number of the newest chain that verifies, or zero, and the first damage found in a newer one.
     async fn newest_verified(
         &self,
-        listed: &BTreeMap<u64, u64>,
+        listed: &BTreeMap<u64, Listed>,
         numbers: RangeInclusive<u64>,
         on_read: OnRead<'_>,
     ) -> Result<(u64, Option<Damage>), Error> {
@@ -103,8 +103,8 @@ impl Repository {
     /// Finds the files of the backups before `first`, except those of chains with an unreadable manifest.
     async fn expired(
         &self,
-        listed: &BTreeMap<u64, u64>,
-        data: &BTreeMap<DataId, u64>,
+        listed: &BTreeMap<u64, Listed>,
+        data: &BTreeMap<DataId, Listed>,
         first: u64,
     ) -> Result<Expired, Error> {
         let numbers: Vec<u64> = listed.range(..first).map(|(number, _)| *number).collect();
@@ -174,7 +174,7 @@ impl Repository {
     /// Deletes data files that the manifest with their number does not list. Their run has ended, or can no longer commit.
     async fn delete_abandoned(
         &self,
-        data: &BTreeMap<DataId, u64>,
+        data: &BTreeMap<DataId, Listed>,
         numbers: RangeInclusive<u64>,
     ) -> Result<(), Error> {
         for number in searched_backups(data, numbers) {
@@ -200,7 +200,7 @@ impl Repository {
     }
 }
 
-fn searched_backups(data: &BTreeMap<DataId, u64>, numbers: RangeInclusive<u64>) -> BTreeSet<u64> {
+fn searched_backups(data: &BTreeMap<DataId, Listed>, numbers: RangeInclusive<u64>) -> BTreeSet<u64> {
     let mut runs: Vec<(u64, u64)> = data
         .keys()
         .filter(|(number, _)| numbers.contains(number))

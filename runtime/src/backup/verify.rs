@@ -1,6 +1,6 @@
 //! Reads and checks every file of a range of backups.
 
-use super::listing::manifest_name;
+use super::listing::{Listed, manifest_name};
 use super::repository::MISSING;
 use super::{Damage, MANIFESTS_AT_ONCE, Repository};
 use futures_util::future::BoxFuture;
@@ -117,7 +117,9 @@ impl Repository {
     /// # Errors
     /// The store fails.
     pub fn bytes_from(&self, number: u64) -> BoxFuture<'_, Result<u64, Error>> {
-        Box::pin(async move { Ok(self.list_data(number).await?.values().sum::<u64>()) })
+        Box::pin(
+            async move { Ok(self.list_data(number).await?.values().map(|file| file.bytes).sum::<u64>()) },
+        )
     }
 
     /// The number of the newest backup that verifies.
@@ -140,7 +142,7 @@ impl Repository {
 
     pub(super) async fn verify_listed(
         &self,
-        listed: &BTreeMap<u64, u64>,
+        listed: &BTreeMap<u64, Listed>,
         numbers: RangeInclusive<u64>,
         stops_at_problem: bool,
         on_read: OnRead<'_>,
