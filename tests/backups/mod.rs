@@ -2,6 +2,7 @@
 
 mod buckets;
 mod chains;
+mod copies;
 mod credentials;
 mod damage;
 mod data_models;

@@ -13,7 +13,7 @@ import urllib.error
 import urllib.parse
 
 from harness import HTTP, PASSWORD, USER, Cluster, argument_parser, eventually, free_port, responds
-from remote_storage import check_protocol
+from remote_storage import check_protocol, check_small_node
 
 TEXTS = ["", "a", "ab", "A", "7", "٧", "é", "a b", "a\nb", "a.b", "a{b}", "[", "]", "&", "-", "<a", "it's \"\\"]
 PATTERNS = ["", "a", "a|b", "a|", ".*", ".+", "a.b", "(?s)a.b", "(?i)a", r"\d", r"\w+", r"[^\W\d]", r"a\sb", r"\b.", r"\Qa.b\E", "a{b}"]
@@ -108,6 +108,7 @@ def main():
     arguments = argument_parser(__doc__, ("quick", "full")).parse_args()
     is_full = arguments.mode == "full"
     expressions = EXPRESSIONS + HOST_EXPRESSIONS * is_full
+    check_small_node(arguments.node)
     with Cluster(arguments.node) as cluster:
         start = int(time.time())
         writer, reader = start_servers(cluster, is_full)

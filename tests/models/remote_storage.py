@@ -3,13 +3,23 @@
 import base64
 import random
 import struct
+import time as clock
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import HTTP, PASSWORD, USER
+from harness import HTTP, PASSWORD, USER, Cluster
 
 STALE_NAN = 0x7FF0000000000002
+DAY_MS = 86_400_000
+
+# The tables of release 1595379.
+TABLES_WITHOUT_SPANS = """
+CREATE TABLE prometheus.series (id uuid PRIMARY KEY, labels jsonb NOT NULL);
+CREATE INDEX series_labels ON prometheus.series USING gin (labels jsonb_path_ops);
+CREATE TABLE prometheus.samples (series_id uuid, time timestamptz, value float8 NOT NULL, PRIMARY KEY (series_id, time));
+SELECT create_hypertable('prometheus.samples', 'time', chunk_time_interval => interval '6 hours', create_default_indexes => false);
+ALTER TABLE prometheus.samples SET (timescaledb.compress, timescaledb.compress_segmentby = 'series_id')"""
 
 
 def varint(number):
@@ -38,6 +48,11 @@ def series(labels, samples, extra=b""):
 
 def query(kind, name, value):
     return field(1, field(1, -(1 << 63)) + field(2, (1 << 63) - 1) + field(3, field(1, kind) + field(2, name) + field(3, value)))
+
+
+def selection(first_ms, last_ms, **labels):
+    matchers = b"".join(field(3, field(2, name) + field(3, value)) for name, value in labels.items())
+    return field(1, field(1, first_ms) + field(2, last_ms) + matchers)
 
 
 def authorization(user=USER):
@@ -132,6 +147,78 @@ def check_privileges(storage):
     storage.expect(503, "write", write, user="scraper")
 
 
+def check_spans(cluster):
+    """Reads skip ended series, also in the tables of an earlier release, and retention lets them go."""
+    storage, now = Storage(cluster, "spans"), int(clock.time() * 1000)
+    then, sql = now - 30 * DAY_MS, storage.sql
+    sql.execute(f"CREATE USER keeper PASSWORD '{PASSWORD}'; CREATE USER agent PASSWORD '{PASSWORD}'; CREATE SCHEMA prometheus AUTHORIZATION keeper")
+    grants = "GRANT USAGE ON SCHEMA prometheus TO agent; GRANT SELECT, INSERT ON ALL TABLES IN SCHEMA prometheus TO agent"
+    sql.execute(f"SET ROLE keeper; {TABLES_WITHOUT_SPANS}; {grants}; RESET ROLE")
+
+    def pods(first_ms, last_ms, user=USER, **labels):
+        answer = storage.expect(200, "read", selection(first_ms, last_ms, **labels), user=user)
+        return [pod for pod in ("ended", "live", "late") if pod.encode() in answer]
+
+    def write(pod, time, user="agent", **labels):
+        storage.expect(204, "write", series({"__name__": "up", "job": "web", "pod": pod} | labels, [(time, 1)]), user=user)
+
+    # A user who cannot alter the tables uses them as they are.
+    ended = b"".join(series({"__name__": "up", "job": "web", "pod": "ended", "n": str(n)}, [(then, 1)]) for n in range(300))
+    storage.expect(204, "write", ended, user="agent")
+    write("live", now)
+    assert pods(now, now, user="agent", __name__="up") == ["live"]
+
+    assert pods(now, now, __name__="up") == ["live"]
+    while sql.execute("SELECT prometheus.measure_series()").fetchone()[0]:
+        pass
+    assert sql.execute("SELECT DISTINCT proowner::regrole::text FROM pg_proc WHERE proname ~ 'extend_series'").fetchall() == [("keeper",)]
+    assert pods(then, then, job="web", n="7") == ["ended"]
+
+    # A read that fetched these labels would fail.
+    sql.execute("""UPDATE prometheus.series SET labels = labels || '{"broken": 1}' WHERE labels ->> 'n' = '0'""")
+    storage.expect(400, "read", selection(then, now, __name__="up"))
+    for labels in {"__name__": "up"}, {"job": "web"}, {"__name__": "up", "job": "web"}:
+        assert pods(now - 300_000, now, **labels) == ["live"], labels
+
+    # Spans grow in both directions, also for samples from SQL.
+    write("live", now - 10 * DAY_MS)
+    write("ended", now - 5 * DAY_MS, n="1")
+    insert = "INSERT INTO prometheus.samples SELECT id, now() + interval '2 days', 1 FROM prometheus.series WHERE labels ->> 'n' = '2'"
+    sql.execute(f"SET ROLE agent; {insert}; RESET ROLE")
+    assert [pods(now + days * DAY_MS - 1000, now + (days + 1) * DAY_MS, job="web") for days in (-10, -5, 2)] == [["live"], ["ended"], ["ended"]]
+
+    sql.execute("SELECT drop_chunks('prometheus.samples', older_than => interval '20 days')")
+    with ThreadPoolExecutor() as pool:
+        answers = list(pool.map(lambda n: storage.post("write", snappy(series({"__name__": "up", "job": "web", "pod": "ended", "n": str(n)}, [(then, 2)]))), range(10, 16)))
+    assert {status for status, _ in answers} <= {204, 503}, answers
+    assert len(storage.stored("up")) >= 4 + sum(status == 204 for status, _ in answers)
+    assert sql.execute("SELECT count(*) FROM prometheus.samples WHERE series_id NOT IN (SELECT id FROM prometheus.series)").fetchone() == (0,)
+
+    sql.execute("SELECT drop_chunks('prometheus.samples', older_than => interval '20 days')")
+    for n in range(300):
+        write("late", now, n=str(n))
+        if sql.execute("SELECT count(*) FROM prometheus.series WHERE labels ->> 'pod' = 'ended'").fetchone() == (2,):
+            break
+    else:
+        raise AssertionError("the ended series stay")
+
+
+def check_small_node(program):
+    """Requests that take many times their size once they are decoded."""
+    with Cluster(program, size=1, environment={"TRANDB_MEMORY__LIMIT": "256MiB"}) as cluster:
+        storage = Storage(cluster, "small")
+        labels = {"__name__": "long", "id": "c" * 450}
+        storage.expect(204, "write", b"".join(series(labels | {"pod": str(at % 100)}, [(at, 1)]) for at in range(10_000)))
+        storage.expect(400, "write", series({"__name__": "one"}, [(at, 1) for at in range(25_000)] + [(0, 2)]))
+        assert [len(storage.stored(name)) for name in ("long", "one")] == [10_000, 25_000]
+
+        empty_labels = field(1, field(1, b"") * 1_500_000)
+        with ThreadPoolExecutor(8) as pool:
+            statuses = set(pool.map(lambda _: storage.post("write", snappy(empty_labels))[0], range(8)))
+        assert {400} <= statuses <= {400, 503, 507}, statuses
+        storage.expect(413, "read", field(1, b"") * 3_000_000)
+
+
 def fuzz(storage, count):
     generator = random.Random(1)
     messages = [("write", series({"a": "b"}, [(1, 1)])), ("read", query(2, "a", r"[^\d-é[:alpha:]]{1,2}\Q.\E\x41{"))]
@@ -149,3 +236,4 @@ def check_protocol(cluster, fuzzed):
     check_refusals(storage)
     check_privileges(storage)
     fuzz(storage, fuzzed)
+    check_spans(cluster)
