@@ -32,6 +32,7 @@ SCENARIOS = {
     "lost-majority": volumes.lost_majority,
     "scale": scaling.scale,
     "scale-guard": scaling.scale_guard,
+    "rollback-guard": scaling.rollback_guard,
     "plain-manifests": scaling.plain_manifests,
     "backup": integrations.backup,
     "monitoring": integrations.monitoring,

@@ -49,16 +49,25 @@ def scale_guard(release: Release) -> None:
     release.manual.run("Scale", 1)
     _check_size(release, 3)
 
-    # The second revision decommissions pods 3 and 4. Once there are more, a rollback to it must not touch these two either.
-    release.kubelet.held.add("trandb-5")
-    release.upgrade("--set=replicas=6", "--wait=hookOnly")
-    wait_for("four nodes", lambda: len(release.ready()) == 4)
-    refused(GUARD, run, "helm", "rollback", "trandb", "2")
-    assert "decommission" not in run("kubectl", "get", "jobs") and len(release.ready()) == 4
-
     # The annotation of the last scale-down does not permit another.
     run("kubectl", "scale", "statefulset/trandb", "--replicas=4")
     refused(GUARD, run, "kubectl", "patch", "statefulset/trandb", "-p", '{"spec": {"replicas": 3}}')
+
+
+def rollback_guard(release: Release) -> None:
+    release.install("--set=replicas=4")
+    release.upgrade("--set=replicas=3")
+
+    # The second revision decommissions only pod 3. Once there are more, a rollback to it must not touch that one either.
+    release.kubelet.held.add("trandb-4")
+    release.upgrade("--set=replicas=5", "--wait=hookOnly")
+    wait_for("four nodes", lambda: len(release.ready()) == 4)
+    refused(GUARD, run, "helm", "rollback", "trandb", "2")
+    assert "decommission" not in run("kubectl", "get", "jobs") and len(release.members()) == 4
+
+    release.upgrade("--set=replicas=4")
+    run("helm", "rollback", "trandb", "2", "--wait")
+    _check_size(release, 3)
 
 
 def plain_manifests(release: Release) -> None:
