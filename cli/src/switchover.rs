@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use trandb_client::{Client, Credentials, ErrorCode, Hidden};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobState};
-use trandb_cluster::switchover::{Awaited, PromotionRequest, Reverse};
+use trandb_cluster::switchover::{Awaited, PromotionRequest, Reverse, explain_old_release};
 
 /// How long a command waits. The cluster's own limits end a promotion earlier, unless the cluster itself is stuck.
 const WAIT_MAX: Duration = Duration::from_secs(360);
@@ -96,7 +96,10 @@ impl Switchover {
                 .ask("Make this standby the primary, and its primary a standby? Writes pause briefly.")?;
             (PromotionRequest::Switchover(token(), reverse), Awaited::Switchover)
         };
-        let response = job::patient(client, global).job(JobRequest::Promotion(request)).await?;
+        let response = job::patient(client, global)
+            .job(JobRequest::Promotion(request))
+            .await
+            .map_err(explain_old_release)?;
         wait(response, awaited, global, client).await
     }
 }

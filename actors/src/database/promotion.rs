@@ -4,7 +4,9 @@ use super::{Database, RequestContext};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use trandb_cluster::jobs::{JobCommand, JobResponse, JobSpec, JobState, JobView, Primary, Progress};
-use trandb_cluster::switchover::{Awaited, Goal, IN_DOUBT, PromotionRequest, Reverse, RoleCommand};
+use trandb_cluster::switchover::{
+    Awaited, Goal, IN_DOUBT, NEEDS_VERSION_8, PromotionRequest, Reverse, RoleCommand,
+};
 use trandb_cluster::system::SystemState;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, Timestamp};
@@ -93,9 +95,7 @@ impl Database {
                     self.until_heard(state.epoch, context).await;
                     standby.map(|(&id, job)| JobResponse::Job(job.view(id))).ok_or_else(not_a_standby)
                 }
-                _ => Err(Error::invalid(
-                    "a switchover needs cluster version 8 on both clusters: finalize the upgrade of this one",
-                )),
+                _ => Err(Error::invalid(NEEDS_VERSION_8)),
             };
         }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use trandb_cluster::jobs::{JobCommand, Primary};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::switchover::{
-    FenceState, RoleCommand, SwitchoverCall, SwitchoverReply, SwitchoverRequest,
+    FenceState, NEEDS_VERSION_8, RoleCommand, SwitchoverCall, SwitchoverReply, SwitchoverRequest,
 };
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
@@ -25,7 +25,7 @@ impl Database {
             return Err(Error::invalid("the address belongs to another cluster"));
         }
         if state.version() < ClusterVersion::V8 {
-            return Err(Error::invalid("its upgrade is not finalized"));
+            return Err(Error::invalid(NEEDS_VERSION_8));
         }
 
         let command = match call {

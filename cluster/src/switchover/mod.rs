@@ -21,7 +21,8 @@ mod request;
 pub use driver::{Step, Switchover};
 pub use fence::{Demoted, FENCE_MS, FENCED, Fence, FenceState, WriteFence};
 pub use request::{
-    Awaited, Demotion, PromotionRequest, Reverse, SwitchoverCall, SwitchoverReply, SwitchoverRequest,
+    Awaited, Demotion, NEEDS_VERSION_8, PromotionRequest, Reverse, SwitchoverCall, SwitchoverReply,
+    SwitchoverRequest, explain_old_release,
 };
 
 use crate::ids::{ClusterId, NodeId};

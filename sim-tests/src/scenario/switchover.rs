@@ -36,6 +36,9 @@ const PREFIX: &str = "switch/";
 const ROUNDS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// How long a fault lasts: from less than an election to more than a request's timeout, and more than the fence.
+const DURATIONS_MS: [u64; 5] = [2_500, 300, 7_000, 1_200, FENCE_MS + 2_000];
+
 /// Gives the script time to inject its fault.
 const LINGER: Happens = Happens::Slow(Duration::from_millis(40));
 
@@ -180,12 +183,13 @@ impl Run {
         }
     }
 
-    /// Consecutive seeds go through all pairs of a step and a fault.
+    /// Any 27 consecutive seeds go through all pairs of a step and a fault.
     async fn operate(&self, mut sides: Sides, seed: usize) -> turmoil::Result<Sides> {
         for round in 0..ROUNDS {
             let pair = seed.wrapping_mul(ROUNDS).wrapping_add(round);
             let step = SWITCHOVER_STEPS[pair % SWITCHOVER_STEPS.len()];
             let fault = FAULTS[pair / SWITCHOVER_STEPS.len() % FAULTS.len()];
+            let lasts = Duration::from_millis(DURATIONS_MS[pair % DURATIONS_MS.len()]);
             sleep(Duration::from_millis(self.draw(200..700) as u64)).await;
             tracing::info!(step, ?fault, "switchover");
 
@@ -201,7 +205,7 @@ impl Run {
                 () = reached => {}
                 () = self.complete(&sides) => return Err(format!("the switchover skipped {step}").into()),
             }
-            self.inject(fault, &sides, &job).await;
+            self.inject(fault, lasts, &sides, &job).await;
             self.complete(&sides).await;
 
             sides = Sides { primary: sides.standby, standby: sides.primary };
@@ -245,9 +249,8 @@ impl Run {
         false
     }
 
-    async fn inject(&self, fault: Fault, sides: &Sides, job: &JobView) {
+    async fn inject(&self, fault: Fault, lasts: Duration, sides: &Sides, job: &JobView) {
         let (cluster, Sides { primary, standby }) = (&self.cluster, sides.clone());
-        let lasts = Duration::from_millis([300, 2_500, 7_000, 7_000, FENCE_MS + 2_000][self.draw(0..5)]);
         let crashed: Vec<usize> = match fault {
             Fault::CrashStandby => standby.collect(),
             Fault::CrashPrimary => primary.collect(),

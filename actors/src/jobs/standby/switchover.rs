@@ -16,9 +16,9 @@ use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::switchover::{
     Demotion, FenceState, IN_DOUBT, Promotion, RoleCommand, Step, Switchover, SwitchoverCall,
-    SwitchoverReply, SwitchoverRequest,
+    SwitchoverReply, SwitchoverRequest, explain_old_release,
 };
-use trandb_cluster::{Error, ErrorCode, NodeId};
+use trandb_cluster::{Error, NodeId};
 use trandb_runtime::fault::linger;
 
 /// How long the other cluster may take to answer. It includes the primary's check of the reverse connection.
@@ -153,13 +153,7 @@ impl Standby<'_> {
     /// Asks each node of the primary that this one can reach, because each needs the TLS directory and a route to this cluster.
     async fn check_primary(&self, token: u128, reverse: &Primary) -> Result<SwitchoverReply, Error> {
         let check = |node| self.call(token, SwitchoverCall::Check(self.cluster, reverse.clone()), node);
-        let reply = check(None).await.map_err(|error| match error.code {
-            ErrorCode::Invalid => Error::invalid(format!(
-                "a switchover needs this standby's primary, at cluster version 8 ({})",
-                error.message
-            )),
-            _ => error,
-        })?;
+        let reply = check(None).await.map_err(explain_old_release)?;
 
         let others: Vec<_> = reply.others.iter().map(|node| check(Some(*node))).collect();
         let refusal = join_all(others).await.into_iter().filter_map(Result::err).find(|it| !is_transient(it));
