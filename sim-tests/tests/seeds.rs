@@ -174,6 +174,7 @@ fn named_scenarios_hold() {
         "broken_link",
         "slow_links",
         "standby",
+        "switchover",
         "rollback",
         "elastic",
         "scale",
