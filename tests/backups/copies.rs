@@ -107,7 +107,7 @@ fn stored_oids_name_the_restored_objects() {
             ("SELECT class FROM listed_a", "a"),
             ("INSERT INTO listed VALUES ('a') RETURNING tableoid::regclass", "listed_a"),
             (
-                "SELECT count(*) FROM hashed WHERE satisfies_hash_partition('hashed'::regclass, 2, right(tableoid::regclass::text, 1)::int, number(class))",
+                "INSERT INTO hashed SELECT * FROM hashed; SELECT count(DISTINCT (class, tableoid)) FROM hashed",
                 "8",
             ),
             ("SELECT count(*) FROM events WHERE class = 'a'::regclass", "601"),

@@ -293,7 +293,8 @@ impl DatabaseCopy {
 
     /// Lets the keyspaces of a table start empty. Its rows and batches are loaded into temporary ones.
     fn plan_rewrite(&mut self, table: &Table) {
-        for keyspace in table.all_indexes().map(|index| &index.keyspace).chain(table.batch_keyspace()) {
+        let indexes = std::iter::once(&table.rows).chain(&table.indexes);
+        for keyspace in indexes.map(|index| &index.keyspace).chain(table.batch_keyspace()) {
             let Some(at) = self.keyspaces.iter().rposition(|(_, new)| **new == **keyspace) else { continue };
             let (old, new) = self.keyspaces.remove(at);
             if table.indexes.iter().all(|index| index.keyspace != *keyspace) {

@@ -4,6 +4,7 @@ use super::Printer;
 use super::layout::{Doc, text};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::names::name_of;
+use trandb_sql_expr::functions::with_object_names;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::{Modifier, Type};
@@ -137,6 +138,9 @@ impl Printer<'_> {
             Value::Bool(value) => return (value.to_string(), true),
             Value::Int(number) if ty.is_object_number() && ty != Type::Oid => {
                 name_of(*number, ty, Some(self.binder.environment))
+            }
+            _ if ty.contains(&Type::is_catalog_name) => {
+                to_text(&with_object_names(value, ty, Some(self.binder.environment)), ty)
             }
             _ => to_text(value, if ty == Type::Unknown { Type::Text } else { ty }),
         };
