@@ -5,7 +5,7 @@
 //! a file that no manifest lists.
 
 use super::run::{Run, persist};
-use crate::database::partitions_since;
+use crate::database::{RequestContext, partitions_since};
 use futures_util::future::join_all;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -20,6 +20,9 @@ use trandb_runtime::backup::{Repository, is_destination_full};
 
 /// Partitions that are read concurrently. Each reader fills one file at a time.
 const READERS: usize = 3;
+
+/// How long one page may take. A repeated request would read it again, beside the read that is still running.
+const PAGE_MAX: Duration = Duration::from_secs(60);
 
 /// The size of a data file before compression.
 const FILE_BYTES: usize = 4 << 20;
@@ -167,7 +170,8 @@ impl<'a> Writer<'a> {
                     return Ok(());
                 }
                 let (from, began) = (&start, Instant::now());
-                let page = persist(|context| {
+                let page = persist(|_| {
+                    let context = RequestContext::until(Instant::now() + PAGE_MAX);
                     Box::pin(async move {
                         database.partition_page(partition, from.clone(), window, &context).await
                     })

@@ -63,10 +63,7 @@ impl Partition {
         for job in small.chunks(LOADS_PER_JOB).chain(large.chunks(1)).map(<[_]>::to_vec) {
             let (runs, turns, seat) = (runs.clone(), self.context.turns.clone(), self.seat.clone());
             let (id, node) = (self.id, self.context.node);
-            // No client waits for the snapshot of a backup or a copy.
-            let is_bulk = matches!(&*job[0].1, Load::History { scan, .. } if scan.since.is_none());
-            let pool = if is_bulk { &self.context.runs.background } else { &self.context.runs.readers };
-            pool.submit(move || {
+            self.context.runs.readers.submit(move || {
                 let results: Vec<_> = job.iter().map(|(number, load)| (*number, load.read(&runs))).collect();
                 for (number, result) in results {
                     let result = result.map_err(|error| {
