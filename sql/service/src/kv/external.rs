@@ -1,6 +1,6 @@
 //! SQL's catalog for change feeds and restores, with the cluster's errors and users.
 
-use super::roles::{authority_of, roles_of, unix_ms};
+use super::roles::{DEFAULT_USER, authority_of, roles_of, unix_ms};
 use bytes::Bytes;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -72,7 +72,12 @@ impl CatalogSnapshot for Snapshot {
         user: Option<UserId>,
     ) -> Result<Box<dyn TableRows>, Error> {
         let table = self.table(table)?;
-        let readable = Self::downcast(current).0.authorize(table, authority_of(rules, user));
+        let mut authority = Arc::new(authority_of(rules, user));
+        if rules.are_open() {
+            // Without users, the session's name is that of the bootstrap role.
+            authority = authority.for_session(DEFAULT_USER, DEFAULT_USER, DEFAULT_USER);
+        }
+        let readable = Self::downcast(current).0.authorize(table, authority);
         Ok(Box::new(Rows(readable.map_err(from_sql)?)))
     }
 

@@ -86,7 +86,7 @@ impl CatalogSnapshot {
     ///
     /// # Errors
     /// `42501`, or `42P01` if the table was dropped.
-    pub fn authorize(&self, mut rows: TableRows, authority: Authority) -> Result<TableRows> {
+    pub fn authorize(&self, mut rows: TableRows, authority: Arc<Authority>) -> Result<TableRows> {
         let present = self.0.table(rows.table.id).and_then(|table| {
             let database = match self.0.object(table.schema) {
                 Some(Object::Schema(schema)) => schema.database.as_deref(),
@@ -119,7 +119,7 @@ impl CatalogSnapshot {
         if rows.table.columns.iter().any(|column| column.ty().contains(&Type::is_catalog_name)) {
             rows.names = Some(Box::new(Environment {
                 catalog: rows.catalog.clone(),
-                authority: Arc::new(authority),
+                authority,
                 path: search_path().into(),
                 ..Environment::of_times((0, 0))
             }));
