@@ -285,7 +285,9 @@ spec:
         resourceNames: [trandb-rollback]
   validations:
     - expression: int(object.data.replicas) >= 3
-      message: TranDB nodes must be decommissioned first. Use `helm upgrade --set replicas=N`, or see docs/deployment.md.
+      message: >-
+        TranDB nodes must be decommissioned first. End the pending rollback with
+        `helm rollback trandb 1`, and then use `helm upgrade --set replicas=N`.
 ---
 # Source: trandb/templates/scale-down-guard.yaml
 # Replicas may drop only in an update that also changes the annotation trandb/decommissioned to "OLD to NEW [remark]".

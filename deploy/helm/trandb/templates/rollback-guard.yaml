@@ -22,7 +22,9 @@ spec:
         resourceNames: [{{ $name }}-rollback]
   validations:
     - expression: int(object.data.replicas) >= {{ .Values.replicas }}
-      message: TranDB nodes must be decommissioned first. Use `helm upgrade --set replicas=N`, or see docs/deployment.md.
+      message: >-
+        TranDB nodes must be decommissioned first. End the pending rollback with
+        `helm rollback {{ .Release.Name }} {{ .Release.Revision }}`, and then use `helm upgrade --set replicas=N`.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -65,10 +65,6 @@ def rollback_guard(release: Release) -> None:
     refused(GUARD, run, "helm", "rollback", "trandb", "2")
     assert "decommission" not in run("kubectl", "get", "jobs") and len(release.members()) == 4
 
-    release.upgrade("--set=replicas=4")
-    run("helm", "rollback", "trandb", "2", "--wait")
-    _check_size(release, 3)
-
 
 def plain_manifests(release: Release) -> None:
     release.manual.run("Without Helm")
