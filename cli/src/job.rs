@@ -98,7 +98,15 @@ impl Detach {
             true => JobRequest::Submit { token, spec: Box::new(spec), allows_plaintext },
             false => JobRequest::SubmitWith { token, spec: Box::new(spec), allows_plaintext, options },
         };
-        let JobResponse::Job(job) = patient(client, global).job(request).await? else {
+        let response = patient(client, global).job(request).await.map_err(|error| {
+            match !options.is_default() && error.message.starts_with("undecodable message") {
+                true => Error::invalid(
+                    "the node's release lacks this option: complete and finalize the upgrade first",
+                ),
+                false => error,
+            }
+        });
+        let JobResponse::Job(job) = response? else {
             return Err(unexpected());
         };
         match self.detach {
