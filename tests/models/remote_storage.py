@@ -163,7 +163,7 @@ def check_spans(cluster):
         storage.expect(204, "write", series({"__name__": "up", "job": "web", "pod": pod} | labels, [(time, 1)]), user=user)
 
     # A user who cannot alter the tables uses them as they are.
-    ended = b"".join(series({"__name__": "up", "job": "web", "pod": "ended", "n": str(n)}, [(then, 1)]) for n in range(300))
+    ended = b"".join(series({"__name__": "up", "job": "web", "pod": "ended", "n": str(n)}, [(then, 1)]) for n in range(120))
     storage.expect(204, "write", ended, user="agent")
     write("live", now)
     assert pods(now, now, user="agent", __name__="up") == ["live"]
@@ -195,12 +195,13 @@ def check_spans(cluster):
     assert sql.execute("SELECT count(*) FROM prometheus.samples WHERE series_id NOT IN (SELECT id FROM prometheus.series)").fetchone() == (0,)
 
     sql.execute("SELECT drop_chunks('prometheus.samples', older_than => interval '20 days')")
-    for n in range(300):
-        write("late", now, n=str(n))
-        if sql.execute("SELECT count(*) FROM prometheus.series WHERE labels ->> 'pod' = 'ended'").fetchone() == (2,):
-            break
-    else:
-        raise AssertionError("the ended series stay")
+    count = "SELECT count(*) FROM prometheus.series WHERE labels ->> 'pod' = 'ended'"
+    before = sql.execute(count).fetchone()
+    write("late", now)
+    assert sql.execute(count).fetchone() < before
+    while sql.execute("SELECT prometheus.drop_ended_series()").fetchone()[0]:
+        pass
+    assert sql.execute(count).fetchone() == (2,)
 
 
 def check_small_node(program):

@@ -43,21 +43,24 @@ EXECUTE FUNCTION prometheus.extend_series_of_sample();
 CREATE OR REPLACE FUNCTION prometheus.measure_series() RETURNS integer
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET row_security = off AS $$
 DECLARE
-    deadline timestamptz;
     series uuid;
-    ids uuid[] := '{}';
+    found_time timestamptz;
+    ids uuid[];
     firsts timestamptz[] := '{}';
     lasts timestamptz[] := '{}';
 BEGIN
     IF current_setting('transaction_isolation') <> 'read committed' THEN
         RAISE EXCEPTION 'this function needs the isolation level READ COMMITTED' USING ERRCODE = '25000';
     END IF;
-    FOR series IN SELECT id FROM prometheus.series WHERE last_time = 'infinity' LIMIT 250 FOR UPDATE SKIP LOCKED LOOP
-        ids := ids || series;
-        firsts := firsts || coalesce((SELECT min(time) FROM prometheus.samples WHERE series_id = series), now());
-        lasts := lasts || coalesce((SELECT max(time) FROM prometheus.samples WHERE series_id = series), now());
-        deadline := coalesce(deadline, clock_timestamp() + interval '250 ms');
-        EXIT WHEN clock_timestamp() > deadline;
+    ids := ARRAY(SELECT id FROM prometheus.series WHERE last_time = 'infinity' LIMIT 100);
+    -- The update waits for the writers of these series, and keeps others out.
+    WITH locked AS (UPDATE prometheus.series SET last_time = 'infinity' WHERE id = ANY(ids) AND (last_time = 'infinity') IS TRUE RETURNING id)
+    SELECT coalesce(array_agg(id), '{}') INTO ids FROM locked;
+    FOREACH series IN ARRAY ids LOOP
+        SELECT time INTO found_time FROM prometheus.samples WHERE series_id = series ORDER BY time LIMIT 1;
+        firsts := firsts || coalesce(found_time, now());
+        SELECT time INTO found_time FROM prometheus.samples WHERE series_id = series ORDER BY time DESC LIMIT 1;
+        lasts := lasts || coalesce(found_time, now());
     END LOOP;
     UPDATE prometheus.series AS s
     SET first_time = new.first_time, last_time = least(new.last_time, '10000-01-01 00:00+00')
@@ -69,10 +72,9 @@ END $$;
 CREATE OR REPLACE FUNCTION prometheus.drop_ended_series() RETURNS integer
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET row_security = off AS $$
 DECLARE
-    deadline timestamptz;
     ended timestamptz := now() - interval '1 day';
     series uuid;
-    ids uuid[] := '{}';
+    ids uuid[];
 BEGIN
     IF current_setting('transaction_isolation') <> 'read committed' THEN
         RAISE EXCEPTION 'this function needs the isolation level READ COMMITTED' USING ERRCODE = '25000';
@@ -82,13 +84,17 @@ BEGIN
     IF NOT FOUND OR EXISTS (SELECT FROM prometheus.samples WHERE series_id = series) THEN
         RETURN 0;
     END IF;
-    FOR series IN SELECT id FROM prometheus.series WHERE last_time < ended ORDER BY last_time LIMIT 1000 FOR UPDATE SKIP LOCKED LOOP
-        EXIT WHEN EXISTS (SELECT FROM prometheus.samples WHERE series_id = series);
-        ids := ids || series;
-        deadline := coalesce(deadline, clock_timestamp() + interval '250 ms');
-        EXIT WHEN clock_timestamp() > deadline;
+    ids := ARRAY(SELECT id FROM prometheus.series WHERE last_time < ended ORDER BY last_time LIMIT 1000);
+    WHILE EXISTS (SELECT FROM prometheus.samples WHERE series_id = ANY(ids)) LOOP
+        ids := ids[1:cardinality(ids) / 2];
     END LOOP;
-    DELETE FROM prometheus.series WHERE id = ANY(ids);
+
+    -- The deletion waits for the writers of these series, so the check after it sees their samples.
+    WITH deleted AS (DELETE FROM prometheus.series WHERE id = ANY(ids) AND (last_time < ended) IS TRUE RETURNING id)
+    SELECT coalesce(array_agg(id), '{}') INTO ids FROM deleted;
+    IF EXISTS (SELECT FROM prometheus.samples WHERE series_id = ANY(ids)) THEN
+        RAISE EXCEPTION 'a series was written concurrently' USING ERRCODE = '40001';
+    END IF;
     RETURN cardinality(ids);
 END $$;
 
