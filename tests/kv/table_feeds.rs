@@ -73,7 +73,7 @@ fn keys_of_every_type_are_exact() {
         ("regclass", "other"),
         ("regtype[]", "{mood,int4}"),
         ("regconfig", "english"),
-        ("regrole", "trandb"),
+        ("regrole", "pg_database_owner"),
     ];
     let columns = cases.iter().enumerate().map(|(nth, (ty, _))| format!("k{nth} {ty}"));
     let names: Vec<String> = (0..cases.len()).map(|nth| format!("k{nth}")).collect();
