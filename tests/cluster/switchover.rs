@@ -115,6 +115,20 @@ fn a_failed_switchover_or_promotion_leaves_a_following_standby() {
 
 #[test]
 #[ignore = "ci"]
+fn a_promotion_drains_a_primary_whose_configured_node_is_down() {
+    let (mut primary, standby) = (Cluster::start(3, &["--partitions", "2"]), single_node());
+    primary.wait_voters(3);
+    cli(&standby, &format!("standby start {} --plaintext", primary.nodes[0].ports.native));
+    primary.nodes[0].kill9();
+    eventually("a failover", || try_cli(&primary.addrs(), "put mark first"));
+    catch_up(&primary, &standby, "second");
+
+    let result = cli(&standby, "standby promote --yes");
+    assert!(result.contains("includes all that it had acknowledged"), "{result}");
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_switchover_uses_tls_and_credentials_and_a_refused_standby_is_not_promoted() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name).display().to_string();

@@ -146,6 +146,7 @@ impl SystemState {
     }
 
     fn job_step(&mut self, epoch: Epoch, attempt: Attempt, step: JobStep) -> Result<(), Refusal> {
+        let has_version_8 = self.version() >= ClusterVersion::V8;
         let job = self.active_job(attempt.job)?;
         if job.attempt != attempt.number {
             return Err(format!("{} has claimed the job", job.node));
@@ -178,6 +179,10 @@ impl SystemState {
             }
             JobStep::Checkpoint(destination, None) => _ = job.checkpoints.remove(&destination),
             JobStep::Finish(Ok(result)) => self.end_job(epoch, attempt.job, JobState::Succeeded, result),
+            // The attempt may not have learned that its copy was published. Ending the job would make the standby writable.
+            JobStep::Finish(Err(_)) if has_version_8 && job.following.is_some() => {
+                return Err("only a promotion ends a standby".to_owned());
+            }
             JobStep::Finish(Err(error)) => self.end_job(epoch, attempt.job, JobState::Failed, error),
         }
         Ok(())

@@ -139,7 +139,9 @@ impl Standby<'_> {
         let (following, mut transaction) = (self.following()?, Transaction::begin(&self.run.database).await?);
         let start = self.position(&transaction).await?;
         if start.is_promoted {
-            return Err(Error::condition_failed("the standby is promoted"));
+            return Err(Error::invalid(
+                "a promotion was interrupted: `trandb standby promote` completes it, and `trandb standby resync` copies the primary again",
+            ));
         }
 
         let (mut from, mut origin, mut changes_schema) =

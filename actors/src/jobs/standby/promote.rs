@@ -98,7 +98,7 @@ impl Standby<'_> {
 
     async fn promote(&self, primary: &Primary, accepts_loss: bool) -> Result<String, String> {
         self.run.phase("applying the last changes", 0);
-        let answers = || self.run.context.answers_at(&primary.addresses, REACH_MAX);
+        let answers = || Box::pin(self.answers(primary));
         // An earlier attempt may have decided already.
         let is_decided = self.read_position().await.is_ok_and(|position| position.is_promoted);
         let tries_to_drain = !is_decided && answers().await;
@@ -145,6 +145,14 @@ impl Standby<'_> {
             }
             Err(error) => format!("{result}; later ones are missing, if there are any ({})", error.message),
         })
+    }
+
+    /// Whether any node of the primary answers. The client also knows the nodes that the configured addresses omit.
+    async fn answers(&self, primary: &Primary) -> bool {
+        let (is_probed, reached) =
+            tokio::join!(biased; self.run.context.answers_at(&primary.addresses, REACH_MAX), self.reach());
+        let is_refusal = |error: &Error| matches!(error.code, ErrorCode::Unauthenticated | ErrorCode::Denied);
+        is_probed || reached.as_ref().err().is_none_or(is_refusal)
     }
 
     /// Catches up until the primary has stopped committing.
