@@ -220,3 +220,38 @@ fn privileges_of_missing_roles_pass_to_nobody() {
         );
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn generated_values_that_use_no_oids_are_kept() {
+    let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
+    let mut original = connect_to(&cluster, "user=trandb dbname=trandb");
+    for statement in [
+        "CREATE SCHEMA app",
+        "CREATE FUNCTION app.helper(int) RETURNS int IMMUTABLE RETURN $1",
+        "SET search_path = public, app",
+        "CREATE FUNCTION indexed(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN helper($1); END'",
+        "CREATE FUNCTION price(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1'",
+        "CREATE TABLE t (class regclass, n int, price int GENERATED ALWAYS AS (price(n)) STORED,
+            number bigint GENERATED ALWAYS AS (class::oid::bigint) STORED)",
+        "CREATE INDEX ON t (indexed(n))",
+        "CREATE UNIQUE INDEX ON t ((number + 1))",
+        "INSERT INTO t VALUES ('t', 1)",
+        "CREATE OR REPLACE FUNCTION price(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * 100'",
+    ] {
+        run(&mut original, statement);
+    }
+    cli(&cluster, &format!("backup create {}", folder.path().display()));
+    cli(&cluster, &format!("restore {} --database trandb --as copy", folder.path().display()));
+
+    let mut copy = connect_to(&cluster, "user=trandb dbname=copy");
+    run(&mut copy, "SET search_path = public, app");
+    check(
+        &mut copy,
+        &[
+            ("SELECT price FROM t WHERE indexed(n) = 1", "1"),
+            ("SELECT number = 't'::regclass::oid::bigint FROM t", "t"),
+            ("INSERT INTO t VALUES ('t', 2)", "23505"),
+        ],
+    );
+}

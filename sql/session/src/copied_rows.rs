@@ -6,7 +6,7 @@ use super::Session;
 use crate::external::DatabaseCopy;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, Table};
 use trandb_sql_catalog::columnar::{Batch, BatchKey, series_of};
@@ -20,6 +20,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::{partition_key, rules};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
 use trandb_sql_types::value::zone::Clock;
 use trandb_sql_types::value::{Row, Value};
 
@@ -47,6 +48,8 @@ type Writes = BTreeMap<Arc<str>, (Arc<Table>, Index, Vec<Put>)>;
 struct Bound {
     environment: Environment,
     generated: Vec<(usize, Expr)>,
+    /// The generated columns whose values may change with the OIDs.
+    dependent: BTreeSet<usize>,
     partition_key: Vec<Expr>,
 }
 
@@ -70,17 +73,33 @@ fn moved(row: &[Value], from: &Table, to: &Table) -> Row {
     values
 }
 
+/// The generated columns that use OIDs, directly or through an earlier one.
+fn dependent_on_oids(generated: &[(usize, Expr)]) -> BTreeSet<usize> {
+    let is_oid = |ty: Type| ty == Type::Oid || ty.is_catalog_name();
+    let mut dependent = BTreeSet::<usize>::new();
+    for (place, expr) in generated {
+        let mut uses_oids = expr.any(&mut |part| part.ty.contains(&is_oid));
+        expr.columns(0, &mut |input| uses_oids |= dependent.contains(&input));
+        if uses_oids {
+            dependent.insert(*place);
+        }
+    }
+    dependent
+}
+
 impl Rewriter<'_> {
     fn bind(&mut self, table: &Table) -> Result<Arc<Bound>> {
         if let Some(bound) = self.bound.get(&table.id) {
             return Ok(bound.clone());
         }
         let unrestricted = self.session.unrestricted(self.catalog.clone());
+        let generated = rules(table, &unrestricted)?.generated;
         let bound = Arc::new(Bound {
             environment: self
                 .session
                 .environment_for(table.id, &self.session.environment(self.catalog.clone())),
-            generated: rules(table, &unrestricted)?.generated,
+            dependent: dependent_on_oids(&generated),
+            generated,
             partition_key: partition_key(table, &unrestricted)?,
         });
         self.bound.insert(table.id, bound.clone());
@@ -94,10 +113,16 @@ impl Rewriter<'_> {
         eval(expr, row, Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment })
     }
 
-    async fn generate(&mut self, table: &Table, row: &mut [Value]) -> Result<()> {
+    /// Other stored values are kept: their functions may have been replaced since, or need the writer's search path.
+    async fn generate(&mut self, table: &Table, row: &mut [Value], has_moved: bool) -> Result<()> {
         let bound = self.bind(table)?;
         for (place, expr) in &bound.generated {
-            row[*place] = Clock::without(self.compute(expr, row, &bound.environment)).await?;
+            // An index expression has no value in a row of another partition, or one that its build has not reached.
+            let is_unknown =
+                table.columns[*place].is_computed() && (has_moved || matches!(row[*place], Value::Null));
+            if is_unknown || bound.dependent.contains(place) {
+                row[*place] = Clock::without(self.compute(expr, row, &bound.environment)).await?;
+            }
         }
         Ok(())
     }
@@ -123,10 +148,11 @@ impl Rewriter<'_> {
     async fn row(&mut self, source: &Source<'_>, mut row: StoredRow, writes: &mut Writes) -> Result<()> {
         source.renumber(&mut row.values);
         let table = self.route(source.table, &row.values).await?;
-        if table.id != source.table.id {
+        let has_moved = table.id != source.table.id;
+        if has_moved {
             (row.values, row.others) = (moved(&row.values, source.table, &table), Vec::new());
         }
-        self.generate(&table, &mut row.values).await?;
+        self.generate(&table, &mut row.values, has_moved).await?;
 
         let mut put = |index: &Index, key, value, is_new| {
             let keyspace = index.keyspace.clone();
@@ -154,7 +180,7 @@ impl Rewriter<'_> {
         let mut by_series = BTreeMap::<_, Vec<Row>>::new();
         for mut row in batch.select(table, 0..table.columns.len())? {
             source.renumber(&mut row);
-            self.generate(table, &mut row).await?;
+            self.generate(table, &mut row, false).await?;
             by_series.entry(series_of(table, &row)).or_default().push(row);
         }
         let mut batches = Vec::new();
