@@ -223,3 +223,23 @@ fn a_backup_to_a_full_disk_leaves_no_files_and_names_the_way_out() {
     assert!(back_up(&cluster, "two", &url).starts_with("incremental backup 2 "));
     cli(&cluster, &format!("backup verify {url}"));
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_foreign_file_that_blocks_a_backup_is_named_with_the_way_out() {
+    let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
+    let url = folder.path().display().to_string();
+    back_up(&cluster, "one", &url);
+
+    fs::create_dir(manifest(folder.path(), 2)).expect("is created");
+    refused(&cluster, &format!("backup create --full {url}"), "is not a manifest: delete it");
+    fs::remove_dir(manifest(folder.path(), 2)).expect("is deleted");
+
+    let unlistable = folder.path().join("data/a\u{1}b");
+    fs::write(&unlistable, "").expect("is created");
+    refused(&cluster, &format!("backup create --full {url}"), "delete that file, or use a new destination");
+    fs::remove_file(unlistable).expect("is deleted");
+
+    back_up(&cluster, "two", &url);
+    assert_eq!(restored(&cluster, &url), "two");
+}

@@ -171,6 +171,12 @@ impl Repository {
             let is_taken = self.marker(LATEST).await?.is_ok_and(|(latest, _)| latest >= manifest.number);
             let file = self.seal(&name, self.format, move || contents).await?;
             if is_taken || !self.create(&name, file).await? {
+                if !is_taken && self.manifest(manifest.number).await?.is_err() {
+                    return Err(self.file_error(
+                        &name,
+                        "exists, but is not a manifest: delete it, or use a new destination",
+                    ));
+                }
                 return Err(Error::conflict(format!("another backup to {} finished first", self.url())));
             }
             self.set_latest(manifest.number, Some(manifest.cluster)).await

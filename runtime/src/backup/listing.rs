@@ -70,8 +70,14 @@ impl Repository {
             }
         };
         let mut files = BTreeMap::new();
-        let unlisted =
-            |error: object_store::Error| self.file_error(folder, format!("cannot be listed: {error}"));
+        let unlisted = |error: object_store::Error| {
+            // The listing ends at such a name, so it cannot be skipped.
+            let advice = match error {
+                object_store::Error::InvalidPath { .. } => "; delete that file, or use a new destination",
+                _ => "",
+            };
+            self.file_error(folder, format!("cannot be listed: {error}{advice}"))
+        };
         while let Some(file) = listing.try_next().await.map_err(unlisted)? {
             let etag_hash = xxh3_64(file.e_tag.unwrap_or_default().as_bytes());
             let listed =

@@ -31,6 +31,9 @@ pub(super) const MISSING: &str = "is missing";
 /// How file systems and S3-compatible servers report a lack of space. `object_store` has no error kind for it.
 const FULL_SIGNS: [&str; 4] = ["no space left", "quota exceeded", "quotaexceeded", "insufficient storage"];
 
+/// How file systems report a directory in place of a file, or the reverse.
+const OBSTRUCTED_SIGNS: [&str; 2] = ["is a directory", "not a directory"];
+
 /// A file is missing, or is not as it was written. A wrong key or a failing store is an [`Error`] instead, because it proves no damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage(String);
@@ -135,6 +138,10 @@ impl Repository {
         match FULL_SIGNS.iter().any(|sign| cause.contains(sign)) {
             true => Error::too_large(format!(
                 "{}; free disk space, for example with `trandb backup prune`, or use a new destination",
+                error.message
+            )),
+            false if OBSTRUCTED_SIGNS.iter().any(|sign| cause.contains(sign)) => Error::invalid(format!(
+                "{}; delete what is in its way, or use a new destination",
                 error.message
             )),
             false => error,
