@@ -24,6 +24,10 @@ const RETAINED_MS: u64 = 5000;
 /// How long a subscription outlives its last use.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 
+/// Replaces both times for a prefix without changes, while the node has other feeds. On an overloaded node the idle feeds fall behind, and
+/// must not add their own scans to the load.
+const QUIET_MAX: Duration = Duration::from_secs(30);
+
 /// Subscriptions of one node. Further feeds poll by themselves.
 const SUBSCRIPTIONS_MAX: usize = 65_536;
 
@@ -305,13 +309,20 @@ impl Subscriptions {
         !changed.is_empty()
     }
 
-    /// Discards old versions and unused subscriptions.
-    pub(crate) fn expire(&mut self) {
+    /// Discards old versions and unused subscriptions. Cursors beyond `history_ms` are left to the partitions, which refuse them.
+    pub(crate) fn expire(&mut self, history_ms: u64) {
         let now = Instant::now();
-        self.retain(|_, subscription| now.saturating_duration_since(subscription.used) < UNUSED_MAX);
-        let oldest = self.target.minus_millis(RETAINED_MS);
+        let unused = |subscription: &Subscription| now.saturating_duration_since(subscription.used);
+        let has_feeds = self.by_prefix.values().any(|subscription| unused(subscription) < UNUSED_MAX);
+        self.retain(|_, subscription| {
+            let is_quiet = has_feeds && subscription.versions.is_empty();
+            unused(subscription) < if is_quiet { QUIET_MAX } else { UNUSED_MAX }
+        });
+
+        let quiet_ms = history_ms.clamp(RETAINED_MS, QUIET_MAX.as_millis() as u64);
         for subscription in self.by_prefix.values_mut() {
-            self.bytes -= subscription.discard(oldest);
+            let retained_ms = if subscription.versions.is_empty() { quiet_ms } else { RETAINED_MS };
+            self.bytes -= subscription.discard(self.target.minus_millis(retained_ms));
         }
     }
 

@@ -106,7 +106,7 @@ impl Reader {
 
     fn expire(&mut self) {
         let mut subscriptions = self.database.context.feeds.subscriptions();
-        subscriptions.expire();
+        subscriptions.expire(self.database.context.config.storage.history_ms);
         if subscriptions.is_empty() {
             subscriptions.stop();
             self.has_stopped = true;
