@@ -217,6 +217,8 @@ fn named_scenarios_find_their_bugs() {
     find("lease-of-own", 2);
     find("retired-serves-reads", 3);
     find("fence-ignores-intents", 18);
+    find("partitions-ignore-fence", 3);
+    find("switchover-assumes-demotion", 9);
 }
 
 /// A storm that holds means nothing unless storms find planted faults.
