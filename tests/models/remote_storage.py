@@ -188,8 +188,9 @@ def check_spans(cluster):
     assert [pods(now + days * DAY_MS - 1000, now + (days + 1) * DAY_MS, job="web") for days in (-10, -5, 2)] == [["live"], ["ended"], ["ended"]]
 
     sql.execute("SELECT drop_chunks('prometheus.samples', older_than => interval '20 days')")
+    late = [series({"__name__": "up", "job": "web", "pod": "ended", "n": str(n)}, [(then, 2)]) for n in range(10, 16)]
     with ThreadPoolExecutor() as pool:
-        answers = list(pool.map(lambda n: storage.post("write", snappy(series({"__name__": "up", "job": "web", "pod": "ended", "n": str(n)}, [(then, 2)]))), range(10, 16)))
+        answers = list(pool.map(lambda message: storage.post("write", snappy(message)), late))
     assert {status for status, _ in answers} <= {204, 503}, answers
     assert len(storage.stored("up")) >= 4 + sum(status == 204 for status, _ in answers)
     assert sql.execute("SELECT count(*) FROM prometheus.samples WHERE series_id NOT IN (SELECT id FROM prometheus.series)").fetchone() == (0,)
