@@ -64,9 +64,22 @@ impl Session {
             {
                 Some(error)
             }
-            Ok(_) if matches!(prepared.statement, Some(Statement::Access(_))) => None,
+            Ok(_) if self.changes_privileges(prepared.statement.as_ref()) => None,
             _ => return,
         };
         self.shared.database.audit(&shortened(prepared), refusal);
+    }
+
+    /// `PREPARE` counts too, because only it has the statement's text.
+    fn changes_privileges(&self, statement: Option<&Statement>) -> bool {
+        match statement {
+            Some(Statement::Access(_)) => true,
+            Some(Statement::Prepare { statement, .. }) => matches!(**statement, Statement::Access(_)),
+            Some(Statement::Execute { name, .. }) => {
+                let named = self.prepared.get(&*name.name);
+                named.is_some_and(|named| matches!(named.statement, Some(Statement::Access(_))))
+            }
+            _ => false,
+        }
     }
 }

@@ -157,7 +157,8 @@ impl Session {
                 }
                 Ok(answer)
             }
-            other => Err(SqlError::internal(format!("{} needs no transaction", other.command()))),
+            // The statements that control a session get here only through `EXECUTE`.
+            other => Err(SqlError::unsupported(format!("EXECUTE of {}", other.command()))),
         }
     }
 
