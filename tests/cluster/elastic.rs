@@ -260,7 +260,11 @@ fn a_dead_node_is_replaced_and_others_are_drained_and_decommissioned() {
         cli(&cluster, &format!("cluster decommission {name} --yes"));
     }
     cli(&cluster, &format!("cluster drain {live}"));
-    assert_eq!([holdings(&cluster, dead), holdings(&cluster, live)], [None, Some(0)]);
+    // Another node than the one that has seen the drain end may give the next report.
+    eventually("a report of the drain", || match [holdings(&cluster, dead), holdings(&cluster, live)] {
+        [None, Some(0)] => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
 
     cli(&cluster, "setting set balance.enabled off");
     cli(&cluster, &format!("cluster drain {live} --undo"));
@@ -270,7 +274,11 @@ fn a_dead_node_is_replaced_and_others_are_drained_and_decommissioned() {
         .find(|it| !it.replicas.contains(&live))
         .expect("one of three");
     cli(&cluster, &format!("cluster move {} --from {} --to {live}", partition.id, partition.replicas[0]));
-    assert!(report(&cluster).partitions.iter().any(|it| it.is_pinned && it.replicas.contains(&live)));
+    eventually("a report of the move", || {
+        let partitions = report(&cluster).partitions;
+        let is_moved = partitions.iter().any(|it| it.is_pinned && it.replicas.contains(&live));
+        is_moved.then_some(()).ok_or(format!("{partitions:?}"))
+    });
     cli(&cluster, &format!("cluster decommission {live} --yes"));
     assert_eq!(cluster.nodes.remove(3).wait_exit(), Some(0));
     assert_eq!(cluster.wait_identical(3), 20);

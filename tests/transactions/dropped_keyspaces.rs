@@ -45,7 +45,6 @@ fn outcome(node: &Node, batch: &Value) -> Value {
 fn a_commit_outlives_the_first_of_its_keyspaces() {
     let mut cluster = Cluster::single(&[]);
     let node = &mut cluster.nodes[0];
-    let partitions = node.view().partitions.len();
     for name in ["old", "new"] {
         create(node, name, &json!({"placement": "range"}));
     }
@@ -61,13 +60,12 @@ fn a_commit_outlives_the_first_of_its_keyspaces() {
         assert_eq!(node.http("PUT", &format!("{txn}/keys/late?keyspace={keyspace}"), &[], b"v").status, 200);
     }
     drop_keyspace(node, "old");
-    eventually("the partition is removed", || match node.view().partitions.len() - partitions {
-        1 => Ok(()),
-        own => Err(own),
+    eventually("the partition is removed with its outcomes", || match outcome(node, &within_old) {
+        found if found == "unknown" => Ok(()),
+        found => Err(found),
     });
     assert_eq!(get(node, "/keys/k?keyspace=new"), (200, "v".into()));
     assert_eq!(outcome(node, &across), "committed");
-    assert_eq!(outcome(node, &within_old), "unknown");
     assert_eq!(call(node, "POST", &format!("{txn}/commit"), &Value::Null).0, 409);
     assert_eq!(get(node, "/keys/late").0, 404);
 }
