@@ -12,8 +12,13 @@ use std::rc::Rc;
 
 /// Gives columns whose type nobody has said the type `text`.
 pub fn settle(mut query: Query) -> Query {
-    query.fields.iter_mut().filter(|field| field.ty == Type::Unknown).for_each(|field| field.ty = Type::Text);
+    settle_fields(&mut query.fields);
     query
+}
+
+/// The same for the columns of any result.
+pub(super) fn settle_fields(fields: &mut [Field]) {
+    fields.iter_mut().filter(|field| field.ty == Type::Unknown).for_each(|field| field.ty = Type::Text);
 }
 
 impl Binder<'_> {

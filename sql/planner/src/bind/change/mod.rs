@@ -55,6 +55,7 @@ impl Binder<'_> {
             let exprs;
             (exprs, fields) = self.outputs(items, &scope)?;
             refuse_aggregates(&exprs, "RETURNING")?;
+            super::query::settle_fields(&mut fields);
             draft.change.returning = Some(exprs);
         }
 
