@@ -7,6 +7,7 @@ race   Compares ingest with PostgreSQL's into an indexed table, and prints the c
 
 import collections
 import contextlib
+import functools
 import random
 import subprocess
 import time
@@ -170,6 +171,16 @@ def check_old_snapshots(first, second):
         second.rollback()
 
 
+def check_compression_during_upsert(first, second):
+    """An upsert that waits for the compression of its snapshot's row does not insert a second one."""
+    for table in "keyed", "indexed":
+        convert(first, table, "decompress")
+        second.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM keyless_twin")
+        upsert = functools.partial(fails, second, CONFLICTS, f"INSERT INTO {table} VALUES (1, 1, 0) ON CONFLICT DO NOTHING")
+        assert after_waiting(first, functools.partial(convert, first, table), upsert), table
+        second.rollback()
+
+
 def check_privileges_and_dump(cluster, owner):
     owner.execute(f"CREATE USER clerk PASSWORD '{PASSWORD}'")
     owner.execute("GRANT UPDATE, SELECT ON keyed, keyed_twin TO clerk")
@@ -291,6 +302,7 @@ def main():
             create_twins(first, table)
         check_waiting_writers(first, second)
         check_old_snapshots(first, second)
+        check_compression_during_upsert(first, second)
         check_privileges_and_dump(cluster, first)
         check_concurrent_changes(cluster, 6 if args.mode == "quick" else 40, kills=False)
         if args.mode == "full":

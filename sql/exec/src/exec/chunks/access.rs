@@ -2,13 +2,13 @@
 
 use super::unique::{NewKeys, check_new_keys, compressed_conflict, note_new_keys};
 use super::unpack::lock_movable;
-use crate::exec::Exec;
-use crate::exec::dml::{RowTable, Seen, TableAccess, Work, Written};
+use crate::exec::dml::{RowTable, Seen, TableAccess, Work, Written, concurrent_update};
+use crate::exec::{Exec, find_unique};
 use crate::kv::Fault;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
-use trandb_sql_catalog::store::{Lock, LockMode, Values};
+use trandb_sql_catalog::store::{Lock, LockMode, Reading, Values};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -51,6 +51,12 @@ impl TableAccess for ChunkedTable {
                 }
                 if let Some(row) = RowTable.find_conflict(table, index, new, updates, exec).await? {
                     return Ok(Some(row));
+                }
+                // The snapshot's row may have moved into a batch that the snapshot does not show.
+                if exec.store.has_single_snapshot()
+                    && find_unique(exec, table, index, new, Reading::Checked).await?.is_some()
+                {
+                    return Err(concurrent_update());
                 }
                 is_entry_free = true;
                 exec.check()?;
