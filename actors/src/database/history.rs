@@ -16,7 +16,7 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
 pub(super) const PAGE_BYTES: u32 = 512 << 10;
 
 /// The same for a snapshot while clients are active. Their requests wait while a page is processed.
-const SHORT_PAGE_BYTES: u32 = 256 << 10;
+const SHORT_PAGE_BYTES: u32 = 64 << 10;
 
 /// The error for a read below the start of the journal. A read below the GC floor has the same code.
 pub(crate) fn history_is_gone() -> Error {
