@@ -63,7 +63,7 @@ fn size(version: &KeyVersion) -> usize {
 #[derive(Clone, Copy)]
 pub(crate) struct Ticket(u64);
 
-/// What a feed that has read up to its position does next.
+/// The next step of a feed after it has read up to its position.
 pub(crate) enum Wait {
     /// It scans by itself.
     Behind,
@@ -269,7 +269,7 @@ impl Subscriptions {
         true
     }
 
-    /// Halves the largest subscriptions. One that would lose versions of the round leaves the round.
+    /// Halves the largest subscriptions. A subscription leaves the current round if it would lose versions of that round.
     fn shrink(&mut self) {
         while self.bytes > BYTES_MAX
             && let Some((prefix, largest)) = self.by_prefix.iter_mut().max_by_key(|(_, found)| found.bytes)

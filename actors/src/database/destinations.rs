@@ -14,12 +14,12 @@ const LISTED_MAX: u64 = 1000;
 /// How long a node may take to look for a probe.
 const PROBE_MAX: Duration = Duration::from_secs(5);
 
-/// Which other nodes see this node's directory. Those that do not answer are left out.
+/// Whether the other nodes see this node's directory. Nodes that do not answer are ignored.
 #[derive(Default)]
 pub(crate) struct Sharing {
-    /// At least one does.
+    /// At least one other node sees the directory.
     pub(crate) is_confirmed: bool,
-    /// One that does not.
+    /// A node that does not see the directory.
     pub(crate) blind: Option<NodeId>,
 }
 

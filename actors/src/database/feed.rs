@@ -1,6 +1,6 @@
 //! Change feeds. A request carries its position, so any node can serve it and its client can move to another.
 //!
-//! A feed that has caught up takes its changes from the node's shared reader (`feed_reader`). One that is behind scans the partitions.
+//! A feed that has caught up takes its changes from the node's shared reader (`feed_reader`). A lagging feed scans the partitions.
 
 use super::feed_reader::ROUND_MAX;
 use super::history::PAGE_BYTES;

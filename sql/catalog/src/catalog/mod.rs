@@ -205,7 +205,7 @@ impl Catalog {
         }
     }
 
-    /// Whether an OID names an object or a type of another database. One that comes from a user then names nothing.
+    /// Whether an OID names an object or a type of another database. Callers treat such an OID from a user as unknown.
     pub fn is_foreign(&self, oid: ObjectId) -> bool {
         let object = self.object(self.type_definer(oid).unwrap_or(oid));
         object.map_or(oid == PUBLIC && !self.is_own(PUBLIC), |object| !self.is_own(object.schema()))

@@ -1,4 +1,4 @@
-//! Who waits for whom. Each session reports its transactions, those that it waits for, and what it uses without a lock.
+//! Finds the sessions that block a session. Each session reports its transactions, the transactions that it waits for, and its unlocked tables.
 
 use super::transaction::row_checksum;
 use crate::kv::Database;

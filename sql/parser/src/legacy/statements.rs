@@ -100,7 +100,7 @@ impl Reader<'_, Script> {
         Some(script)
     }
 
-    /// `PREPARE` took any statement. One that prepares or executes another could not be executed.
+    /// Release 7e9e899 prepared any statement. A nested `PREPARE` or `EXECUTE` is refused, because that release could not run it.
     fn prepared_utility(&mut self, text: &str, start: usize, words: &Editor<'_>) -> Option<Script> {
         let body = words.find(2..words.len(), "as")? + 1;
         let is_indirect = words.matches(body, "prepare|exec|execute|explain|describe|desc")
