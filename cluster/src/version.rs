@@ -30,11 +30,13 @@ pub enum ClusterVersion {
     V7 = 7,
     /// SQL definitions that are bound by identity, shared advisory locks, login restrictions and maintenance jobs.
     V8 = 8,
+    /// Lock requests that read, statements that run at their leader, prepares without timestamps, and colocated databases.
+    V9 = 9,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V8;
+    pub const CURRENT: Self = Self::V9;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -66,6 +68,7 @@ impl TryFrom<u32> for ClusterVersion {
             6 => Ok(Self::V6),
             7 => Ok(Self::V7),
             8 => Ok(Self::V8),
+            9 => Ok(Self::V9),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT
