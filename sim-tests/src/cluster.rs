@@ -35,6 +35,8 @@ enum Order {
     Corrupt(usize),
     /// Messages to and from the node take up to this long.
     Slow(usize, Duration),
+    /// See [`Cluster::set_latency`].
+    Latency(Duration),
 }
 
 /// What the scenario wants done to hosts, with whom to tell when it is; taken between two steps of the simulation.
@@ -224,6 +226,11 @@ impl Cluster {
         self.order(Order::Slow(node, latency.unwrap_or(self.latency_max))).await;
     }
 
+    /// Every message between nodes takes exactly this long. The latency of clients stays that of the plan.
+    pub async fn set_latency(&self, latency: Duration) {
+        self.order(Order::Latency(latency)).await;
+    }
+
     /// The node that leads a group, as the first node that answers believes; groups are counted in a circle.
     pub async fn leader_of(&self, group: usize) -> Option<usize> {
         let groups = self.groups().await?;
@@ -368,6 +375,13 @@ impl Crew {
                         self.hosts[node].corrupt_log()?;
                     }
                     Order::Bounce(node) => sim.bounce(self.hosts[node].name()),
+                    Order::Latency(latency) => {
+                        for (node, name) in self.names.iter().enumerate() {
+                            for other in &self.names[..node] {
+                                sim.set_link_latency(&**name, &**other, latency);
+                            }
+                        }
+                    }
                     Order::Slow(node, latency) => {
                         for other in self.names.iter().filter(|&name| *name != self.names[node]) {
                             sim.set_link_max_message_latency(&*self.names[node], &**other, latency);

@@ -25,7 +25,7 @@ const MESSAGES: &str = "trandb_peer_messages_total";
 type Path = (&'static str, Source);
 
 enum Source {
-    /// A counter, or the observations of a histogram, all labels together.
+    /// A counter, or the observations of a histogram, summed over the labels that it does not give.
     Metric(&'static str),
     /// A line that nodes log, or what is done to them.
     Line(&'static str),
@@ -60,6 +60,8 @@ const PATHS: &[Path] = &[
     ("peers suspected", Source::Line("peer missed its heartbeats")),
     ("failed peer calls", Source::Metric("trandb_peer_rpc_errors_total")),
     ("transactions", Source::Metric("trandb_txn_commits_total")),
+    ("commits in one partition", Source::Metric("trandb_txn_commits_total kind=one")),
+    ("commits across partitions", Source::Metric("trandb_txn_commits_total kind=several")),
     ("transactions aborted", Source::Metric("trandb_txn_aborts_total")),
     ("pushes", Source::Metric("trandb_txn_pushes_total")),
     ("outcomes asked for", Source::Metric("trandb_txn_inquiries_total")),
@@ -84,6 +86,10 @@ const PATHS: &[Path] = &[
     ("programs committed", Source::Line("a program has committed")),
     ("expiries timed", Source::Line("an expiry was timed")),
     ("SQL transfers", Source::Line("an SQL transfer has committed")),
+    ("SQL blocks read in real-time order", Source::Line("an SQL block has read in real-time order")),
+    ("SQL filtered updates", Source::Line("a filtered SQL update has committed")),
+    ("SQL jobs taken", Source::Line("an SQL job was taken")),
+    ("reshapes under SQL", Source::Line("a split or merge begins under SQL")),
     ("SQL schema changes", Source::Line("an SQL schema change has committed")),
     ("SQL document audits", Source::Line("an audit of SQL documents is complete")),
     ("data model audits", Source::Line("an audit of the data models is complete")),

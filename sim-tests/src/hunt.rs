@@ -1,6 +1,6 @@
 //! Plants one fault after the other and lets many seeds look for each: what a simulation is worth.
 
-use crate::scenario::STORM;
+use crate::scenario::SPREAD;
 use crate::sweep::Sweep;
 use std::ops::Range;
 use std::process::ExitCode;
@@ -82,7 +82,7 @@ pub fn run(sweep: &Sweep, only: Option<&str>, seeds: &Range<u64>) -> Result<Exit
 }
 
 fn scenario(fault: Planted) -> &'static str {
-    SCENARIOS.iter().find(|(of, _)| *of == fault).map_or(STORM, |(_, scenario)| scenario)
+    SCENARIOS.iter().find(|(of, _)| *of == fault).map_or(SPREAD, |(_, scenario)| scenario)
 }
 
 fn told(found: &[u64], seeds: &Range<u64>) -> String {

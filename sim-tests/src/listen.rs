@@ -13,6 +13,7 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::{Interest, SetGlobalDefaultError};
 use tracing::{Event, Level, Metadata, Subscriber};
+use trandb_runtime::peer::CALLS;
 use trandb_runtime::raft::witness::ENTRIES;
 
 /// Targets of what is part of the trace from the level of information on.
@@ -85,13 +86,18 @@ fn is_entry(of: &Metadata<'_>) -> bool {
     of.target() == ENTRIES
 }
 
+fn is_call(of: &Metadata<'_>) -> bool {
+    of.target() == CALLS
+}
+
 impl Subscriber for Listeners {
     fn register_callsite(&self, of: &'static Metadata<'static>) -> Interest {
         if self.enabled(of) { Interest::always() } else { Interest::never() }
     }
 
     fn enabled(&self, of: &Metadata<'_>) -> bool {
-        !of.is_span() && (is_traced(of) || is_observed(of) || is_entry(of) || self.is_shown(of))
+        !of.is_span()
+            && (is_traced(of) || is_observed(of) || is_entry(of) || is_call(of) || self.is_shown(of))
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -101,6 +107,9 @@ impl Subscriber for Listeners {
                 self.entries.event(event);
             }
             return;
+        }
+        if is_call(of) {
+            self.observer.call(event);
         }
         if is_traced(of) {
             self.trace.event(event);

@@ -30,6 +30,7 @@ pub struct Liveness {
     clients: Vec<Client>,
     /// How many of these nodes are members at the end.
     members: usize,
+    /// The fewest data partitions of a whole cluster.
     partitions: usize,
     board: Board,
 }
@@ -42,7 +43,7 @@ impl Liveness {
     pub fn new(cluster: &Cluster, plan: &Plan, board: Board) -> Result<Self, Error> {
         let client = |node| cluster.client(node, plan.seed.wrapping_add(100 + node as u64));
         let clients = (0..cluster.nodes() - plan.strangers).map(client).collect::<Result<_, _>>()?;
-        Ok(Self { clients, members: plan.members(), partitions: plan.partitions as usize, board })
+        Ok(Self { clients, members: plan.members(), partitions: plan.partitions.max(1) as usize, board })
     }
 
     /// Waits until every node sees every other and a leader of every partition, and all replicas are identical.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tracing::Event;
 use tracing::field::{Field, Visit};
 
@@ -18,6 +19,18 @@ const LAST_LINES: usize = 20;
 
 /// Different lines counted; nodes have far fewer. At the limit: further ones are not counted.
 const MESSAGES_MAX: usize = 1_000;
+
+/// Calls that one recording holds. At the limit: further ones are left out.
+const CALLS_MAX: usize = 200;
+
+/// A request from one node to another.
+#[derive(Debug, Clone)]
+pub struct Call {
+    /// The time since the recording began.
+    pub after: Duration,
+    /// The sender, the receiver, its actor and the message.
+    pub name: String,
+}
 
 /// Listens to the log of all nodes. Clones are the same.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +47,8 @@ struct Seen {
     /// The number of the group whose leadership transfer began last.
     transfer: Option<usize>,
     last: VecDeque<String>,
+    /// When the running recording began, and its calls.
+    calls: Option<(Duration, Vec<Call>)>,
 }
 
 impl Observer {
@@ -65,6 +80,30 @@ impl Observer {
     /// What was logged last, oldest first.
     pub fn last_lines(&self) -> Vec<String> {
         self.seen().last.iter().cloned().collect()
+    }
+
+    /// Records the calls between nodes until [`Observer::take_calls`].
+    pub fn record_calls(&self) {
+        self.seen().calls = Some((turmoil::sim_elapsed().unwrap_or_default(), Vec::new()));
+    }
+
+    /// Ends the recording, and returns its calls.
+    pub fn take_calls(&self) -> Vec<Call> {
+        self.seen().calls.take().map(|(_, calls)| calls).unwrap_or_default()
+    }
+
+    /// A node calls another one.
+    pub fn call(&self, event: &Event<'_>) {
+        let mut seen = self.seen();
+        let Some((began, calls)) = seen.calls.as_mut().filter(|(_, calls)| calls.len() < CALLS_MAX) else {
+            return;
+        };
+        let mut fields = Fields::default();
+        event.record(&mut fields);
+        let [from, to, actor, variant] =
+            ["from", "to", "actor", "variant"].map(|name| fields.get(name).unwrap_or_default());
+        let after = turmoil::sim_elapsed().unwrap_or_default().saturating_sub(*began);
+        calls.push(Call { after, name: format!("{from}>{to} {actor}.{variant}") });
     }
 
     /// A node has said something.

@@ -16,6 +16,9 @@ use trandb_client::NewKeyspace;
 /// Nodes of a cluster at the most, except in the scenario `scale`.
 pub const NODES_MAX: usize = 7;
 
+/// The [`Plan::partitions`] of the default placement: an SQL database starts in one partition, and all leaders stay with the oracle.
+pub const COLOCATED: u32 = 0;
+
 /// What a seed decides before the simulation starts.
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -23,7 +26,7 @@ pub struct Plan {
     pub seed: u64,
     /// Nodes.
     pub nodes: usize,
-    /// Data partitions.
+    /// Data partitions, over which tables and leaders are spread, or [`COLOCATED`].
     pub partitions: u32,
     /// The zones that nodes are assigned to in turn; zero for none.
     pub zones: usize,
@@ -266,6 +269,16 @@ impl Plan {
         self.workloads.iter().map(|&place| &WORKLOADS[place])
     }
 
+    /// Whether it has the workload of this name.
+    pub fn runs(&self, workload: &str) -> bool {
+        self.kinds().any(|kind| kind.name == workload)
+    }
+
+    /// Whether the nodes use the default placement.
+    pub fn is_colocated(&self) -> bool {
+        self.partitions == COLOCATED
+    }
+
     /// The faults of one lane.
     pub fn lane(&self, lane: Lane) -> Vec<Planned> {
         self.faults.iter().filter(|planned| planned.fault.lane == lane).cloned().collect()
@@ -274,16 +287,14 @@ impl Plan {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let placement = match self.partitions {
+            COLOCATED => "default placement".to_owned(),
+            partitions => format!("{partitions} partitions"),
+        };
         writeln!(
             f,
-            "plan       {} nodes, {} partitions, {} replicas, latency {:?} to {:?}, syncs up to {:?}, clocks ahead {:?} ms",
-            self.nodes,
-            self.partitions,
-            self.replication,
-            self.latency_min,
-            self.latency_max,
-            self.sync_max,
-            self.clocks_ms
+            "plan       {} nodes, {placement}, {} replicas, latency {:?} to {:?}, syncs up to {:?}, clocks ahead {:?} ms",
+            self.nodes, self.replication, self.latency_min, self.latency_max, self.sync_max, self.clocks_ms
         )?;
         for settings in &self.settings {
             writeln!(f, "settings   {settings}")?;

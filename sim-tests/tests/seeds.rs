@@ -51,7 +51,13 @@ fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
 #[ignore = "ci/scenarios"]
 fn a_storm_with_sql_holds_and_replays() {
     let report = replay(&["--seed", SQL_SEED, "--only-fault", "crash", "--workload", "sql"]);
-    for path in ["SQL transfers", "SQL schema changes", "SQL audits", "SQL document audits"] {
+    for path in [
+        "commits across partitions",
+        "SQL transfers",
+        "SQL schema changes",
+        "SQL audits",
+        "SQL document audits",
+    ] {
         assert!(covered(&report, path) > 0, "{report}");
     }
 }
@@ -107,6 +113,7 @@ fn flags_that_would_be_ignored_are_refused() {
         ("--without-fault 9", "has no fault 9"),
         ("--without-workload nothing", "invalid value"),
         ("--scenario partition --only-fault crash", "applies only to the scenario storm"),
+        ("--scenario partition --partitions 0", "applies only to the scenario storm"),
         ("--file missing.toml", "missing.toml: "),
     ] {
         let (code, report) = exit_of(&arguments.split(' ').collect::<Vec<_>>());
@@ -137,6 +144,45 @@ fn storms_include_splits_and_data_models() {
     assert!(ok, "{report}");
     for path in ["splits and merges", "data model audits"] {
         assert!(report.contains(path) && !report.contains(&format!("{path}: 0 times")), "{report}");
+    }
+}
+
+/// The first seed has spread data, and the second the default placement.
+#[test]
+#[ignore = "ci/scenarios"]
+fn storms_split_and_merge_under_sql() {
+    for (seed, placement) in [("13", " partitions, "), ("14", " default placement, ")] {
+        let (ok, report) = simulate(&["--seed", seed]);
+        assert!(ok && report.contains(placement) && covered(&report, "reshapes under SQL") > 0, "{report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+fn round_trips_are_within_budget() {
+    let (ok, report) = simulate(&["--scenario", "round_trips"]);
+    assert!(ok, "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+fn round_trips_with_spread_data_are_within_budget() {
+    let (ok, report) = simulate(&["--scenario", "round_trips_spread"]);
+    assert!(ok && covered(&report, "commits across partitions") > 0, "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+fn hot_rows_hold_across_partitions() {
+    let (ok, report) = simulate(&["--scenario", "hot_rows"]);
+    assert!(ok, "{report}");
+    for path in [
+        "commits across partitions",
+        "SQL blocks read in real-time order",
+        "SQL filtered updates",
+        "SQL jobs taken",
+    ] {
+        assert!(covered(&report, path) > 0, "{report}");
     }
 }
 
@@ -316,7 +362,7 @@ fn storms_find_faults_of_the_data_models() {
 #[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn storms_find_an_unsaved_commit_index() {
-    let flags = "--seeds 20..200 --jobs 1 --fail-fast --workload counter --plant commit-index-unsaved";
+    let flags = "--scenario spread --seeds 20..200 --jobs 1 --fail-fast --workload counter --plant commit-index-unsaved";
     let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
     assert!(code == Some(1) && report.contains("\nverdict    violated"), "{report}");
 }

@@ -18,6 +18,9 @@ use trandb_cluster::ids::NodeId;
 use trandb_cluster::known_logs::LogExtent;
 use trandb_cluster::wire;
 
+/// The target of the trace events for calls to other nodes. The simulation lists them beside its counts of round trips.
+pub const CALLS: &str = "trandb_calls";
+
 /// Longest that an incoming call is kept, whatever its sender says.
 const DEADLINE_MAX: Duration = Duration::from_secs(600);
 
@@ -252,6 +255,7 @@ async fn exchange(
     let _more = peer.bytes.try_acquire_many(more as u32).map_err(|_| RpcError::Overloaded)?;
     let _in_flight = peer.metrics.in_flight(weight + more);
 
+    tracing::trace!(target: CALLS, from = %link.me, to = %peer.id, %actor, %variant, "call");
     let mut expected = link.expect_answer()?;
     let deadline_ms = until.saturating_duration_since(Instant::now()).as_millis() as u64;
     let kind =

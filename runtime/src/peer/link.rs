@@ -154,7 +154,7 @@ pub(super) struct Link {
     frames: Mutex<[Vec<u8>; 2]>,
     /// Has frames sent.
     flush: Arc<Notify>,
-    me: NodeId,
+    pub(super) me: NodeId,
     transport: Transport,
     /// Held while a large message is sent in parts.
     sending_parts: tokio::sync::Mutex<()>,

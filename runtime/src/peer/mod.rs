@@ -75,6 +75,7 @@ mod token;
 
 pub use ask::{Answer, Ask, AskHandler};
 pub use beat::GOSSIP_BYTES_MAX;
+pub use calls::CALLS;
 pub use handshake::{FRAME_BYTES_MAX, HANDSHAKE_MAX, HandshakeError, Refusal, VERSION};
 pub use options::{PeerError, PeerOptions, PeerState, Reverted};
 pub use reassembly::MESSAGE_BYTES_MAX;

@@ -65,6 +65,9 @@ struct Arguments {
     /// Replace every fault of a storm by this one.
     #[arg(long, value_name = "NAME")]
     only_fault: Option<String>,
+    /// Spread a storm over so many partitions. 0 selects the default placement.
+    #[arg(long, value_parser = RangedU64ValueParser::<u32>::new().range(0..=8))]
+    partitions: Option<u32>,
     /// Omit the storm's fault with this number.
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["seeds", "minimise"])]
     without_fault: Vec<usize>,
@@ -109,6 +112,7 @@ impl Arguments {
         let switches = switches.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
         switches
             .chain(self.only_fault.iter().map(|name| format!("--only-fault={name}")))
+            .chain(self.partitions.iter().map(|count| format!("--partitions={count}")))
             .chain(self.without_fault.iter().map(|number| format!("--without-fault={number}")))
             .chain(self.without.iter().map(|part| part.flag()))
             .collect()
@@ -175,6 +179,7 @@ impl Arguments {
             plan.workloads = places(&self.workload);
         }
         plan.without_workloads(&self.without_workload.iter().cloned().collect());
+        plan.partitions = self.partitions.unwrap_or(plan.partitions);
         if self.without_joins {
             plan.joins.clear();
         }

@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 use crate::draw;
 use crate::fault::{self, Strike};
 use crate::plan::{Plan, Planned};
-use crate::workload::{Board, REGISTERS, WORKLOADS, register};
+use crate::workload::{Board, REGISTERS, ROWS_READY, WORKLOADS, register};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -35,6 +35,12 @@ pub(super) const CALM: Scenario = Scenario {
 /// Each split or merge leaves groups behind, which slow the simulation down.
 const CHANGES: usize = 10;
 
+/// A storm with SQL lasts until the operator has started so many splits and merges under it, or has given up.
+const SQL_RESHAPES_MIN: u64 = 2;
+
+/// What is logged for each of them.
+const SQL_RESHAPE: &str = "a split or merge begins under SQL";
+
 /// How long the operator works.
 const WORK_MAX: Duration = Duration::from_secs(15);
 
@@ -42,7 +48,12 @@ const WORK_MAX: Duration = Duration::from_secs(15);
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 
 pub(super) fn plan(seed: u64) -> Plan {
-    let mut plan = Plan { reshapes: true, ..draw::storm(seed) };
+    with_reshapes(draw::storm(seed))
+}
+
+/// Adds the operator and the follower reads to a storm.
+pub(super) fn with_reshapes(mut plan: Plan) -> Plan {
+    plan.reshapes = true;
     // A drain changes which nodes vote, and can make a removal impossible.
     (plan.outage, plan.awaits_votes, plan.removal) = (None, false, None);
     if !plan.workloads.contains(&0) {
@@ -73,11 +84,13 @@ pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoi
         (0..plan.founders()).map(|node| cluster.client(node, plan.seed.wrapping_add(200 + node as u64)));
     let clients: Vec<Client> = clients.collect::<Result<_, _>>()?;
     // Merges may leave a single partition.
-    let stormy = storm::script(cluster.clone(), Plan { partitions: 1, ..plan.clone() }, board.clone());
+    let merged = Plan { partitions: 1, ..plan.clone() };
+    let stormy =
+        storm::script_until(cluster.clone(), merged, board.clone(), await_sql_reshapes(&plan, &board));
     tokio::select! {
         biased;
         ended = stormy => ended?,
-        never = operate(&clients, plan.seed) => match never {},
+        never = operate(&clients, &plan, &board) => match never {},
         never = read(&cluster, &plan, &board) => match never {},
     }
 
@@ -95,6 +108,14 @@ pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoi
         await_removal(&clients[0]).await?;
     }
     Ok(())
+}
+
+async fn await_sql_reshapes(plan: &Plan, board: &Board) {
+    let until = Instant::now() + WORK_MAX;
+    while plan.runs("rows") && board.observer.count(SQL_RESHAPE) < SQL_RESHAPES_MIN && Instant::now() < until
+    {
+        sleep(Duration::from_millis(100)).await;
+    }
 }
 
 /// Retired partitions are removed after the shortest retention, and the others still serve.
@@ -126,8 +147,13 @@ fn choose(report: &LayoutReport, random: &mut StdRng) -> Option<LayoutRequest> {
     })
 }
 
-async fn operate(clients: &[Client], seed: u64) -> Infallible {
-    let (mut random, mut changes, until) = (StdRng::seed_from_u64(seed), 0, Instant::now() + WORK_MAX);
+async fn operate(clients: &[Client], plan: &Plan, board: &Board) -> Infallible {
+    let has_sql = plan.runs("rows");
+    while has_sql && board.observer.count(ROWS_READY) == 0 {
+        sleep(Duration::from_millis(100)).await;
+    }
+
+    let (mut random, mut changes, until) = (StdRng::seed_from_u64(plan.seed), 0, Instant::now() + WORK_MAX);
     while changes < CHANGES && Instant::now() < until {
         sleep(Duration::from_millis(random.random_range(20..500))).await;
         let client = &clients[random.random_range(0..clients.len())];
@@ -138,6 +164,10 @@ async fn operate(clients: &[Client], seed: u64) -> Infallible {
         };
         let result = client.layout(request.clone()).await.map(drop);
         tracing::info!(?request, ?result, "the operator's request");
+        if has_sql && result.is_ok() && matches!(request, LayoutRequest::Split(..) | LayoutRequest::Merge(_))
+        {
+            tracing::debug!("{SQL_RESHAPE}");
+        }
         changes += usize::from(result.is_ok());
     }
     std::future::pending().await

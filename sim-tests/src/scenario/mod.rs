@@ -12,6 +12,7 @@ pub mod file;
 mod flapping_link;
 mod followers_crash;
 mod followers_restart_in_lease;
+mod hot_rows;
 mod leader_disk_full;
 mod leadership_transfer;
 mod load;
@@ -24,6 +25,7 @@ mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
 mod rollback;
+mod round_trips;
 pub mod scale;
 mod slow_links;
 mod standby;
@@ -58,9 +60,16 @@ pub struct Scenario {
 /// The name of the default scenario.
 pub const STORM: &str = default::SCENARIO.name;
 
+/// The name of the scenario whose storms always have spread data.
+pub const SPREAD: &str = default::SPREAD.name;
+
 /// All built-in scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     default::SCENARIO,
+    default::SPREAD,
+    round_trips::SCENARIO,
+    round_trips::SPREAD,
+    hot_rows::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,
     voter_demotion::SCENARIO,

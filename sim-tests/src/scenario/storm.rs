@@ -15,6 +15,16 @@ use tokio::time::sleep;
 const CALM: Duration = Duration::from_secs(1);
 
 pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
+    script_until(cluster, plan, board, async {}).await
+}
+
+/// The same, but after the last fault the workloads continue until `done`.
+pub(super) async fn script_until(
+    cluster: Cluster,
+    plan: Plan,
+    board: Board,
+    done: impl Future<Output = ()>,
+) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board.clone())?;
     form(&cluster, &plan, &liveness).await?;
     // The final probes use the plan's keyspace even if no workload does.
@@ -32,6 +42,7 @@ pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoi
         outage::check_service(outage, &cluster, &plan, &liveness).await?;
     }
     board.rest(false);
+    done.await;
     sleep(CALM).await;
     liveness.ends_well().await
 }

@@ -37,15 +37,19 @@ use tokio::sync::watch;
 use trandb_client::{Client, Condition, Error, Versioned, Written};
 
 pub use register::{REGISTERS, register};
+pub use sql::rows::ROWS_READY;
+pub(crate) use sql::session::Session;
 
 /// The names of the workloads that need nodes to listen for SQL.
-pub const SQL: [&str; 3] = [sql::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name];
+pub const SQL: [&str; 4] =
+    [sql::KIND.name, sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name];
 
 /// The places in [`WORKLOADS`] of those that run without being requested. `models` does not, because its setup takes much of a short run.
-/// `deadlocks` does not, because it writes no data for the storm's checks.
+/// `deadlocks` does not, because it writes no data for the storm's checks. The default scenario adds `rows` without a random draw.
 pub fn default_places() -> impl Iterator<Item = usize> {
     (0..WORKLOADS.len()).filter(|place| {
-        ![sql::models::KIND.name, sql::deadlocks::KIND.name].contains(&WORKLOADS[*place].name)
+        ![sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name]
+            .contains(&WORKLOADS[*place].name)
     })
 }
 
@@ -95,6 +99,7 @@ pub const WORKLOADS: &[Kind] = &[
     sql::KIND,
     sql::models::KIND,
     sql::deadlocks::KIND,
+    sql::rows::KIND,
 ];
 
 /// Where the workloads of these names are in [`WORKLOADS`].

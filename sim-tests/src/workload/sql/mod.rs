@@ -6,7 +6,8 @@ pub(super) mod deadlocks;
 mod documents;
 mod migrations;
 pub(super) mod models;
-mod session;
+pub(super) mod rows;
+pub(super) mod session;
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -66,6 +67,19 @@ const SCHEMA_CHANGES: [[&str; 2]; 4] = [
 
 /// Classes of SQLSTATE that no fault explains: unsupported features, bad data, errors in a statement, and internal errors.
 const UNEXPECTED_CLASSES: [&str; 4] = ["0A", "22", "42", "XX"];
+
+/// Why an operation did not pass.
+#[derive(Debug)]
+enum Problem {
+    Failed(Failure),
+    Violation(String),
+}
+
+impl From<Failure> for Problem {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
 
 struct Sql {
     board: Board,

@@ -15,7 +15,7 @@ const STATEMENT_MAX: Duration = Duration::from_secs(8);
 
 /// Why a statement failed.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     /// The server's SQLSTATE; none if there was no answer.
     pub(super) state: Option<SqlState>,
     message: String,
@@ -61,20 +61,38 @@ impl Drop for Connection {
 }
 
 /// A session with one node. After a failed statement it is outside any transaction.
-pub(super) struct Session {
+pub(crate) struct Session {
     address: String,
     net: SimNet,
     connection: Option<Connection>,
 }
 
 impl Session {
-    pub(super) fn new(cluster: &Cluster, node: usize) -> Self {
+    pub(crate) fn new(cluster: &Cluster, node: usize) -> Self {
         let address = format!("{}:{POSTGRES_PORT}", cluster.names()[node]);
         Self { address, net: SimNet { weather: cluster.weather().clone() }, connection: None }
     }
 
     /// Runs statements, and returns their rows as text. NULL is the empty string.
-    pub(super) async fn query(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+        let rows = self.run(sql).await?.into_iter().filter_map(|message| match message {
+            SimpleQueryMessage::Row(row) => {
+                Some((0..row.len()).map(|column| row.get(column).unwrap_or_default().to_owned()).collect())
+            }
+            _ => None,
+        });
+        Ok(rows.collect())
+    }
+
+    /// Runs statements, and returns the number of rows that the last one returned or changed.
+    pub(crate) async fn execute(&mut self, sql: &str) -> Result<u64, Failure> {
+        Ok(match self.run(sql).await?.last() {
+            Some(SimpleQueryMessage::CommandComplete(rows)) => *rows,
+            _ => 0,
+        })
+    }
+
+    async fn run(&mut self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
         let result = self.timed(sql).await;
         if let Err(failure) = &result {
             tracing::debug!(sql, %failure, "an SQL statement failed");
@@ -85,7 +103,7 @@ impl Session {
         result
     }
 
-    /// The same for rows of `N` integers.
+    /// As [`Session::query`], for rows of `N` integers.
     pub(super) async fn integers<const N: usize>(&mut self, sql: &str) -> Result<Vec<[i64; N]>, Failure> {
         // Anything but an integer becomes a value that fails the audit.
         let integer = |text: Option<&String>| text.and_then(|text| text.parse().ok()).unwrap_or(-1_000_000);
@@ -93,11 +111,11 @@ impl Session {
         Ok(rows.iter().map(|row| std::array::from_fn(|column| integer(row.get(column)))).collect())
     }
 
-    async fn timed(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+    async fn timed(&mut self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
         tokio::time::timeout(STATEMENT_MAX, self.send(sql)).await.map_err(Failure::unanswered)?
     }
 
-    async fn send(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+    async fn send(&mut self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
         let connection = match &mut self.connection {
             Some(connection) => connection,
             none => {
@@ -108,13 +126,6 @@ impl Session {
                 none.insert(Connection { client, task: tokio::task::spawn_local(driver) })
             }
         };
-        let rows =
-            connection.client.simple_query(sql).await?.into_iter().filter_map(|message| match message {
-                SimpleQueryMessage::Row(row) => Some(
-                    (0..row.len()).map(|column| row.get(column).unwrap_or_default().to_owned()).collect(),
-                ),
-                _ => None,
-            });
-        Ok(rows.collect())
+        Ok(connection.client.simple_query(sql).await?)
     }
 }

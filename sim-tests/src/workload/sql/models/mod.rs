@@ -4,8 +4,8 @@ mod automatic;
 mod places;
 mod series;
 
-use super::session::{Failure, Session};
-use super::tolerate;
+use super::session::Session;
+use super::{Problem, tolerate};
 use crate::cluster::Cluster;
 use crate::history::History;
 use crate::settings::pick;
@@ -23,19 +23,6 @@ pub(in crate::workload) const KIND: Kind = Kind {
     about: "a graph, a spatial index, a compressed hypertable, its aggregate and jobs, and automatic indexes; only on request",
     make: |board| Rc::new(Models { board, is_ready: Cell::new(false) }),
 };
-
-/// Why an operation did not pass.
-#[derive(Debug)]
-enum Problem {
-    Failed(Failure),
-    Violation(String),
-}
-
-impl From<Failure> for Problem {
-    fn from(failure: Failure) -> Self {
-        Self::Failed(failure)
-    }
-}
 
 /// Compares rows in any order.
 fn expect_rows<T: Ord + Debug>(what: &str, mut found: Vec<T>, mut expected: Vec<T>) -> Result<(), Problem> {
