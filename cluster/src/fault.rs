@@ -136,6 +136,8 @@ pub enum Planted {
     SwitchoverAssumesDemotion,
     /// Only the node that receives a write checks the fence of a switchover.
     PartitionsIgnoreFence,
+    /// A partition drops the intents of a node that has reportedly exited, without the anchor's decision.
+    OrphansSkipAnchor,
 }
 
 /// All of them, by name.
@@ -202,6 +204,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("timelines-ignored", Planted::TimelinesIgnored),
     ("switchover-assumes-demotion", Planted::SwitchoverAssumesDemotion),
     ("partitions-ignore-fence", Planted::PartitionsIgnoreFence),
+    ("orphans-skip-anchor", Planted::OrphansSkipAnchor),
 ];
 
 #[cfg(debug_assertions)]

@@ -19,6 +19,7 @@ pub mod compression;
 pub mod cursor;
 pub mod digest;
 pub mod error;
+pub mod exits;
 pub mod extension;
 pub mod fault;
 pub mod feed;

@@ -24,6 +24,9 @@ pub const ACTORS: &[&str] = &["partition", "group", "oracle", "router", "coordin
 /// of the others knows.
 pub const DEATHS: &[&str] = &["preparing", "prepared", "decided", "telling"];
 
+/// The point at which [`Happens::Death`] makes other nodes believe that a running node has exited.
+pub const FALSE_EXIT: &str = "false-exit";
+
 /// Points at steps of a node: as a coordinator, as a partition's leader that takes a step up or has applied it, and as the oracle's
 /// leader that is asked for timestamps, has given them out and not answered, and is about to reserve more or has done so. At the
 /// last one it has sent a part of a snapshot and is about to send the next.

@@ -292,6 +292,13 @@ impl Cluster {
         self.order(Order::Crash(node)).await;
     }
 
+    /// Kills a node's process. Unlike a crashed machine, its machine refuses connections. [`Host::set_killed`] restarts it.
+    pub async fn kill(&self, node: usize) {
+        self.hosts[node].set_killed(true);
+        self.crash(node).await;
+        self.bounce(node).await;
+    }
+
     /// Cuts a node's power, and puts an empty disk in the place of its disk; `repaired`: one that knows the node's cluster.
     pub async fn lose_disk(&self, node: usize, repaired: bool) {
         tracing::info!(node = self.names[node], repaired, "power off, and the disk is replaced");

@@ -66,6 +66,7 @@ const PATHS: &[Path] = &[
     ("pushes", Source::Metric("trandb_txn_pushes_total")),
     ("outcomes asked for", Source::Metric("trandb_txn_inquiries_total")),
     ("pushes of aborted transactions", Source::Line("a pushed transaction is aborted")),
+    ("orphans ended early", Source::Metric("trandb_txn_orphans_total")),
     ("key locks", Source::Metric("trandb_txn_lock_wait_seconds")),
     ("lock timeouts", Source::Line("a key's lock was not had in time")),
     ("deadlocks", Source::Metric("trandb_txn_deadlocks_total")),

@@ -144,6 +144,8 @@ pub struct Host {
     failed: AtomicBool,
     /// Whether it is there: a node that joins later starts when it is.
     there: watch::Sender<bool>,
+    /// Whether the machine is up without its node.
+    is_killed: watch::Sender<bool>,
     /// See [`Plan::keeps_seeds`].
     keeps_seeds: bool,
     may_move: bool,
@@ -205,6 +207,7 @@ impl Host {
             may_fail: AtomicBool::new(false),
             failed: AtomicBool::new(false),
             there: watch::Sender::new(index < plan.founders() || is_of_second),
+            is_killed: watch::Sender::new(false),
             invited: AtomicBool::new(index < plan.nodes - plan.strangers),
             leaps: watch::Sender::new(Duration::ZERO),
         }
@@ -349,6 +352,11 @@ impl Host {
         self.there.send_replace(false);
     }
 
+    /// While this is set, a boot of the machine starts no node. The node starts when it is cleared.
+    pub fn set_killed(&self, is_killed: bool) {
+        self.is_killed.send_replace(is_killed);
+    }
+
     /// Boots the node and runs it until it fails.
     ///
     /// # Errors
@@ -363,6 +371,7 @@ impl Host {
         tokio::task::spawn_local(self.clone().keep_time());
         // The sender is this host's.
         let _ = self.there.subscribe().wait_for(|there| *there).await;
+        let _ = self.is_killed.subscribe().wait_for(|is_killed| !is_killed).await;
         let why = match trandb_server::start(self.options(boot)).await {
             Ok(_) if self.media().is_corrupt => {
                 return Err(format!("{} started with a corrupt log", self.name).into());

@@ -25,6 +25,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::TrustOwnClock, "wrong_clock"),
     (Planted::SkipWindow, "wrong_clock"),
     (Planted::NeverRelay, "broken_link"),
+    (Planted::OrphansSkipAnchor, "failover"),
     (Planted::FixedTimeouts, "slow_links"),
     (Planted::FeedIgnoresIntents, "standby"),
     (Planted::StandbySplitsTransactions, "standby"),

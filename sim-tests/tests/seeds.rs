@@ -326,6 +326,22 @@ fn storms_find_undetected_deadlocks_of_sessions() {
     assert!(code == Some(1) && report.contains("a deadlock was not detected"), "{report}");
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+fn transactions_fail_over_within_a_second_in_both_placements() {
+    for seed in ["1", "2"] {
+        let (ok, report) = simulate(&["--scenario", "failover", "--seed", seed]);
+        assert!(ok && covered(&report, "orphans ended early") > 0, "{report}");
+    }
+}
+
+#[test]
+#[ignore = "long/searches"]
+#[cfg(debug_assertions)]
+fn false_exits_find_intents_that_are_dropped_without_a_decision() {
+    find("orphans-skip-anchor", 1);
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

@@ -1,4 +1,4 @@
-//! Key locks: first come first served, with a deadline, given back by the dead, and deadlocks that end.
+//! Key locks: first come first served, with a deadline, and deadlocks that end.
 
 use crate::harness::{Cluster, Node};
 use std::sync::{Barrier, Mutex};
@@ -60,21 +60,6 @@ fn a_wait_ends_with_its_deadline_and_over_http_after_a_second() {
     assert!(answer.text().contains("locked by transaction"), "{}", answer.text());
     let waited = began.elapsed();
     assert!(waited > Duration::from_millis(700) && waited < Duration::from_secs(5), "{waited:?}");
-}
-
-#[test]
-#[ignore = "ci"]
-fn the_locks_of_a_dead_coordinator_are_free_after_its_lease() {
-    let mut cluster = Cluster::start(3, &["--partitions", "4"]);
-    let begun = cluster.nodes[2].http("POST", "/txn", &[], b"");
-    let location = begun.header("location").to_owned();
-    let locked = cluster.nodes[0].http("POST", &format!("{location}/keys/grave/lock"), &[], b"");
-    assert!(locked.status < 300, "{}", locked.text());
-    cluster.nodes[2].kill9();
-    let mut client = cluster.nodes[0].client();
-    client.set_timeout(Duration::from_secs(20));
-    let txn = client.begin().expect("begins");
-    txn.lock("grave").expect("the dead hold nothing for long");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod atomicity;
 mod bounds;
 mod dropped_keyspaces;
+mod exits;
 mod levels;
 mod locks;
 mod lossy;

@@ -53,7 +53,7 @@ pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anyw
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
     COPY_AGE_MS_MAX, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions,
-    find_deadlocks, gather_locks, own_claims,
+    find_deadlocks, gather_locks, own_claims, watch_exits,
 };
 pub(crate) use version::VersionFence;
 
@@ -70,6 +70,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
 use tokio::time::Instant;
+use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::replica::Now;
 use trandb_cluster::switchover::WriteFence;
@@ -217,7 +218,9 @@ impl NodeContext {
 
     /// The state of this node, as a replica needs it in one turn.
     pub(crate) fn turn_now(&self, partition: PartitionId) -> Now {
-        let time = self.now();
+        let (time, exits) = (self.now(), self.hub.exits());
+        let catalog =
+            exits.down().next().and_then(|_| self.routes.borrow().table.keyspace(Some(SQL_CATALOG)).ok());
         Now {
             time,
             clock_ms: self.cluster_clock.at(time).unwrap_or_else(|| self.clock.now_ms()),
@@ -229,6 +232,8 @@ impl NodeContext {
             oldest_snapshot: self.oldest_snapshot(),
             history_hold: self.history_hold(),
             fence: self.write_fence(),
+            exits,
+            catalog,
         }
     }
 

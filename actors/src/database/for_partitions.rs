@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::replica::Push;
-use trandb_cluster::txn::{TxnApplied, TxnStep};
+use trandb_cluster::txn::{Blocker, TxnApplied, TxnStep};
 use trandb_cluster::{Error, PartitionId, Timestamp, TxnId};
 
 /// How long one push may take.
@@ -27,6 +27,15 @@ impl Others for ForPartitions {
             let step = TxnStep::Push { txn: by.txn, expires: by.expires };
             Database::new(context).txn_step(by.anchor, step, &request).await
         })
+    }
+
+    fn end_orphan(
+        &self,
+        context: Arc<NodeContext>,
+        partition: PartitionId,
+        orphan: Blocker,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move { Database::new(context).end_orphan(partition, orphan).await })
     }
 
     fn finish(

@@ -24,6 +24,7 @@ mod invitations;
 mod jobs;
 mod keyspaces;
 mod layout;
+mod orphans;
 mod promotion;
 mod pushdown;
 mod quota;

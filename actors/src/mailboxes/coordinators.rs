@@ -25,6 +25,8 @@ pub(crate) enum CoordinatorsMessage {
     HeldLocks((PartitionId, u64), Reply<Vec<HeldLock>>),
     /// The same, with the grant of each lock. Sent from cluster version 2 on.
     LockClaims((PartitionId, u64), Reply<Vec<Claim>>),
+    /// A leader asks whether this process is committing a prepared transaction. Needs cluster version 9.
+    IsCommitting(TxnId, Reply<bool>),
     /// A schema change asks for how many milliseconds this node's oldest SQL commit has been running.
     OldestCommit((), Reply<Option<u64>>),
     /// A schema change expires this node's copy of the catalog; true if it is still to commit. Sent from cluster version 2 on.
@@ -42,6 +44,7 @@ trandb_runtime::wire_message! {
         call Deadlock(DeadlockCall);
         call HeldLocks((PartitionId, u64));
         call LockClaims((PartitionId, u64));
+        call IsCommitting(TxnId);
         call OldestCommit(());
         call ExpireCatalog(bool);
         call FollowerGet((EncodedKey, u64)) as forwarded;

@@ -4,7 +4,7 @@
 use super::StartError;
 use super::kill::kill_actors;
 use crate::context::Fatal;
-use crate::context::NodeContext;
+use crate::context::{NodeContext, watch_exits};
 use crate::control::NodeControl;
 use crate::controller::ControllerActor;
 use crate::database::CoordinatorsActor;
@@ -143,6 +143,7 @@ impl Actor for RootActor {
             tokio::spawn(watch_log(log_failed, root.context.clone())),
             tokio::spawn(watch_map(root.context.clone())),
             tokio::spawn(watch_gossip(root.context.clone())),
+            tokio::spawn(watch_exits(root.context.clone())),
             tokio::spawn(watch_peers(root.context.clone(), replicas.clone())),
         ];
         root.replicas = Some(replicas);

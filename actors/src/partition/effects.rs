@@ -113,6 +113,13 @@ impl Partition {
         for push in effects.pushes {
             self.push(push);
         }
+        for orphan in effects.orphans {
+            tokio::spawn(self.context.others.end_orphan(self.context.clone(), self.id, orphan));
+        }
+        if effects.orphans_unlocked > 0 {
+            metrics::counter!("trandb_txn_orphans_total", "held" => "locks")
+                .increment(effects.orphans_unlocked as u64);
+        }
         for (txn, at, participants) in effects.unfinished {
             self.finish(txn, at, participants);
         }

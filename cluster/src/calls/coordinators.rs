@@ -8,7 +8,14 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 // Requests.
-crate::messages!(TxnAsk, DeadlockCall, (Vec<TxnId>, Option<UserId>), (PartitionId, u64), (EncodedKey, u64));
+crate::messages!(
+    TxnAsk,
+    TxnId,
+    DeadlockCall,
+    (Vec<TxnId>, Option<UserId>),
+    (PartitionId, u64),
+    (EncodedKey, u64)
+);
 
 // Answers.
 crate::messages!(Result<TxnResponse, Error>, Vec<HeldLock>, Vec<Claim>, Option<u64>, Option<Result<KeyResult, Error>>);

@@ -14,6 +14,7 @@ use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
 use crate::command::Write;
 use crate::error::Error;
+use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use crate::txn::{HeldLock, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId};
 use std::collections::BTreeMap;
@@ -276,6 +277,20 @@ impl<C: Caller> Replica<C> {
         for caller in callers {
             effects.answer(caller, Reply::Lock(refusal.answer()));
         }
+    }
+
+    /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`.
+    pub(super) fn release_locks_of(
+        &mut self,
+        node: NodeId,
+        kept: Option<KeyspaceId>,
+        effects: &mut Effects<C>,
+    ) {
+        self.forget_old_locks(effects);
+        self.locks.waiting.retain(|(key, txn), _| txn.node != node || Some(key.keyspace()) == kept);
+        let (count, events) = self.locks.core.release_node(node, kept);
+        effects.orphans_unlocked += count;
+        self.lock_events(events, effects);
     }
 
     /// Ends waits and leases that are over.

@@ -21,6 +21,7 @@
 //! | `blocked.rs` | what to do about undecided transactions in the way |
 //! | `lazy_resolve.rs` | steps that are not urgent |
 //! | `key_locks.rs` | who waits for a key lock |
+//! | `orphans.rs` | which transactions end early because their process has exited |
 
 mod answer;
 mod apply;
@@ -32,6 +33,7 @@ mod history;
 mod key_locks;
 mod lazy_resolve;
 mod loads;
+mod orphans;
 mod reads;
 mod turn;
 mod writes;
@@ -56,6 +58,7 @@ use blocked::Blocked;
 use hand_over::HandOver;
 use key_locks::KeyLocks;
 use loads::{Loads, Proposal};
+use orphans::Orphans;
 use reads::{Read, Reads};
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,6 +92,7 @@ pub struct Replica<C> {
     reads: Reads<C>,
     blocked: Blocked<C>,
     locks: KeyLocks<C>,
+    orphans: Orphans,
     hand_over: Option<HandOver<C>>,
     /// Callers that wait for a change of the members, and the entry that makes it.
     changing: Option<(LogId, C)>,
@@ -120,6 +124,7 @@ impl<C: Caller> Replica<C> {
             reads: Reads::default(),
             blocked: Blocked::default(),
             locks: KeyLocks::default(),
+            orphans: Orphans::default(),
             hand_over: None,
             changing: None,
             is_suspect: false,
@@ -139,6 +144,7 @@ impl<C: Caller> Replica<C> {
         inputs: impl IntoIterator<Item = Input<C>>,
     ) -> Result<Effects<C>, RaftError> {
         let mut effects = Effects::default();
+        self.notice_exits(now, &mut effects);
         for input in inputs {
             self.take(input, now, &mut effects);
         }
@@ -155,6 +161,7 @@ impl<C: Caller> Replica<C> {
         }
         self.retry_reads(now, &mut effects);
         self.go_on_handing_over(now, &mut effects);
+        self.report_orphans(now, &mut effects);
         Ok(effects)
     }
 
@@ -168,7 +175,11 @@ impl<C: Caller> Replica<C> {
             Input::History { scan, caller } => self.history(scan, caller, now, effects),
             Input::Step { step, caller } => self.step(step, caller, now, effects),
             Input::Lock { txn, ask, caller } => self.lock(txn, ask, caller, now, effects),
-            Input::LocksGathered { term, locks } => self.locks_gathered(term, locks, now, effects),
+            Input::LocksGathered { term, locks } => {
+                self.locks_gathered(term, locks, now, effects);
+                // A node may have exited after it answered.
+                self.release_orphaned_locks(now, effects);
+            }
             Input::Stamped(first) => self.stamped(first, now, effects),
             Input::Pushed { txn, number, answer } => self.pushed(txn, number, answer, now, effects),
             Input::Finished(txn) => self.finished(txn),
@@ -184,6 +195,7 @@ impl<C: Caller> Replica<C> {
                     Some(((place + candidates.len() - turn % candidates.len()) % candidates.len()) as u32)
                 });
             }
+            Input::PeerExited => self.release_orphaned_locks(now, effects),
             Input::PeerFound(node) => self.group.peer_found(now.time, node),
             Input::HandOver { to, caller } => self.begin_to_hand_over(to, caller, now, effects),
             Input::ChangeMembers { members, caller } => match self.group.change_members(&members) {

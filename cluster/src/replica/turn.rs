@@ -2,8 +2,9 @@
 
 use super::answer::{LockAsk, Reply};
 use crate::error::Error;
+use crate::exits::Exits;
 use crate::history::HistoryScan;
-use crate::ids::{NodeId, PartitionId};
+use crate::ids::{KeyspaceId, NodeId, PartitionId};
 use crate::partition::{Load, Loaded, gc_floor};
 use crate::placement::Members;
 use crate::raft::{GroupMessage, LogId, Record, SnapshotOffer};
@@ -45,6 +46,10 @@ pub struct Now {
     pub history_hold: Option<Timestamp>,
     /// The fence of a switchover. It must have been read after the timestamps of this turn were issued.
     pub fence: Option<WriteFence>,
+    /// The exits of other nodes' processes. They must have been read after the inputs of this turn were collected.
+    pub exits: Exits,
+    /// The keyspace of the SQL catalog. It is needed only while a node is down.
+    pub catalog: Option<KeyspaceId>,
 }
 
 impl Now {
@@ -125,6 +130,8 @@ pub enum Input<C> {
     Synced(u64),
     /// The link to a node broke.
     PeerLost(NodeId),
+    /// [`Now::exits`] has changed.
+    PeerExited,
     /// There is a link to a node again.
     PeerFound(NodeId),
     /// Have another voter lead.
@@ -203,6 +210,10 @@ pub struct Effects<C> {
     pub stamps: Option<u64>,
     /// Questions for anchors of transactions.
     pub pushes: Vec<Push>,
+    /// Prepared transactions whose process has probably exited. Their anchors are to decide them.
+    pub orphans: Vec<Blocker>,
+    /// The number of transactions whose locks were released because their process has exited.
+    pub orphans_unlocked: usize,
     /// Commits whose other partitions are to be told, with their timestamps.
     pub unfinished: Vec<(TxnId, Timestamp, Vec<PartitionId>)>,
     /// Transactions that wait for locks, each behind others.
@@ -245,6 +256,8 @@ impl<C> Default for Effects<C> {
             answers: Vec::new(),
             stamps: None,
             pushes: Vec::new(),
+            orphans: Vec::new(),
+            orphans_unlocked: 0,
             unfinished: Vec::new(),
             lock_waits: Vec::new(),
             gather_locks: None,

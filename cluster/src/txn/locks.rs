@@ -9,6 +9,7 @@
 
 use super::{Tickets, TxnId};
 use crate::error::Error;
+use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -207,6 +208,21 @@ impl Locks {
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
         let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
         keys.into_iter().flat_map(|key| self.lower(&key, txn, None)).collect()
+    }
+
+    /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`. Also returns the number
+    /// of transactions that had any.
+    pub fn release_node(&mut self, node: NodeId, kept: Option<KeyspaceId>) -> (usize, Vec<LockEvent>) {
+        let mut released = Vec::new();
+        for (&txn, (_, keys)) in self.keys.iter().filter(|(txn, _)| txn.node == node) {
+            released
+                .extend(keys.iter().filter(|key| Some(key.keyspace()) != kept).map(|key| (txn, key.clone())));
+        }
+
+        // Waiters go first, so that no key is granted to the same node.
+        let mut events: Vec<_> = released.iter().flat_map(|(txn, key)| self.give_up(key, *txn)).collect();
+        events.extend(released.iter().flat_map(|(txn, key)| self.lower(key, *txn, None)));
+        (released.chunk_by(|one, next| one.0 == next.0).count(), events)
     }
 
     /// Ends a transaction's wait for a key. What it holds stays.

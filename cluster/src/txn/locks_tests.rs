@@ -97,3 +97,19 @@ fn the_number_of_waiters_is_bounded() {
     locks.release(txn(7));
     assert_eq!(ask(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]);
 }
+
+#[test]
+fn releasing_a_node_skips_its_waiters_and_spares_one_keyspace() {
+    let mut locks = Locks::default();
+    let survivor = TxnId { node: NodeId(2), ..txn(3) };
+    ask(&mut locks, 1, Exclusive);
+    ask(&mut locks, 2, Exclusive);
+    locks.ask(&key(), survivor, Exclusive, 0, 100).expect("there is room");
+    assert_eq!(locks.release_node(NodeId(1), Some(KeyspaceId::DEFAULT)), (0, Vec::new()));
+
+    let (count, mut events) = locks.release_node(NodeId(1), None);
+    events.retain(|event| !matches!(event, LockEvent::Behind { .. }));
+    assert_eq!((count, events), (2, vec![LockEvent::Granted { key: key(), txn: survivor }]));
+    assert_eq!(locks.release(survivor), []);
+    assert_eq!(locks.held(), 0);
+}

@@ -8,6 +8,8 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::exits::Exits;
+use trandb_cluster::keyspace::{KeyKind, Placement};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{
     EntryLog, Group, GroupMessage, LogId, Membership, MembershipAt, NoArchive, Options, Record, Start, Vote,
@@ -38,6 +40,8 @@ struct Node {
     syncing: VecDeque<(u64, Vec<(NodeId, GroupMessage)>)>,
     /// What waits for the next turn.
     inputs: Vec<Input<u64>>,
+    /// The orphans that it has reported.
+    orphans: Vec<TxnId>,
 }
 
 struct Runner {
@@ -48,6 +52,7 @@ struct Runner {
     frozen: Option<NodeId>,
     time: Duration,
     next_caller: u64,
+    exits: Exits,
 }
 
 impl Default for Runner {
@@ -70,10 +75,17 @@ impl Default for Runner {
             let mut state = PartitionState::default();
             state.skip(1);
             let replica = Replica::new(PartitionId(1), me, group, state, 1000);
-            (me, Node { replica, syncing: VecDeque::new(), inputs: Vec::new() })
+            (me, Node { replica, syncing: VecDeque::new(), inputs: Vec::new(), orphans: Vec::new() })
         });
         let time = Duration::from_secs(1);
-        Self { nodes: nodes.into(), sent: VecDeque::new(), frozen: None, time, next_caller: 1 }
+        Self {
+            nodes: nodes.into(),
+            sent: VecDeque::new(),
+            frozen: None,
+            time,
+            next_caller: 1,
+            exits: Exits::default(),
+        }
     }
 }
 
@@ -85,13 +97,19 @@ fn node(text: &str) -> Result<NodeId, Box<dyn Error>> {
     Ok(NodeId(text.strip_prefix('n').ok_or_else(|| format!("{text} is no node"))?.parse()?))
 }
 
-fn key(text: &str) -> EncodedKey {
-    EncodedKey::from_parts(KeyspaceId::DEFAULT, text.as_bytes())
+fn catalog() -> KeyspaceId {
+    KeyspaceId::new(7, Placement::Hash, KeyKind::Text)
 }
 
-/// A transaction that begins at the timestamp `text`.
+fn key(text: &str) -> EncodedKey {
+    let keyspace = if text.starts_with("catalog/") { catalog() } else { KeyspaceId::DEFAULT };
+    EncodedKey::from_parts(keyspace, text.as_bytes())
+}
+
+/// A transaction that begins at the timestamp `text`. It runs on n1, or on the node that follows a hyphen.
 fn txn(text: &str) -> Result<TxnId, Box<dyn Error>> {
-    Ok(TxnId { begin: Timestamp(text.parse()?), node: NodeId(1) })
+    let (begin, node) = text.split_once('-').unwrap_or((text, "1"));
+    Ok(TxnId { begin: Timestamp(begin.parse()?), node: NodeId(node.parse()?) })
 }
 
 fn show_record(record: &Record) -> String {
@@ -146,8 +164,14 @@ impl Runner {
         if self.frozen == Some(id) {
             return String::new();
         }
-        let now =
-            Now { time: self.time, clock_ms: self.time.as_millis() as u64, lease: LEASE, ..Now::default() };
+        let now = Now {
+            time: self.time,
+            clock_ms: self.time.as_millis() as u64,
+            lease: LEASE,
+            exits: self.exits.clone(),
+            catalog: Some(catalog()),
+            ..Now::default()
+        };
         let node = self.at(id);
         let inputs = std::mem::take(&mut node.inputs);
         let effects = node.replica.turn(&now, inputs).expect("nothing is damaged");
@@ -169,6 +193,7 @@ impl Runner {
         for push in effects.pushes {
             let _ = writeln!(text, "{id} pushes {} (push {})", push.by.txn.begin, push.number);
         }
+        self.at(id).orphans.extend(effects.orphans.iter().map(|orphan| orphan.txn));
         if let Some(term) = effects.gather_locks {
             self.at(id).inputs.push(Input::LocksGathered { term, locks: Vec::new() });
             text += &self.turn(id);
@@ -361,6 +386,21 @@ impl goldenscript::Runner for Runner {
                 let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
                 let (number, above) = (next(&mut args)?.parse()?, Timestamp(next(&mut args)?.parse()?));
                 self.give(id, Input::Pushed { txn, number, answer: Ok(TxnApplied::Pushed(above)) })
+            }
+            // linked NODE BOOT, refused NODE BOOT: what all replicas learn about a process.
+            "linked" | "refused" => {
+                let (id, boot) = (node(&next(&mut args)?)?, next(&mut args)?.parse()?);
+                match command.name.as_str() {
+                    "linked" => self.exits.linked(id, boot),
+                    _ => self.exits.refused(id, boot),
+                };
+                [1, 2, 3].map(|id| self.give(NodeId(id), Input::PeerExited)).concat()
+            }
+            // orphans NODE: those that it has reported so far.
+            "orphans" => {
+                let id = node(&next(&mut args)?)?;
+                let orphans: Vec<String> = self.at(id).orphans.iter().map(TxnId::to_string).collect();
+                format!("{id} has reported [{}]\n", orphans.join(", "))
             }
             name => return Err(format!("no command {name}").into()),
         };

@@ -83,6 +83,9 @@ fn beat_all(hub: &Hub, gossip: &Gossip) {
             link.cut();
             continue;
         }
+        if cfg!(debug_assertions) {
+            hub.inject_false_exit(&link);
+        }
         let fresh = link.gossip_sent.swap(gossip.version, Ordering::Relaxed) != gossip.version
             && gossip.body.len() <= GOSSIP_BYTES_MAX;
         let body: &[u8] = if fresh { &gossip.body } else { &[] };

@@ -8,7 +8,7 @@ use super::handshake::{Identity, VERSION_MIN, session_cookie};
 use super::link::{Link, Path, Peer, Sender, lock};
 use super::options::{PeerError, PeerOptions, PeerState, Reverted};
 use super::stream::LinkStream;
-use super::{beat, connect, relay, timing};
+use super::{beat, connect, exit, relay, timing};
 use crate::clock::Clock;
 use crate::config::Transport;
 use crate::fault::{Planted, is_planted};
@@ -27,6 +27,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
+use trandb_cluster::exits::Exits;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::known_logs::{KnownLogs, LogExtent};
 
@@ -65,6 +66,7 @@ pub(super) struct Hub {
     /// Everything ends when this is cancelled.
     pub(super) stop: CancellationToken,
     pub(super) states: watch::Sender<BTreeMap<NodeId, PeerState>>,
+    pub(super) exits: watch::Sender<Exits>,
     pub(super) gossip: watch::Sender<Bytes>,
     pub(super) heard: watch::Sender<BTreeMap<NodeId, Bytes>>,
     /// Actors of this node by short name.
@@ -126,6 +128,7 @@ impl Hub {
             complaints: Complaints::default(),
             stop: CancellationToken::new(),
             states: watch::Sender::default(),
+            exits: watch::Sender::default(),
             gossip: watch::Sender::default(),
             heard: watch::Sender::default(),
             actors: watch::Sender::default(),
@@ -332,6 +335,10 @@ impl Hub {
         let mut peers = lock(&self.peers);
         let wanted = lock(&self.wanted).clone();
         lock(&self.logs).retain(|node| wanted.contains_key(&node));
+        self.exits.send_if_modified(|exits| {
+            exits.retain(|node| wanted.contains_key(&node));
+            false
+        });
         peers.retain(|node, peer| {
             let stays = wanted.contains_key(node);
             if !stays {
@@ -404,6 +411,7 @@ impl Hub {
                 self.ended(&other);
             }
         }
+        self.note_process(&link);
         self.count_on(link.peer.id, link.them.lease_ms);
         self.hear_log(link.peer.id, link.them.log());
         let label = link.label();
@@ -450,16 +458,21 @@ impl Hub {
     }
 
     /// A link's session is gone, or is given up.
-    fn ended(&self, link: &Arc<Link>) {
+    fn ended(self: &Arc<Self>, link: &Arc<Link>) {
         lock(&self.links).remove(&link.label());
         link.cut();
         link.set_lane(None);
         if link.peer.vacate(link) {
             link.peer.metrics.up(false);
-            self.change_state(link.peer.id, |state| match state {
-                PeerState::Up => PeerState::Down,
-                other => other,
+            let mut was_up = false;
+            self.change_state(link.peer.id, |state| {
+                was_up = state.is_up();
+                if was_up { PeerState::Down } else { state }
             });
+            // A link that was cut for its silence says nothing about the process.
+            if was_up {
+                tokio::spawn(exit::investigate(self.clone(), link.clone()));
+            }
             if link.opened.is_cancelled() {
                 tracing::warn!(peer = %link.peer.id, "peer link lost");
             }

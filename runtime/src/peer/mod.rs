@@ -20,7 +20,8 @@
 //! and `Suspect` when heartbeats are missed; then the kill switch is thrown, which frees the session's writer
 //! even if the peer is frozen, and calls under way fail at once. The dialer redials with jittered backoff. An
 //! acceptor that still holds the link before cuts it first, so a redial never loses to a zombie. If the peer stays
-//! unreachable, the dialer connects through a third node (the `relay` module).
+//! unreachable, the dialer connects through a third node (the `relay` module). The `exit` module tells a closed link
+//! from an exited process.
 //!
 //! **Life of a call.** [`PeerHub::call`] takes from the peer's budget of calls and bytes or answers
 //! `Overloaded`; encodes; and casts the request to the peer's port actor, with the target's name in the head.
@@ -58,6 +59,7 @@ mod carrier;
 mod complaints;
 mod connect;
 mod envelope;
+mod exit;
 mod frame;
 mod handshake;
 mod hub;
@@ -92,6 +94,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use trandb_cluster::cluster_time::Reading;
+use trandb_cluster::exits::Exits;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire;
@@ -245,6 +248,16 @@ impl PeerHub {
     /// How each peer is; published at every change.
     pub fn states(&self) -> watch::Receiver<BTreeMap<NodeId, PeerState>> {
         self.hub.states.subscribe()
+    }
+
+    /// What is known about the end of peers' processes.
+    pub fn exits(&self) -> Exits {
+        self.hub.exits.borrow().clone()
+    }
+
+    /// Notifies of each further exit.
+    pub fn exit_changes(&self) -> watch::Receiver<Exits> {
+        self.hub.exits.subscribe()
     }
 
     /// Whether another node knows more of this one's log than there was when it started. From then on no link to it is accepted here,

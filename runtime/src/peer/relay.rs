@@ -68,6 +68,11 @@ impl Relays {
     }
 }
 
+/// Whether the node at the other end of a link can be asked to relay.
+pub(super) fn can_relay(hub: &Hub, link: &Link) -> bool {
+    link.them.version.min(hub.version()) >= SINCE_VERSION && link.relay.is_none()
+}
+
 /// Connects to a peer through the relay whose `turn` it is, after a direct attempt that lasted `failed_for`.
 ///
 /// Both hops must have been up during that whole attempt. Otherwise a node has only just come back, and the next direct attempt will
@@ -79,14 +84,10 @@ pub(super) async fn dial_any(
     failed_for: Duration,
     turn: usize,
 ) -> Option<(Dialed, NodeId)> {
-    let can_relay = |link: &Arc<Link>| {
-        link.them.version.min(hub.version()) >= SINCE_VERSION
-            && link.relay.is_none()
-            && link.age() > failed_for
-    };
     let links =
         hub.peers().into_iter().filter(|other| other.id != peer.id).filter_map(|other| other.open_link());
-    let relays: Vec<Arc<Link>> = links.filter(can_relay).collect();
+    let relays: Vec<Arc<Link>> =
+        links.filter(|link| can_relay(hub, link) && link.age() > failed_for).collect();
     if relays.is_empty() || is_planted(Planted::NeverRelay) {
         return None;
     }

@@ -335,6 +335,12 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Queries to all partitions for the outcome of a transaction.",
     ),
+    row(
+        "trandb_txn_orphans_total",
+        Counter,
+        &["held"],
+        "Transactions of exited processes whose locks or prepares a partition released before their lease ended.",
+    ),
     row("trandb_txn_held", Gauge, &["partition"], "Undecided transactions that hold keys of the partition."),
     row(
         "trandb_txn_intents",
@@ -464,6 +470,12 @@ pub const METRICS: &[Metric] = &[
     row("trandb_peer_rpc_errors_total", Counter, &["peer", "kind"], "Calls to the peer that failed."),
     row("trandb_peer_handshakes_failed_total", Counter, &["reason"], "Handshakes refused."),
     row("trandb_peer_bulk_messages_total", Counter, &[], "Messages large enough for the bulk lane."),
+    row(
+        "trandb_peer_exits_total",
+        Counter,
+        &["evidence"],
+        "Exits of other nodes' processes, noticed by a refusal or a restart.",
+    ),
     row("trandb_peer_redials_total", Counter, &["peer"], "Reconnections to the peer."),
     // Queues and budgets.
     row("trandb_queue_bytes", Gauge, &["partition"], "Bytes of requests waiting at a partition."),

@@ -12,12 +12,14 @@ mod coordinator;
 mod crash;
 mod crash_some;
 mod cut_link;
+pub(crate) mod false_exit;
 mod flap;
 mod full_disk;
 mod full_memory;
 mod hold;
 mod io_error;
 mod isolate;
+mod kill;
 mod mute;
 mod one_way;
 mod pause;
@@ -98,10 +100,13 @@ pub const FAULTS: &[Fault] = &[
     coordinator::FAULT,
     full_memory::FAULT,
     relocate::FAULT,
+    kill::FAULT,
+    false_exit::FAULT,
 ];
 
 /// Faults that work through hooks which only debug builds have.
-const HOOKED: [&str; 3] = [slow_actor::FAULT.name, actor_panic::FAULT.name, coordinator::FAULT.name];
+const HOOKED: [&str; 4] =
+    [false_exit::FAULT.name, slow_actor::FAULT.name, actor_panic::FAULT.name, coordinator::FAULT.name];
 
 /// The fault of this name.
 ///

@@ -8,6 +8,7 @@ mod crash_during_demotion;
 mod deadlocks;
 mod default;
 mod elastic;
+mod failover;
 pub mod file;
 mod flapping_link;
 mod followers_crash;
@@ -93,6 +94,7 @@ pub const SCENARIOS: &[Scenario] = &[
     wrong_clock::SCENARIO,
     broken_link::SCENARIO,
     slow_links::SCENARIO,
+    failover::SCENARIO,
     standby::SCENARIO,
     switchover::SCENARIO,
     rollback::SCENARIO,

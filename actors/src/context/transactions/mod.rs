@@ -1,11 +1,13 @@
 //! The transactions that began on this node: those that are open, and the last that have ended.
 
 mod commits;
+mod exits;
 mod idle;
 mod locking;
 mod snapshots;
 
 pub(crate) use commits::{COPY_AGE_MS_MAX, RunningCommit};
+pub(crate) use exits::watch_exits;
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
 pub(crate) use locking::{find_deadlocks, gather_locks, own_claims};
 pub(crate) use snapshots::OpenSnapshot;
@@ -45,6 +47,7 @@ pub(crate) struct Transactions {
     state: Mutex<State>,
     locking: Mutex<locking::Locking>,
     pub(crate) sql_commits: commits::Commits,
+    committing: exits::Committing,
     names: Mutex<Names>,
     snapshots: Mutex<snapshots::Snapshots>,
     pub(crate) from_peers: std::sync::atomic::AtomicUsize,

@@ -106,6 +106,8 @@ pub(super) async fn commit(
             if database.is_job && database.context.write_fence().is_some() {
                 commit.mark_replicated();
             }
+            let _committing =
+                commit.has_phases().then(|| database.context.transactions.begin_commit(core.txn()));
             let kind = if commit.has_phases() { "several" } else { "one" };
             (kind, Run::new(database, core.txn(), commit, request.trace).answer().await)
         }

@@ -82,6 +82,9 @@ impl Actor for CoordinatorsActor {
                     reply.send(crate::context::own_claims(&context, partition, term).await)
                 });
             }
+            CoordinatorsMessage::IsCommitting(txn, reply) => {
+                reply.send(context.transactions.is_committing(txn))
+            }
             CoordinatorsMessage::OldestCommit((), reply) => {
                 reply.send(context.transactions.sql_commits.oldest_ms(context.uptime_ms()))
             }

@@ -1,6 +1,7 @@
 //! Hubs of several nodes in one process, over real TCP on loopback.
 
 mod calls;
+mod exits;
 mod links;
 mod memnet;
 mod relay;
