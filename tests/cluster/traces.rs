@@ -1,6 +1,8 @@
 //! One request, one trace: spans of the node that took it and of the node that did it, as a collector gets them.
 
 use crate::harness::{Cluster, eventually, trandb, within};
+use crate::sql::row_locks::{ask_blocked, run};
+use crate::sql::statements::connect;
 use axum::Router;
 use axum::body::Bytes;
 use axum::routing::post;
@@ -29,11 +31,19 @@ struct Span {
     id: String,
     parent: String,
     node: String,
+    /// Its numeric attributes.
+    figures: BTreeMap<String, f64>,
 }
 
 impl From<v1::Span> for Span {
     fn from(span: v1::Span) -> Self {
         let hexadecimal = |id: Vec<u8>| id.iter().map(|byte| format!("{byte:02x}")).collect();
+        let figures = span.attributes.iter().filter_map(|attribute| match attribute.value.as_ref()?.value {
+            Some(Value::IntValue(count)) => Some((attribute.key.clone(), count as f64)),
+            Some(Value::DoubleValue(time)) => Some((attribute.key.clone(), time)),
+            _ => None,
+        });
+        let figures = figures.collect();
         let node = span.attributes.into_iter().find(|attribute| attribute.key == "node");
         let node = node.and_then(|node| node.value?.value);
         Self {
@@ -42,6 +52,7 @@ impl From<v1::Span> for Span {
             id: hexadecimal(span.span_id),
             parent: hexadecimal(span.parent_span_id),
             node: if let Some(Value::StringValue(node)) = node { node } else { String::new() },
+            figures,
         }
     }
 }
@@ -253,6 +264,30 @@ fn each_step_of_a_transaction_is_a_span_of_its_own_request() {
             if has(&spans, name, parent) { Ok(()) } else { Err(format!("{spans:?}")) }
         });
     }
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_statement_span_has_its_round_trips_lock_waits_and_commit_time() {
+    let collector = Collector::start();
+    let cluster = collector.cluster();
+    let [mut holder, mut waiter] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    run(&mut holder, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)");
+    run(&mut holder, "BEGIN; UPDATE t SET n = 1 WHERE id = 1");
+    ask_blocked(&mut waiter, "DELETE FROM t WHERE id = 1", &mut holder, "COMMIT");
+
+    let figures = |name: &str| {
+        eventually(&format!("the export of {name}"), || {
+            let spans = collector.spans.lock().expect("no panic");
+            let root = spans.iter().find(|span| span.name == name && span.parent.is_empty());
+            root.map(|span| span.figures.clone()).ok_or("not exported")
+        })
+    };
+    let (update, delete) = (figures("update"), figures("delete"));
+    assert!(update.contains_key("round_trips") && !update.contains_key("commit_ms"), "{update:?}");
+    assert!(delete["lock_waits"] >= 1.0 && delete["lock_wait_ms"] > 0.0, "{delete:?}");
+    assert!(delete["commit_round_trips"] >= 1.0 && delete["commit_ms"] > 0.0, "{delete:?}");
+    assert!(delete["round_trips"] >= delete["commit_round_trips"], "{delete:?}");
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod background_jobs;
 mod contention;
 mod cursors;
 mod disconnects;
+mod explain;
 mod first_table_lock;
 mod functions;
 mod migrations;

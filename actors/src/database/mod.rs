@@ -31,6 +31,7 @@ mod quota;
 mod removal;
 mod replication;
 mod reroute;
+mod round_trips;
 mod row_changes;
 mod scan;
 mod scram;
@@ -79,6 +80,7 @@ use trandb_cluster::wire::{KeyOp, KeyResult, Message};
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::{Reply, RpcError};
+use trandb_runtime::telemetry::RoundTrips;
 
 /// How long to wait before a misdirected operation is tried again when nothing new is heard meanwhile.
 const RETRY: Duration = Duration::from_millis(15);
@@ -386,7 +388,10 @@ impl Database {
         {
             return Ok((results, false));
         }
-        self.at_leader(&call, context, make).await
+        let measured = group.writes.then(RoundTrips::begin).flatten();
+        let answer = self.at_leader(&call, context, make).await?;
+        self.count_entry(measured, group.partition, true);
+        Ok(answer)
     }
 
     /// Sends a message to a partition's leader, wherever it is, again if it was surely not done.
@@ -514,7 +519,10 @@ impl Database {
                 let _ = sender.send(grant);
             }),
         ))?;
-        match tokio::time::timeout_at(context.deadline, receiver).await {
+        let measured = RoundTrips::begin();
+        let grant = tokio::time::timeout_at(context.deadline, receiver).await;
+        self.count_timestamp(measured);
+        match grant {
             Ok(Ok(grant)) => grant,
             Ok(Err(_)) => Err(Error::unavailable("the node's oracle has stopped")),
             Err(_) => Err(Error::unavailable("no timestamp within the deadline")),

@@ -21,6 +21,7 @@ use trandb_cluster::txn::{
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
+use trandb_runtime::telemetry::RoundTrips;
 
 /// The least idle timeout of a job's transaction. A standby waits for its primary inside one.
 const JOB_IDLE_MS_MIN: u64 = 120_000;
@@ -255,7 +256,10 @@ impl Database {
         // To take a step twice is the same as once, so that it may be sent again.
         let call = Call { partition, writes: false, weight };
         let make = |reply| PartitionMessage::Txn(TxnCall { step: step.clone(), trace: context.trace }, reply);
-        self.at_leader(&call, context, make).await.map(|(applied, _)| applied)
+        let measured = RoundTrips::begin();
+        let (applied, _) = self.at_leader(&call, context, make).await?;
+        self.count_entry(measured, partition, true);
+        Ok(applied)
     }
 }
 

@@ -7,6 +7,7 @@ use super::reassembly::MESSAGE_BYTES_MAX;
 use super::relay;
 use crate::fault::{Planted, is_planted};
 use crate::rpc::{PeerAnswer, PeerReply, Reply, RpcError, WireMessage};
+use crate::telemetry::RoundTrips;
 use bytes::Bytes;
 use ractor::concurrency::oneshot;
 use ractor::{ActorCell, ActorRef, ActorStatus};
@@ -260,6 +261,7 @@ async fn exchange(
     let deadline_ms = until.saturating_duration_since(Instant::now()).as_millis() as u64;
     let kind =
         Kind::Call { id: expected.id, actor: actor.to_owned(), variant: variant.to_owned(), deadline_ms };
+    let measured = RoundTrips::begin();
     let answered = timeout_at(until, async {
         if is_planted(Planted::DoubleSession) && peer.was_redialed() {
             link.carry(path, kind.clone(), body.clone()).await?;
@@ -278,5 +280,9 @@ async fn exchange(
             () = lost => Err(RpcError::Lost),
         }
     });
-    answered.await.unwrap_or(Err(RpcError::Timeout))
+    let answer = answered.await.unwrap_or(Err(RpcError::Timeout));
+    if let Some(measured) = measured {
+        measured.end(1);
+    }
+    answer
 }

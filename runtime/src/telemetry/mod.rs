@@ -10,6 +10,7 @@
 //! - **Traces** are exported by OTLP over HTTP when the usual `OTEL_` variables ask for it. Only spans made
 //!   by [`span_with_parent`] and [`child_span`] are exported: one tree per request, continued on other nodes
 //!   by carrying [`current_trace_context`] in the message. Without OTLP all three are no-ops.
+//! - **Waits** of a statement for other nodes, locks and its commit are measured on request, by a [`WaitMeter`].
 //! - **Metrics** have one table of names in `metrics`; [`Metrics::render`] is what `/metrics` answers.
 
 mod https;
@@ -20,11 +21,13 @@ mod retired;
 #[cfg(test)]
 mod tests;
 mod trace;
+mod waits;
 
 pub use logs::NodeLabel;
 pub use metrics::{Buckets, METRICS, Metric, MetricKind, Metrics, UPKEEP_INTERVAL_MS};
 pub use process::ProcessUsage;
 pub use trace::{TraceOptions, child_span, current_trace_context, span_with_parent};
+pub use waits::{CommitWait, LockWait, RoundTrips, WaitMeter, Waits, metered};
 
 use crate::config::LogFormat;
 use opentelemetry_sdk::trace::SdkTracerProvider;

@@ -177,7 +177,7 @@ impl Session {
         if self.nesting.is_read_only { Ok(()) } else { self.transaction().store.begin_statement().await }
     }
 
-    fn describe_plan(&mut self, planned: &Planned, calls_stable: bool) {
+    pub(super) fn describe_plan(&mut self, planned: &Planned, calls_stable: bool) {
         let (changes, reads) = match planned {
             Planned::Query(query) => (query.plan.changes(), reads_tables(&query.plan)),
             Planned::Change(change, _) => ([vec![&**change], change.source().changes()].concat(), true),

@@ -1,5 +1,6 @@
 //! Runs a client's statement, and retries it if it is a transaction of its own.
 
+use super::explain::{analyzed, with_waits};
 use super::{Answer, Planned, Prepared, Receiver, Session, failed};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::Ordering;
@@ -45,6 +46,11 @@ impl Session {
             let result = match self.control(statement).await {
                 Some(result) => result,
                 None if self.is_failed => Err(failed()),
+                None if analyzed(statement).is_some() => {
+                    let database = self.shared.database.clone();
+                    let work = Box::pin(self.in_transaction(prepared, statement, params, is_alone, None));
+                    with_waits(database, statement, work).await
+                }
                 None => self.in_transaction(prepared, statement, params, is_alone, receiver).await,
             };
             let result = match result {
@@ -150,7 +156,7 @@ impl Session {
 
     /// What a query reads that stands alone, if that is all it does.
     async fn once(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<Once>> {
-        if !matches!(statement, Statement::Query(_)) {
+        if !matches!(analyzed(statement).unwrap_or(statement), Statement::Query(_)) {
             return Ok(None);
         }
         let catalog = self.catalog(false).await?;

@@ -3,18 +3,32 @@
 use super::advisor::Execution;
 use super::pause::paused;
 use super::{Answer, Planned, Prepared, Session};
+use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_sql_exec::exec::dml::run;
-use trandb_sql_exec::explain::{Explain, Node, milliseconds};
+use trandb_sql_exec::explain::{Explain, milliseconds};
+use trandb_sql_exec::kv::{Database, Waits};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{NamedOption, Statement};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Row, Value};
 
 impl Session {
+    /// Runs a function's `EXPLAIN ANALYZE`.
+    pub(super) fn analyze_nested<'a>(
+        &'a mut self,
+        prepared: &'a Prepared,
+        statement: &'a Statement,
+        params: &'a [Value],
+    ) -> BoxFuture<'a, Result<Answer>> {
+        let database = self.shared.database.clone();
+        with_waits(database, statement, Box::pin(self.run(prepared, statement, params, None)))
+    }
+
     /// Shows the plan of a statement. With `ANALYZE` the statement is run, and changes what it changes.
     pub(super) async fn explain(
         &mut self,
@@ -27,7 +41,7 @@ impl Session {
         let Statement::Explain { statement: shown, options } = statement else {
             return Err(SqlError::internal("there is no statement to explain"));
         };
-        let Options { is_run, is_generic, is_json } = Options::parse(options)?;
+        let Options { is_run, is_generic, is_json, hides_times, hides_summary } = Options::parse(options)?;
         let is_hypothetical = !is_run && !environment.hypothetical.all().is_empty();
         let is_new = is_hypothetical
             || self.open.as_ref().is_some_and(|open| open.has_new_catalog || open.first_catalog.is_some());
@@ -67,51 +81,126 @@ impl Session {
                 self.refuse_read_only(shown)?;
             }
             self.begin_watched(execution, &mut planned).await?;
+            if catalog.has_routines() || plans.calls_native {
+                self.describe_plan(&planned, plans.calls_stable);
+            }
             let mut exec = self.exec(environment, &values);
             exec.measure();
             let rows = match &*planned {
-                Planned::Change(change, _) => run(change, &mut exec).await?.count,
-                Planned::Query(query) => exec.collect(&query.plan, &Arc::from([])).await?.len() as u64,
-                Planned::Other => 0,
+                Planned::Change(change, _) => run(change, &mut exec).await.map(|changed| changed.count),
+                Planned::Query(query) => {
+                    exec.collect(&query.plan, &Arc::from([])).await.map(|rows| rows.len() as u64)
+                }
+                Planned::Other => Ok(0),
             };
             measured = exec.measured();
+            self.end_statement();
+            let rows = rows?;
             if let Planned::Change(change, _) = &*planned {
                 self.note_writes(change, rows, environment);
             }
             self.do_as_told(environment).await?;
-            done = Some((rows, milliseconds(self.shared.database.now() - began)));
+            done = Some((rows, self.shared.database.now() - began));
         }
         let optimizer = self.optimizer(environment);
-        let explain = Explain::new(optimizer.estimator(), &measured);
+        let explain = Explain::new(optimizer.estimator(), &measured, !hides_times);
         let root = match &*planned {
             Planned::Query(query) => explain.query(&query.plan),
             Planned::Change(change, _) => explain.change(change),
             Planned::Other => return Err(nothing_to_show()),
         };
-        let lines = if is_json { vec![json_format(&root, done)] } else { text_format(&root, done) };
-        let rows = lines.into_iter().map(|line| vec![Value::text(line)]).collect();
+        let mut lines = Vec::new();
+        if is_json {
+            let mut document = "[\n  {\n    \"Plan\": ".to_owned();
+            root.write_json(None, 4, &mut document);
+            lines.push(document + JSON_END);
+        } else {
+            root.write_text(0, &mut lines);
+        }
+        let mut rows: Vec<Row> = lines.into_iter().map(|line| vec![Value::text(line)]).collect();
+        if let Some((count, micros)) = done.filter(|_| !hides_summary) {
+            append_summary(
+                &mut rows,
+                is_json,
+                [("Rows", Figure::Count(count)), ("Execution Time", Figure::Micros(micros))],
+            );
+        }
         let (fields, tag) = (fields(options), "EXPLAIN".to_owned());
         Ok(Answer::Rows { fields, rows, tag, names: None, taken: 0 })
     }
 }
 
-/// `done` has the rows and the milliseconds of a statement that ran.
-fn text_format(root: &Node, done: Option<(u64, String)>) -> Vec<String> {
-    let mut lines = Vec::new();
-    root.write_text(0, &mut lines);
-    if let Some((rows, time)) = done {
-        lines.extend([format!("Rows: {rows}"), format!("Execution Time: {time} ms")]);
-    }
-    lines
+/// The end of the JSON format, after the last member of the statement's object.
+const JSON_END: &str = "\n  }\n]";
+
+/// A figure in the summary that follows the plan.
+enum Figure {
+    Count(u64),
+    Micros(i64),
 }
 
-fn json_format(root: &Node, done: Option<(u64, String)>) -> String {
-    let mut out = "[\n  {\n    \"Plan\": ".to_owned();
-    root.write_json(None, 4, &mut out);
-    if let Some((rows, time)) = done {
-        out += &format!(",\n    \"Rows\": {rows},\n    \"Execution Time\": {time}");
+/// Appends lines to the text format, or members to the JSON format.
+fn append_summary(
+    rows: &mut Vec<Row>,
+    is_json: bool,
+    summary: impl IntoIterator<Item = (&'static str, Figure)>,
+) {
+    for (label, figure) in summary {
+        let (value, unit) = match figure {
+            Figure::Count(count) => (count.to_string(), ""),
+            Figure::Micros(micros) => (milliseconds(micros), " ms"),
+        };
+        if !is_json {
+            rows.push(vec![Value::text(format!("{label}: {value}{unit}"))]);
+        } else if let Some(document) = rows.first_mut().and_then(|row| row.first_mut())
+            && let Some(members) = document.as_text().and_then(|text| text.strip_suffix(JSON_END))
+        {
+            *document = Value::text(format!("{members},\n    \"{label}\": {value}{JSON_END}"));
+        }
     }
-    out + "\n  }\n]"
+}
+
+/// The statement that an `EXPLAIN ANALYZE` runs.
+pub(super) fn analyzed(statement: &Statement) -> Option<&Statement> {
+    let Statement::Explain { statement, options } = statement else { return None };
+    Options::parse(options).is_ok_and(|options| options.is_run).then_some(&**statement)
+}
+
+/// Adds the waits of `work` to the output of `EXPLAIN ANALYZE` that it returns. The work may include retries and the commit.
+pub(super) fn with_waits<'a>(
+    database: Arc<dyn Database>,
+    statement: &'a Statement,
+    work: BoxFuture<'a, Result<Answer>>,
+) -> BoxFuture<'a, Result<Answer>> {
+    Box::pin(async move {
+        let mut result = Ok(Answer::Empty);
+        let waits = database.measure_waits(Box::pin(async { result = work.await })).await;
+        if let (Statement::Explain { options, .. }, Ok(Answer::Rows { rows, .. })) = (statement, &mut result)
+        {
+            let options = Options::parse(options)?;
+            if !options.hides_summary {
+                append_summary(rows, options.is_json, wait_figures(waits, !options.hides_times));
+            }
+        }
+        result
+    })
+}
+
+fn wait_figures(waits: Waits, shows_times: bool) -> Vec<(&'static str, Figure)> {
+    let time = |time: Duration| Figure::Micros(time.as_micros() as i64);
+    let mut figures = vec![
+        ("Round Trips", Figure::Count(waits.round_trips.into())),
+        ("Lock Waits", Figure::Count(waits.lock_waits.into())),
+    ];
+    if waits.lock_waits > 0 {
+        figures.push(("Lock Wait Time", time(waits.lock_time)));
+    }
+    if let Some((round_trips, took)) = waits.commit {
+        figures
+            .extend([("Commit Round Trips", Figure::Count(round_trips.into())), ("Commit Time", time(took))]);
+    }
+    figures.retain(|(_, figure)| shows_times || matches!(figure, Figure::Count(_)));
+    figures
 }
 
 /// The result column of `EXPLAIN`.
@@ -130,6 +219,8 @@ struct Options {
     is_run: bool,
     is_generic: bool,
     is_json: bool,
+    hides_times: bool,
+    hides_summary: bool,
 }
 
 impl Options {
@@ -145,8 +236,10 @@ impl Options {
             match (name.as_str(), option.is_on(), value.as_deref().map(str::to_uppercase).as_deref()) {
                 ("analyze", is_on, _) => options.is_run = is_on.ok_or_else(invalid)?,
                 ("generic_plan", is_on, _) => options.is_generic = is_on.ok_or_else(invalid)?,
+                ("timing", is_on, _) => options.hides_times = !is_on.ok_or_else(invalid)?,
+                ("summary", is_on, _) => options.hides_summary = !is_on.ok_or_else(invalid)?,
                 // These select the amount of detail, which is always the same.
-                ("buffers" | "costs" | "settings" | "summary" | "timing" | "verbose" | "wal", is_on, _) => {
+                ("buffers" | "costs" | "settings" | "verbose" | "wal", is_on, _) => {
                     is_on.map(drop).ok_or_else(invalid)?
                 }
                 ("format", _, Some(format @ ("TEXT" | "JSON"))) => options.is_json = format == "JSON",

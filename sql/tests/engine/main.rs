@@ -1,6 +1,7 @@
 //! Tests of the whole SQL engine, on an in-memory database.
 
 mod dumps;
+mod explain;
 mod function_ids;
 mod generated;
 mod handlers;

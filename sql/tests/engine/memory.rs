@@ -255,15 +255,20 @@ impl KvTransaction for Txn {
             let fragment = Fragment::from_bytes(&fragment.to_bytes()?)?;
             let mut run = Run::new(Arc::new(fragment));
             let share = entries.len().div_ceil(NODES);
+            let first_key = |node: usize| entries.get(node * share).map(|(key, _)| key.clone());
             let (mut own, mut rows) =
                 (entries.chunks(share.max(1)).nth(node).unwrap_or_default(), Vec::new());
-            while !own.is_empty() {
+            let end = first_key(node + 1).or_else(|| range.end.clone());
+            let mut unread = if node == 0 { Some(range.start.clone()) } else { first_key(node) };
+            while let Some(start) = unread {
                 let page = Page { entries: own.to_vec(), next: None }.into();
-                let parents =
-                    run.parents_of(&page, PARENTS_PER_PAGE).map(|range| self.page(&range, range.limit));
+                let scanned = Range { start, end: end.clone(), limit: PARENTS_PER_PAGE, ..range.clone() };
+                let parents = run.parents_of(&page, &scanned).map(|range| self.page(&range, range.limit));
                 let (found, next) = run.take(&page, &parents.unwrap_or_default().into())?;
                 rows.extend(found);
-                own = &own[next.map_or(own.len(), |next| own.partition_point(|(key, _)| *key < next))..];
+                own = &own
+                    [next.as_ref().map_or(own.len(), |next| own.partition_point(|(key, _)| key < next))..];
+                unread = next;
             }
             rows.extend(run.groups());
             Ok((rows_to_bytes(&rows), run.count()))

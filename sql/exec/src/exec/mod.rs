@@ -22,6 +22,7 @@ mod keys;
 mod locking;
 mod locking_cursor;
 mod lookup;
+mod measured;
 mod nested;
 mod operator;
 mod postings;
@@ -43,6 +44,7 @@ pub use fetch::key_of;
 pub(crate) use fetch::{find_unique, rows_with};
 
 pub use locking_cursor::UnlockedRows;
+pub use measured::{Measured, place_of, place_of_node};
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
 
@@ -123,30 +125,6 @@ pub struct Exec<'a> {
     stayed: i64,
 }
 
-/// What a part of a plan did.
-#[derive(Debug, Default, Clone, Copy)]
-pub struct Measured {
-    /// How often it was run.
-    pub runs: u64,
-    /// Rows that it answered in all runs.
-    pub rows: u64,
-    /// Rows that it read and did not answer.
-    pub left_out: u64,
-    /// Microseconds in which it, or what is below it, worked.
-    pub time: i64,
-    /// A join has changed its method.
-    pub has_switched: bool,
-    /// Of a scan: it was joined with its parent table at the partition leaders.
-    pub is_colocated: bool,
-    /// Of a scan: the number of hash joins in its fragment.
-    pub hash_joins: usize,
-}
-
-/// By which a part of a plan is known while it stays where it is.
-pub fn place_of<T>(part: &T) -> usize {
-    std::ptr::from_ref(part) as usize
-}
-
 impl<'a> Exec<'a> {
     /// Everything that a statement runs with.
     #[allow(clippy::too_many_arguments, reason = "it gathers what comes from different owners")]
@@ -184,22 +162,6 @@ impl<'a> Exec<'a> {
             measured: None,
             scratch: None,
             stayed: environment.statement_time,
-        }
-    }
-
-    /// Measures each part of plans that run from now on.
-    pub fn measure(&mut self) {
-        self.measured = Some(BTreeMap::new());
-    }
-
-    /// What was measured, by [where](place_of) the parts are.
-    pub fn measured(self) -> BTreeMap<usize, Measured> {
-        self.measured.unwrap_or_default()
-    }
-
-    fn note(&mut self, part: usize, note: impl FnOnce(&mut Measured)) {
-        if let Some(measured) = &mut self.measured {
-            note(measured.entry(part).or_default());
         }
     }
 

@@ -15,7 +15,7 @@ use super::spill::{Held, Kept, Shared};
 use super::system_scan::SystemScan;
 use super::traverse::Traverse;
 use super::window::Windows;
-use super::{BATCH, Exec, Outer, place_of};
+use super::{BATCH, Exec, Outer, place_of_node};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
@@ -123,7 +123,8 @@ impl<'p> Operator<'p> {
             })),
             other => State::Waiting(other),
         };
-        let mut operator = Self { place: place_of(plan), has_begun: false, is_deferred: None, outer, state };
+        let mut operator =
+            Self { place: place_of_node(plan), has_begun: false, is_deferred: None, outer, state };
         if let Some((input, exprs)) = operator.row_expressions()
             && exprs.iter().any(Expr::observes_effects)
         {
@@ -135,7 +136,7 @@ impl<'p> Operator<'p> {
     /// Runs the scan that `plan` is, with keys other than its own.
     pub(super) fn of_scan(plan: &'p Plan, scan: ScanState<'p>, outer: Outer) -> Self {
         Self {
-            place: place_of(plan),
+            place: place_of_node(plan),
             has_begun: false,
             is_deferred: None,
             outer,
@@ -237,10 +238,13 @@ impl<'p> Operator<'p> {
         exec: &'a mut Exec<'_>,
     ) -> BoxFuture<'a, Result<Option<Pipeline<'p>>>> {
         Box::pin(async move {
+            let place = self.place;
             let (input, step) = match &mut self.state {
                 State::Scan(scan) => return Ok(scan.pipeline(exec)),
                 State::Compressed(scan) => return scan.pipeline(exec).await,
-                State::Join(join) => return join.pipeline(exec).await,
+                State::Join(join) => {
+                    return Ok(join.pipeline(exec).await?.map(|pipeline| pipeline.ending_at(place)));
+                }
                 State::Filter(input, condition) => (&mut **input, portable(condition, exec).map(Step::Keep)),
                 State::Project(project) => {
                     (&mut project.input, all_portable(project.exprs, exec).map(Step::Make))
@@ -248,7 +252,7 @@ impl<'p> Operator<'p> {
                 _ => return Ok(None),
             };
             let Some(step) = step else { return Ok(None) };
-            Ok(input.pipeline(exec).await?.map(|pipeline| pipeline.then(step)))
+            Ok(input.pipeline(exec).await?.map(|pipeline| pipeline.then(step).ending_at(place)))
         })
     }
 
@@ -256,6 +260,7 @@ impl<'p> Operator<'p> {
     pub(super) fn rewind_scan(&mut self) -> bool {
         let State::Scan(scan) = &mut self.state else { return false };
         scan.rewind();
+        self.has_begun = false;
         true
     }
 
@@ -265,7 +270,7 @@ impl<'p> Operator<'p> {
     /// Those of expressions and of the database.
     pub fn next<'a>(&'a mut self, exec: &'a mut Exec<'_>) -> BoxFuture<'a, Result<Option<Vec<Row>>>> {
         Box::pin(async move {
-            let began = exec.measured.as_ref().map(|_| exec.database.now());
+            let began = exec.measuring_time();
             loop {
                 // Large futures have boxes of their own: this one is made several times for each small query.
                 let rows = match &mut self.state {

@@ -1,8 +1,9 @@
 //! Turns a long scan and the operators above it into a fragment.
 
 use super::colocated::{Sides, sides};
+use super::measured::FragmentNodes;
 use super::sent::Sent;
-use super::{Exec, Operator, Outer};
+use super::{Exec, Operator, Outer, place_of};
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
 use trandb_sql_catalog::stored::RowReader;
@@ -112,7 +113,9 @@ pub(super) fn all_portable<'e>(
 
 /// A long scan, and the steps that its rows go through.
 pub(super) struct Pipeline<'p> {
-    pub(super) scan: &'p Scan,
+    pub(super) nodes: FragmentNodes<'p>,
+    /// The other side of a co-located join.
+    pub(super) parent_nodes: Option<FragmentNodes<'p>>,
     pub(super) steps: Vec<Step>,
     /// The statement's memory that its hash tables take.
     pub(super) bytes: usize,
@@ -131,16 +134,19 @@ pub(super) fn driving_scan(plan: &Plan) -> Option<&Scan> {
 impl<'p> Pipeline<'p> {
     pub(super) fn of_scan(scan: &'p Scan, exec: &Exec<'_>) -> Option<Self> {
         let filter = scan.filter.iter().map(|filter| portable(filter, exec).map(Step::Keep));
-        Some(Self { scan, steps: is_long(scan).then(|| filter.collect::<Option<_>>())??, bytes: 0 })
+        let steps = is_long(scan).then(|| filter.collect::<Option<_>>())??;
+        Some(Self { nodes: FragmentNodes { scan, above: Vec::new() }, parent_nodes: None, steps, bytes: 0 })
     }
 
     /// Of a scan below filters and projections.
     fn of_plan(plan: &'p Plan, exec: &Exec<'_>) -> Option<Self> {
         match plan {
             Plan::Scan(scan) if scan.table.compression().is_none() => Self::of_scan(scan, exec),
-            Plan::Filter { input, condition } => {
-                Some(Self::of_plan(input, exec)?.then(Step::Keep(portable(condition, exec)?)))
-            }
+            Plan::Filter { input, condition } => Some(
+                Self::of_plan(input, exec)?
+                    .then(Step::Keep(portable(condition, exec)?))
+                    .ending_at(place_of(plan)),
+            ),
             Plan::Project { input, exprs } => {
                 Some(Self::of_plan(input, exec)?.then(Step::Make(all_portable(exprs, exec)?)))
             }
@@ -150,8 +156,10 @@ impl<'p> Pipeline<'p> {
 
     pub(super) fn of_colocated(join: &'p Join, exec: &Exec<'_>) -> Option<Self> {
         let Sides { child, parent, is_parent_left } = sides(join)?;
-        let Self { scan, steps, .. } = Self::of_plan(parent, exec)?;
-        Some(Self::of_plan(child, exec)?.then(Step::Join(Box::new(Parent {
+        let Self { nodes, steps, .. } = Self::of_plan(parent, exec)?;
+        let scan = nodes.scan;
+        let child = Self { parent_nodes: Some(nodes), ..Self::of_plan(child, exec)? };
+        Some(child.then(Step::Join(Box::new(Parent {
             keyspace: scan.table.rows.keyspace.to_string(),
             reader: reader_of(scan).ok()?,
             steps,
@@ -167,14 +175,22 @@ impl<'p> Pipeline<'p> {
         self
     }
 
-    pub(super) fn into_fragment(self, groups: Option<Groups>, exec: &Exec<'_>) -> Result<Arc<Fragment>> {
+    /// Records that the steps so far produce the rows of the plan node at this place.
+    pub(super) fn ending_at(mut self, place: usize) -> Self {
+        self.nodes.above.push((place, self.steps.len()));
+        self
+    }
+
+    /// Moves the steps into a fragment.
+    pub(super) fn take_fragment(&mut self, groups: Option<Groups>, exec: &Exec<'_>) -> Result<Arc<Fragment>> {
         Ok(Arc::new(Fragment {
-            reader: reader_of(self.scan)?,
-            steps: self.steps,
+            reader: reader_of(self.nodes.scan)?,
+            steps: std::mem::take(&mut self.steps),
             groups,
             zone: trandb_sql_types::value::zone::present(),
             date_order: trandb_sql_types::value::DateOrder::current(),
             times: (exec.environment.now, exec.environment.statement_time),
+            counts_steps: exec.measured.is_some(),
         }))
     }
 }

@@ -351,7 +351,7 @@ impl<'p> ScanState<'p> {
             return Ok(());
         }
         if let Some(pipeline) = self.steps(exec) {
-            self.sent = Some(Sent::of_range(pipeline, None, (start.clone(), end.clone()), exec).await?);
+            self.sent = Some(Sent::of_rest(pipeline, (start.clone(), end.clone()), exec).await?);
         }
         Ok(())
     }
@@ -365,7 +365,9 @@ impl<'p> ScanState<'p> {
         let mut pipeline = Pipeline::of_scan(self.scan, exec)?;
         let filters =
             self.runtime_filters.iter().map(|(column, filter)| Step::RuntimeFilter(*column, filter.clone()));
-        pipeline.steps.splice(0..0, filters);
+        // `EXPLAIN ANALYZE` shows the rows that pass the scan's own filter.
+        let position = if exec.measured.is_some() { pipeline.steps.len() } else { 0 };
+        pipeline.steps.splice(position..position, filters);
         pipeline.steps.extend(self.late_filter.clone().map(Step::Keep));
         Some(pipeline)
     }

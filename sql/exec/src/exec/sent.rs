@@ -1,13 +1,14 @@
 //! Runs a fragment: at the partition leaders, or here if its scan must go through the transaction.
 
 use super::keys::{Keys, keys_of};
+use super::measured::FragmentNodes;
 use super::pushdown::{Groups, Pipeline};
 use super::{Exec, Outer, place_of};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
+use std::sync::Arc;
 use trandb_sql_catalog::store::{Range, Reading};
-use trandb_sql_expr::plan::Scan;
-use trandb_sql_expr::pushdown::{Answers, Found, PackedPage, Run, Step};
+use trandb_sql_expr::pushdown::{Answers, Count, Found, Fragment, PackedPage, Run, Step};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -19,7 +20,11 @@ const PAGE: usize = 4096;
 
 /// A running fragment.
 pub(super) struct Sent<'p> {
-    scan: &'p Scan,
+    nodes: FragmentNodes<'p>,
+    parent_nodes: Option<FragmentNodes<'p>>,
+    /// It continues a scan that has an operator.
+    is_rest: bool,
+    fragment: Arc<Fragment>,
     source: Source,
     /// The statement's memory that it holds until its end.
     bytes: usize,
@@ -39,23 +44,36 @@ impl<'p> Sent<'p> {
         outer: &Outer,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Self>> {
-        let mut keys = keys_of(&pipeline.scan.table, &pipeline.scan.access, &[], outer, exec).await?;
+        let scan = pipeline.nodes.scan;
+        let mut keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?;
         match keys.pop() {
             Some(Keys::Range(start, end)) if keys.is_empty() => {
-                Self::of_range(pipeline, groups, (start, end), exec).await.map(Some)
+                let sent = Self::of_range(pipeline, groups, (start, end), exec).await?;
+                sent.parent_nodes.iter().chain([&sent.nodes]).for_each(|nodes| nodes.note_start(exec));
+                Ok(Some(sent))
             }
             _ => Ok(None),
         }
     }
 
-    pub(super) async fn of_range(
+    /// Continues a running scan.
+    pub(super) async fn of_rest(
         pipeline: Pipeline<'p>,
+        range: (Bytes, Option<Bytes>),
+        exec: &mut Exec<'_>,
+    ) -> Result<Self> {
+        Ok(Self { is_rest: true, ..Self::of_range(pipeline, None, range, exec).await? })
+    }
+
+    async fn of_range(
+        mut pipeline: Pipeline<'p>,
         groups: Option<Groups>,
         (start, end): (Bytes, Option<Bytes>),
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
-        let Pipeline { scan, bytes, .. } = pipeline;
-        let fragment = pipeline.into_fragment(groups, exec)?;
+        let fragment = pipeline.take_fragment(groups, exec)?;
+        let Pipeline { nodes, parent_nodes, bytes, .. } = pipeline;
+        let scan = nodes.scan;
         let range = Range {
             keyspace: scan.access.index_of(&scan.table).keyspace.clone(),
             start,
@@ -68,13 +86,14 @@ impl<'p> Sent<'p> {
             scan.is_colocated |= fragment.joined_keyspace().is_some() && answers.is_some();
             scan.hash_joins = fragment.steps.iter().filter(|step| matches!(step, Step::HashJoin(_))).count();
         });
-        let source =
-            answers.map_or_else(|| Source::Here(Box::new(Run::new(fragment)), Some(range)), Source::Leaders);
-        Ok(Self { scan, source, bytes })
+        let source = answers
+            .map_or_else(|| Source::Here(Box::new(Run::new(fragment.clone())), Some(range)), Source::Leaders);
+        Ok(Self { nodes, parent_nodes, is_rest: false, fragment, source, bytes })
     }
 
     /// The next rows, perhaps none as yet. None at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let began = exec.measuring_time();
         let found = match &mut self.source {
             Source::Leaders(answers) => receive(&mut **answers, exec).await?,
             Source::Here(run, unread) => run_page(run, unread, exec).await?,
@@ -83,10 +102,25 @@ impl<'p> Sent<'p> {
             exec.release(std::mem::take(&mut self.bytes));
             return Ok(None);
         };
-        exec.note(place_of(self.scan), |scan| scan.left_out += count.read - count.kept);
+        if let Some(began) = began {
+            self.note(&count, exec.database.now() - began, exec);
+        }
         exec.check()?;
         exec.keep_alive().await;
         Ok(Some(rows))
+    }
+
+    fn note(&self, count: &Count, time: i64, exec: &mut Exec<'_>) {
+        if self.is_rest {
+            self.nodes.note_rest(count, exec);
+        } else {
+            self.nodes.note_rows(&count.steps, time, exec);
+        }
+        self.nodes.note_joins(&self.fragment.steps, &count.steps, exec);
+        if let Some(parent) = &self.parent_nodes {
+            // The fragment's time is shown on the child's side.
+            parent.note_rows(&count.parent_steps, 0, exec);
+        }
     }
 }
 
@@ -112,7 +146,7 @@ async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Optio
 async fn run_page(run: &mut Run, unread: &mut Option<Range>, exec: &mut Exec<'_>) -> Result<Option<Found>> {
     let Some(range) = unread.take() else { return Ok(None) };
     let page = exec.store.scan(range.clone()).await?.into();
-    let parents = match run.parents_of(&page, PAGE) {
+    let parents = match run.parents_of(&page, &range) {
         Some(parents) => exec.store.scan(parents).await?.into(),
         None => PackedPage::default(),
     };

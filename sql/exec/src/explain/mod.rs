@@ -6,7 +6,7 @@ mod traverse;
 
 pub use node::{Node, milliseconds};
 
-use crate::exec::{Measured, place_of};
+use crate::exec::{Measured, place_of, place_of_node};
 use names::{Names, column_name, index_condition, output_names};
 use std::collections::BTreeMap;
 use trandb_sql_expr::plan::{
@@ -21,11 +21,16 @@ const HINT_FROM: u64 = 1000;
 pub struct Explain<'a> {
     estimator: &'a Estimator<'a>,
     measured: &'a BTreeMap<usize, Measured>,
+    shows_times: bool,
 }
 
 impl<'a> Explain<'a> {
-    pub fn new(estimator: &'a Estimator<'a>, measured: &'a BTreeMap<usize, Measured>) -> Self {
-        Self { estimator, measured }
+    pub fn new(
+        estimator: &'a Estimator<'a>,
+        measured: &'a BTreeMap<usize, Measured>,
+        shows_times: bool,
+    ) -> Self {
+        Self { estimator, measured, shows_times }
     }
 
     pub fn query(&self, plan: &Plan) -> Node {
@@ -40,6 +45,11 @@ impl<'a> Explain<'a> {
         self.measured.get(&place_of(part)).copied()
     }
 
+    /// None for a node that never ran.
+    fn figures(&self, plan: &Plan) -> Option<Measured> {
+        self.measured.get(&place_of_node(plan)).copied().filter(|measured| measured.runs > 0)
+    }
+
     fn node(&self, plan: &Plan, outer: Option<&Names<'_>>) -> Node {
         let (exprs, inputs) = plan.parts();
         let columns = match (plan, inputs.first()) {
@@ -51,7 +61,8 @@ impl<'a> Explain<'a> {
         let names = Names { columns: &columns, outer };
         let with_figures = |node| Node {
             estimate: Some(self.estimator.estimate(plan)),
-            measured: self.measured(plan),
+            measured: self.figures(plan),
+            shows_time: self.shows_times,
             ..node
         };
         let mut node = match plan {
@@ -83,7 +94,7 @@ impl<'a> Explain<'a> {
     /// A scan with an access path, whose expressions have these names.
     fn scan(&self, plan: &Plan, scan: &Scan, access: &Access, names: Names<'_>) -> Node {
         let mut node = describe_access(scan, access, names);
-        node.measured = self.measured(plan);
+        (node.measured, node.shows_time) = (self.figures(plan), self.shows_times);
         if let Some(filter) = &scan.filter {
             let columns: Vec<String> =
                 (0..scan.width()).map(|column| column_name(&scan.table, scan.ordinal(column))).collect();
@@ -92,21 +103,23 @@ impl<'a> Explain<'a> {
         let suggestion = suggested_index(scan, self.estimator).filter(|_| access.is_unbounded());
         node.properties.extend(suggestion.clone().map(|statement| ("Suggested Index", statement)));
 
-        let Measured { is_colocated, hash_joins, left_out: removed, .. } =
+        let Measured { is_colocated, hash_joins, left_out: removed, unmatched, runtime_filtered, .. } =
             self.measured(scan).unwrap_or_default();
-        if hash_joins > 0 {
-            node.add_count("Hash Joins Pushed Down", hash_joins as u64);
-        }
-        if is_colocated {
-            node.add("Co-located Join", format!("{removed} rows removed"));
-        } else if hash_joins > 0 {
-            node.add_count("Rows Removed by Filters and Joins", removed);
-        } else if removed > 0 {
+        if removed > 0 {
             node.add_count("Rows Removed by Filter", removed);
             let returned = node.measured.map_or(0, |measured| measured.rows);
             if let Some(statement) = suggestion.filter(|_| removed >= HINT_FROM.max(4 * returned)) {
                 node.add("Hint", format!("{statement} would spare reading most of these rows."));
             }
+        }
+        if runtime_filtered > 0 {
+            node.add_count("Rows Removed by Runtime Filter", runtime_filtered);
+        }
+        if hash_joins > 0 {
+            node.add_count("Hash Joins Pushed Down", hash_joins as u64);
+        }
+        if is_colocated {
+            node.add("Co-located Join", format!("{unmatched} rows removed"));
         }
         node
     }

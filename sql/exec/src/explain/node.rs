@@ -15,6 +15,7 @@ pub struct Node {
     pub(super) details: Vec<(String, Json)>,
     pub(super) estimate: Option<Estimate>,
     pub(super) measured: Option<Measured>,
+    pub(super) shows_time: bool,
     /// `SubPlan` or `InitPlan`, if an expression of its parent runs it.
     pub(super) subquery: Option<&'static str>,
     pub(super) children: Vec<Node>,
@@ -69,7 +70,8 @@ impl Node {
             line += &format!("  (rows={:.0})", estimate.rows.max(1.0));
         }
         if let Some(Measured { runs, rows, time, .. }) = self.measured {
-            line += &format!(" (actual time={} rows={rows} loops={runs})", milliseconds(time));
+            let time = if self.shows_time { format!(" time={}", milliseconds(time)) } else { String::new() };
+            line += &format!(" (actual{time} rows={rows} loops={runs})");
         }
         lines.push(line);
 
@@ -95,7 +97,9 @@ impl Node {
             ]);
         }
         if let Some(Measured { runs, rows, time, .. }) = self.measured {
-            members.push(("Actual Total Time", milliseconds(time / runs.max(1) as i64)));
+            if self.shows_time {
+                members.push(("Actual Total Time", milliseconds(time / runs.max(1) as i64)));
+            }
             members.extend([
                 ("Actual Rows", ((rows + runs / 2) / runs.max(1)).to_string()),
                 ("Actual Loops", runs.to_string()),

@@ -4,6 +4,7 @@ use super::{Fault, KvTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{Activity, Begin, Notification, Placement, Put, Signal, TransactionSize};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -183,6 +184,13 @@ pub trait Runtime: Send + Sync {
     fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
         Box::pin(std::future::ready(Ok(self.now())))
     }
+    /// Runs work and measures its waits. A database without other nodes or blocking locks has none.
+    fn measure_waits<'a>(&self, work: BoxFuture<'a, ()>) -> BoxFuture<'a, Waits> {
+        Box::pin(async move {
+            work.await;
+            Waits::default()
+        })
+    }
     /// A random number.
     fn random(&self) -> u64;
     /// True only in a simulation with this planted fault.
@@ -193,6 +201,19 @@ pub trait Runtime: Send + Sync {
     fn compares_footprints(&self) -> bool {
         true
     }
+}
+
+/// A statement's waits for other nodes and other transactions.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Waits {
+    /// Sequential waits for another node, including those of the commit.
+    pub round_trips: u32,
+    /// Locks that another transaction held.
+    pub lock_waits: u32,
+    /// The time spent waiting for them.
+    pub lock_time: Duration,
+    /// The round trips and the duration of its commit, if it has committed any writes.
+    pub commit: Option<(u32, Duration)>,
 }
 
 /// Temporary disk space for spilling, released on drop.

@@ -9,7 +9,7 @@ mod transaction;
 
 pub use database::{
     AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Keyspaces, Resources, Runtime,
-    Scratch, TableKeyspaces, Transactions, VersionGates, repeat_if_unknown,
+    Scratch, TableKeyspaces, Transactions, VersionGates, Waits, repeat_if_unknown,
 };
 pub use fault::Fault;
 pub use transaction::{KvTransaction, scan_each};

@@ -13,10 +13,17 @@ pub(super) struct Residual<'a> {
     pub(super) passed: usize,
     /// Conjuncts of those steps, each with the position of its step.
     pub(super) predicates: Vec<(usize, &'a Expr)>,
+    /// If steps are counted: the selection after each step that has no such conjunct.
+    pub(super) selections: Vec<Vec<usize>>,
 }
 
-/// `parents` begins at or before the first child's parent.
-pub(super) fn apply<'a>(steps: &'a [Step], batch: &mut Batch<'a>, parents: &'a [Entry<'a>]) -> Residual<'a> {
+/// `parents` begins at or before the first child's parent. If steps are counted, no step sees a row that may yet fail an earlier one.
+pub(super) fn apply<'a>(
+    steps: &'a [Step],
+    batch: &mut Batch<'a>,
+    parents: &'a [Entry<'a>],
+    counts_steps: bool,
+) -> Residual<'a> {
     let mut residual = Residual::default();
     for (position, step) in steps.iter().enumerate() {
         let applied = match step {
@@ -42,6 +49,12 @@ pub(super) fn apply<'a>(steps: &'a [Step], batch: &mut Batch<'a>, parents: &'a [
             break;
         }
         residual.passed += 1;
+        if counts_steps {
+            if !residual.predicates.is_empty() {
+                break;
+            }
+            residual.selections.push(batch.selection().to_vec());
+        }
     }
     residual
 }

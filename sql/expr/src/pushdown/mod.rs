@@ -4,6 +4,7 @@
 //! database or the catalog is not pushed down.
 
 mod batches;
+mod count;
 mod hash_join;
 mod join;
 mod page;
@@ -11,6 +12,7 @@ mod run;
 mod runtime_filter;
 mod top;
 
+pub use count::{Count, StepCounts};
 pub use hash_join::{HashJoin, HashTable};
 pub use join::Parent;
 pub use page::PackedPage;
@@ -38,6 +40,10 @@ pub struct Fragment {
     pub date_order: DateOrder,
     /// When the transaction began, and when the statement did.
     pub times: (i64, i64),
+    /// The rows are counted after each step, for `EXPLAIN ANALYZE`. An older node cannot decode the field, and leaves the fragment to its
+    /// sender.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_steps: bool,
 }
 
 /// What is done with each row.
@@ -56,22 +62,6 @@ pub enum Step {
     Join(Box<Parent>),
     /// It is joined with a row of a hash table.
     HashJoin(Box<HashJoin>),
-}
-
-/// How many rows there were, and how many of them were kept.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Count {
-    /// All that were read.
-    pub read: u64,
-    /// Those for which all conditions held.
-    pub kept: u64,
-}
-
-impl std::ops::AddAssign for Count {
-    fn add_assign(&mut self, other: Self) {
-        self.read += other.read;
-        self.kept += other.kept;
-    }
 }
 
 /// Rows that a fragment returns.

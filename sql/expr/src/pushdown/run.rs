@@ -12,6 +12,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::stored::Entry;
 use trandb_sql_types::budget::{Allowance, TURN, reserve, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{ByHash, hash};
@@ -40,6 +41,8 @@ pub struct Run {
     bytes: usize,
     top: Top,
     count: Count,
+    /// The key at which the scan of the current page began, if parents are counted.
+    page_start: Bytes,
 }
 
 impl Run {
@@ -54,12 +57,22 @@ impl Run {
             bytes: 0,
             top: Top::default(),
             count: Count::default(),
+            page_start: Bytes::new(),
         }
     }
 
-    /// For a join, returns the range of the same partition from which [`Self::take`] needs a page for these entries.
-    pub fn parents_of(&self, page: &PackedPage, limit: usize) -> Option<Range> {
-        let keyspace = self.fragment.joined_keyspace()?.into();
+    /// For a join, returns the range of the same partition from which [`Self::take`] needs a page. `page` is the first one of `scanned`.
+    pub fn parents_of(&mut self, page: &PackedPage, scanned: &Range) -> Option<Range> {
+        let (keyspace, limit) = (self.fragment.joined_keyspace()?.into(), scanned.limit);
+        if self.fragment.counts_steps {
+            // Parents without children are counted too.
+            self.page_start = scanned.start.clone();
+            let first = page.entries().next().map(|(key, _)| parent_key(key));
+            let start = first.map_or(&scanned.start[..], |first| first.min(&scanned.start[..]));
+            let (start, end) =
+                (Bytes::copy_from_slice(start), page.next.clone().or_else(|| scanned.end.clone()));
+            return Some(Range { keyspace, start, end, limit, how: Reading::Snapshot });
+        }
         let ((first, _), (last, _)) = (page.entries().next()?, page.entries().next_back()?);
         let (start, end) = (Bytes::copy_from_slice(parent_key(first)), [parent_key(last), &[0]].concat());
         Some(Range { keyspace, start, end: Some(end.into()), limit, how: Reading::Snapshot })
@@ -88,10 +101,23 @@ impl Run {
                     self.count.read += consumed as u64;
                     entries = &entries[consumed..];
                 }
-                Ok((
-                    ready,
-                    entries.first().map(|(key, _)| Bytes::copy_from_slice(key)).or_else(|| page.next.clone()),
-                ))
+
+                let mut next =
+                    entries.first().map(|(key, _)| Bytes::copy_from_slice(key)).or_else(|| page.next.clone());
+                if let Some(join) = fragment.parent().filter(|_| fragment.counts_steps) {
+                    // The scan must not skip parents that are still unread, nor repeat the children of the last parent.
+                    let consumed = all[..all.len() - entries.len()].last();
+                    let after_consumed = consumed.map(|(key, _)| Bytes::from([*key, &[0]].concat()));
+                    let unread =
+                        parents.next.clone().map(|unread| unread.max(after_consumed.unwrap_or_default()));
+                    next = next.into_iter().chain(unread).min();
+
+                    let position = |bound: &[u8]| parent_entries.partition_point(|(key, _)| *key < bound);
+                    let end = next.as_deref().map_or(parent_entries.len(), position);
+                    let start = position(&self.page_start).min(end);
+                    self.count_parents(join, &parent_entries[start..end], &parents.bytes)?;
+                }
+                Ok((ready, next))
             })
         })
     }
@@ -128,7 +154,7 @@ impl Run {
         if let Some((first, _)) = entries.first() {
             parents.seek(first);
         }
-        let residual = batches::apply(&fragment.steps, &mut batch, parents.rest);
+        let residual = batches::apply(&fragment.steps, &mut batch, parents.rest, fragment.counts_steps);
 
         let mut passed = Vec::new();
         match (&residual.predicates[..], &fragment.steps[residual.passed..], &fragment.groups) {
@@ -145,6 +171,9 @@ impl Run {
                         self.bytes += value.text_bytes();
                         accumulator.merge(*count, value, &Value::Null)?;
                     }
+                }
+                if fragment.counts_steps {
+                    self.count.steps.add_batch(&residual.selections, entries.len());
                 }
                 self.flush_if_full(ready)?;
                 return Ok(entries.len());
@@ -171,11 +200,15 @@ impl Run {
                 Some(join) => self.find_parent(join, parents, key, &mut spare)?,
                 None => None,
             };
-            if parent.is_none() && join.is_some_and(|join| !join.is_optional) {
+            if parent.is_none() && join.is_some_and(|join| !join.is_optional) && !fragment.counts_steps {
                 continue;
             }
             fragment.reader.read_into(entry, page, &mut row)?;
-            if self.apply((&fragment.steps, &residual), &mut row, parent, &mut spare)? {
+            let steps_passed = self.apply((&fragment.steps, &residual), &mut row, parent, &mut spare)?;
+            if fragment.counts_steps {
+                self.count.steps.add_row(residual.selections.len(), steps_passed);
+            }
+            if steps_passed == fragment.steps.len() {
                 self.count.kept += 1;
                 self.emit(fragment, &mut row, &mut spare, ready)?;
             }
@@ -183,7 +216,30 @@ impl Run {
         // Rows below the top-N threshold have passed the predicates too.
         self.count.kept =
             self.count.kept.max(kept_before + passed.partition_point(|position| *position < consumed) as u64);
+        if fragment.counts_steps {
+            self.count.steps.add_batch(&residual.selections, consumed);
+        }
         Ok(consumed)
+    }
+
+    /// Counts the parents that pass each of their steps. The join itself only evaluates those that have children.
+    fn count_parents(&mut self, join: &Parent, mut entries: &[Entry<'_>], page: &Bytes) -> Result<()> {
+        let (environment, mut row, mut spare) = (self.environment.clone(), Row::new(), Row::new());
+        while !entries.is_empty() {
+            let mut batch = Batch::new(&join.reader, entries, &environment);
+            let residual = batches::apply(&join.steps, &mut batch, &[], true);
+            let (vectorized, consumed) = (residual.selections.len(), batch.entries().len());
+            if vectorized < join.steps.len() {
+                for &position in batch.selection() {
+                    join.reader.read_into(entries[position], page, &mut row)?;
+                    let passed = self.apply((&join.steps, &residual), &mut row, None, &mut spare)?;
+                    self.count.parent_steps.add_row(vectorized, passed);
+                }
+            }
+            self.count.parent_steps.add_batch(&residual.selections, consumed);
+            entries = &entries[consumed..];
+        }
+        Ok(())
     }
 
     /// Returns a child's parent row after its steps. It is decoded once for all its children.
@@ -199,26 +255,27 @@ impl Run {
             let mut row = Row::new();
             join.reader.read_into(entry, cursor.page, &mut row)?;
             let steps = (&join.steps[..], &Residual::default());
-            cursor.decoded = Some(self.apply(steps, &mut row, None, spare)?.then_some(row));
+            let is_kept = self.apply(steps, &mut row, None, spare)? == join.steps.len();
+            cursor.decoded = Some(is_kept.then_some(row));
         }
         Ok(cursor.decoded.as_ref().and_then(Option::as_deref))
     }
 
-    /// Applies steps to a row, without the filters that it has passed. Returns false if it is filtered out.
+    /// Applies steps to a row, without the filters that it has passed. Returns the position of the step that removes it, or else the number of steps.
     fn apply(
         &self,
         (steps, residual): (&[Step], &Residual<'_>),
         row: &mut Row,
         parent: Option<&[Value]>,
         spare: &mut Row,
-    ) -> Result<bool> {
+    ) -> Result<usize> {
         let context = context(&self.environment);
         for (position, step) in steps.iter().enumerate() {
             match step {
                 Step::Keep(_) | Step::RuntimeFilter(..) if position < residual.passed => {
                     for (_, predicate) in residual.predicates.iter().filter(|(step, _)| *step == position) {
                         if !eval(predicate, row, context)?.is_true() {
-                            return Ok(false);
+                            return Ok(position);
                         }
                     }
                 }
@@ -228,29 +285,30 @@ impl Run {
                         .get(*column)
                         .and_then(Value::as_int)
                         .is_none_or(|number| filter.passes(number)) => {}
-                Step::Keep(_) | Step::RuntimeFilter(..) => return Ok(false),
+                Step::Keep(_) | Step::RuntimeFilter(..) => return Ok(position),
                 Step::Top(..) => {}
+                Step::Join(join) if parent.is_none() && !join.is_optional => return Ok(position),
                 Step::Join(join) => {
                     join.combine(row, parent, spare);
                     if let (Some(on), Some(_)) = (&join.on, parent)
                         && !eval(on, spare, context)?.is_true()
                     {
                         if !join.is_optional {
-                            return Ok(false);
+                            return Ok(position);
                         }
                         join.combine(row, None, spare);
                     }
                     std::mem::swap(row, spare);
                 }
                 Step::HashJoin(join) if probe(join, row, context, spare)? => {}
-                Step::HashJoin(_) => return Ok(false),
+                Step::HashJoin(_) => return Ok(position),
                 Step::Make(exprs) => {
                     eval_into(exprs, row, context, spare)?;
                     std::mem::swap(row, spare);
                 }
             }
         }
-        Ok(true)
+        Ok(steps.len())
     }
 
     /// Passes a row to the aggregates, the top-N heap or the output.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
+use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Values};
@@ -136,7 +137,8 @@ impl KvTransaction for Autocommit {
                     how: Reading::Snapshot,
                 };
                 let next = ScanRequest { at: self.at, ..scan_of(next).0 };
-                let page = tokio::spawn(Self::read(self.source.clone(), next.clone()));
+                let read = Box::pin(Self::read(self.source.clone(), next.clone()));
+                let page = tokio::spawn(metered(WaitMeter::nested(), read));
                 self.ahead = Some(Ahead { scan: next, page });
             }
             Ok(page)

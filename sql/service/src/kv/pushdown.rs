@@ -19,6 +19,7 @@ use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
+use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
@@ -91,8 +92,8 @@ impl Rest {
             limit: PAGE,
             how: Reading::Snapshot,
         };
-        let page = scan(self.request(range)).await?;
-        let parents = match run.parents_of(&page, PAGE) {
+        let page = scan(self.request(range.clone())).await?;
+        let parents = match run.parents_of(&page, &range) {
             Some(range) => scan(self.request(range)).await?,
             None => PackedPage::default(),
         };
@@ -292,7 +293,7 @@ pub(crate) fn send(
         for _ in 0..count {
             let limits =
                 Limits { is_cancelled: Some(is_cancelled.clone()), ..Limits::of(&work.source.backend) };
-            workers.spawn(limits.run(Box::pin(work.clone().work(node))));
+            workers.spawn(metered(WaitMeter::nested(), limits.run(Box::pin(work.clone().work(node)))));
         }
     }
     Ok(Some(Box::new(Coming { workers, answers, is_cancelled })))

@@ -23,10 +23,10 @@ use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
-use trandb_runtime::telemetry::current_trace_context;
+use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::kv::{
     AccessControl, CatalogInvalidation, ClusterSessions, Counters, Fault, Keyspaces, KvTransaction,
-    Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, repeat_if_unknown,
+    Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, repeat_if_unknown,
 };
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
@@ -307,7 +307,11 @@ impl CatalogInvalidation for Source {
     }
 
     fn begin_commit(&self) -> Box<dyn Send> {
-        self.backend.begin_commit()
+        let running = self.backend.begin_commit();
+        match CommitWait::begin() {
+            Some(measured) => Box::new((running, measured)),
+            None => running,
+        }
     }
 
     fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
@@ -417,6 +421,20 @@ impl Runtime for Source {
 
     fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
         Box::pin(async { Ok(self.fresh_timestamp().await?.millis() as i64 * 1000 - TO_2000) })
+    }
+
+    fn measure_waits<'a>(&self, work: BoxFuture<'a, ()>) -> BoxFuture<'a, Waits> {
+        Box::pin(async move {
+            let meter = WaitMeter::begin();
+            metered(Some(meter.clone()), work).await;
+            let waits = meter.waits();
+            Waits {
+                round_trips: waits.round_trips,
+                lock_waits: waits.lock_waits,
+                lock_time: waits.lock_time,
+                commit: (waits.commits > 0).then_some((waits.commit_round_trips, waits.commit_time)),
+            }
+        })
     }
 
     fn random(&self) -> u64 {

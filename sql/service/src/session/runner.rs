@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::Instrument;
 use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
+use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::session::{Answer, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
@@ -150,15 +151,20 @@ impl Runner {
         // This clears earlier cancellations, so it must happen before other sessions see the statement.
         let limits = Limits::of_statement(&self.backend, &self.session);
         self.registered.update(&self.session, Some(prepared));
-        let (span, _) = request_span(prepared.kind(), self.trace, self.backend.node());
+        let (span, trace) = request_span(prepared.kind(), self.trace, self.backend.node());
+        let meter = (!span.is_disabled() && trace.is_some_and(|trace| trace.sampled)).then(WaitMeter::begin);
+        let record_waits = || meter.iter().for_each(|meter| meter.waits().record(&span));
 
         let shared = Mutex::new(&mut *client as &mut dyn Client);
         let mut stream = streaming.map(|streaming| RowStream::new(&shared, streaming));
         let receiver = stream.as_mut().map(|stream| stream as &mut dyn Receiver);
-        let result = self
-            .execute_in_time(&shared, limits, prepared, params, is_alone, receiver)
-            .instrument(span.clone())
-            .await;
+        let result = {
+            let statement = pin!(self.execute_in_time(&shared, limits, prepared, params, is_alone, receiver));
+            metered(meter.clone(), statement).instrument(span.clone()).await
+        };
+        if !matches!(result, Ok(Answer::CopyIn(_))) {
+            record_waits();
+        }
         if let Some(end) = stream.and_then(|stream| stream.end) {
             return Err(end);
         }
@@ -171,7 +177,10 @@ impl Runner {
         self.notifications.update(&self.session, &*self.backend);
         match result {
             Ok(Answer::CopyIn(copy)) => {
-                Box::pin(self.copy_in(client, *copy, is_alone)).instrument(span).await
+                let copy = Box::pin(self.copy_in(client, *copy, is_alone));
+                let result = metered(meter.clone(), copy).instrument(span.clone()).await;
+                record_waits();
+                result
             }
             other => Ok(other),
         }

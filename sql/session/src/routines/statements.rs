@@ -1,6 +1,7 @@
 //! Runs the statements of a function in its session.
 
 use super::{Activation, Demand, Typed};
+use crate::explain::analyzed;
 use crate::{Answer, Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -137,6 +138,7 @@ impl Session {
         let answer = if is_query || is_change { None } else { Box::pin(self.control(statement)).await };
         let answer = match answer {
             Some(answer) => answer,
+            None if analyzed(statement).is_some() => self.analyze_nested(prepared, statement, values).await,
             None => self.run(prepared, statement, values, None).await,
         };
         (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);

@@ -11,7 +11,7 @@ use crate::exec::scan::ScanState;
 use crate::exec::sent::Sent;
 use crate::exec::spatial::look_up_windows;
 use crate::exec::spill::Kept;
-use crate::exec::{Exec, Operator, place_of};
+use crate::exec::{Exec, Operator, place_of, place_of_node};
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_expr::pushdown::{HashJoin, Step};
 use trandb_sql_types::error::Result;
@@ -104,6 +104,8 @@ impl<'p> JoinState<'p> {
         }
         let is_hash_join = matches!(below, Plan::Join(join) if !join.lookup.as_ref().is_some_and(|lookup| lookup.is_preferred));
         let (Left::Plan(left), false) = (&mut self.left, is_hash_join) else { return Ok(false) };
+        let place = place_of_node(&self.join.left);
+        let measured = exec.measured.as_ref().and_then(|all| all.get(&place).copied());
         let mut rows = Vec::new();
         while rows.len() <= few {
             match left.next(exec).await? {
@@ -121,6 +123,7 @@ impl<'p> JoinState<'p> {
             && scan.estimate.is_some_and(|estimate| estimate.rows > 8.0 * rows.len() as f64)
             && left.rewind_scan()
         {
+            exec.note(place, |scan| *scan = measured.unwrap_or_default());
             return Ok(false);
         }
         self.lefts = rows.into_iter();
@@ -146,7 +149,7 @@ impl<'p> JoinState<'p> {
             Some(_) => Box::pin(look_up_windows(path, lefts, &self.outer, exec)).await?,
             None => look_up_all(path, lefts, page, &self.outer, exec).await?,
         };
-        exec.note(place_of(&self.join.right), |part| {
+        exec.note(place_of_node(&self.join.right), |part| {
             part.runs += found.len() as u64;
             part.rows += found.iter().map(|matches| matches.rows.len() as u64).sum::<u64>();
         });
