@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
-use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
+use pgwire::messages::response::{ReadyForQuery, TransactionStatus};
 use trandb_sql::bind::Field;
 use trandb_sql::session::{OTHER_COLUMNS, Settings, Status};
 use trandb_sql::types::Type;
@@ -161,7 +161,9 @@ impl Output {
     }
 
     pub(super) fn done(&mut self, tag: &str) {
-        self.push(&CommandComplete::new(tag.to_owned()));
+        let start = self.start(b'C');
+        self.string(tag);
+        self.end(start);
     }
 
     pub(super) fn parameter_types(&mut self, types: &[Type]) {

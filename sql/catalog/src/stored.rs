@@ -2,8 +2,7 @@
 
 use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::encoding::{
-    Cell, KeyBuilder, Locator, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
-    is_exact,
+    Cell, KeyBuilder, Locator, Part, decode_columns, decode_row, each_key_column, encode_row, is_exact,
 };
 use crate::row_version::{RowVersion, VERSION_CELL, scan_column};
 use bytes::Bytes;
@@ -263,11 +262,8 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         if id == VERSION_CELL {
             return Some((table.columns.len(), Type::Int8));
         }
-        table
-            .columns
-            .iter()
-            .position(|column| column.id == id)
-            .map(|place| (place, table.columns[place].ty()))
+        let dropped = || table.columns.iter().position(|column| column.id == id);
+        table.place(id).or_else(dropped).map(|place| (place, table.columns[place].ty()))
     };
     let others = decode_row(value, &mut values, place)?;
     let version = values.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
@@ -276,21 +272,14 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
             *value = Value::Null;
         }
     }
-    if table
-        .rows
-        .columns
-        .iter()
-        .filter_map(|part| table.column(part.column))
-        .any(|column| table.is_in_key(column))
-    {
-        let (parts, _) = decode_key(&key, &table.parts(&table.rows))?;
-        for (part, value) in table.rows.columns.iter().zip(parts) {
-            if let Some(place) =
-                table.place(part.column).filter(|place| table.is_in_key(&table.columns[*place]))
-            {
+    let exact_place =
+        |part: &IndexColumn| table.place(part.column).filter(|place| is_exact(table.columns[*place].ty()));
+    if table.rows.columns.iter().any(|part| exact_place(part).is_some()) {
+        each_key_column(&key, &table.parts(&table.rows), |number, value| {
+            if let Some(place) = exact_place(&table.rows.columns[number]) {
                 values[place] = value;
             }
-        }
+        })?;
     }
     debug_assert!(table.columns.iter().all(|column| column.ty() != Type::Unknown));
     Ok(StoredRow { key, values, others, version })

@@ -51,7 +51,7 @@ impl Session {
         if let Some(prepared) = running {
             (activity.query, activity.query_started) = (Some(shortened(prepared)), Some(now));
         }
-        if let Some(name) = self.settings.all().get("application_name") {
+        if let Some(name) = &self.settings.known().application_name {
             name[..name.floor_char_boundary(QUERY_BYTES_MAX)].clone_into(&mut activity.application);
         }
     }

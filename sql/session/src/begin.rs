@@ -25,12 +25,7 @@ impl Session {
         let begin = Begin {
             isolation: isolation.unwrap_or(known.isolation),
             read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
-            is_deferrable: !is_implicit
-                && self
-                    .settings
-                    .all()
-                    .get("default_transaction_deferrable")
-                    .is_some_and(|value| value == "on"),
+            is_deferrable: !is_implicit && known.is_deferrable,
             at,
             once,
         };

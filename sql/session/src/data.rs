@@ -1,45 +1,59 @@
-//! Statements about data.
+//! Runs queries and the statements that change rows.
 
-use super::define::Definition;
-use super::pause::{paused, paused_copy};
-use super::planning::reads_tables;
-use super::routines::Demand;
+use super::pause::paused;
+use super::planning::{Plans, Summary};
+use super::routines::{Demand, Outcome};
 use super::{Answer, Planned, Prepared, Receiver, Session};
+use crate::cursors::Unfetched;
 use std::sync::{Arc, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Relation, TEMPORARY};
-use trandb_sql_catalog::store::LockTimeout;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_exec::exec::dml::run;
-use trandb_sql_exec::exec::{Exec, Operator};
+use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
-use trandb_sql_planner::bind::{Field, Query};
+use trandb_sql_planner::bind::Query;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{Ddl, Ident, QualifiedName, Statement};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::value::{Row, Value, weight};
 
 /// Bytes of rows from which on an answer is handed on while it is made. Smaller ones can be made again if something comes between.
 const HANDED_ON_FROM: usize = 4 << 20;
 
-/// Fails unless a relation exists and has these columns.
-fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Environment) -> Result<()> {
-    let Relation::Table(table) =
-        environment.catalog.relation(&environment.catalog.object_name(name)?, &environment.path)?
-    else {
-        return Ok(());
-    };
-    columns.iter().find(|column| table.column_named(&column.name).is_none()).map_or(Ok(()), |column| {
-        let message = format!("column \"{}\" of relation \"{}\" does not exist", column.name, table.name);
-        Err(SqlError::new(state::UNDEFINED_COLUMN, message))
-    })
+/// A statement that has its snapshot and its plan.
+struct Ready {
+    plans: Arc<Plans>,
+    /// The plan of this execution.
+    planned: Arc<Planned>,
+    environment: Arc<Environment>,
 }
 
-/// The environment, if it is needed to show OIDs in these columns as names.
-fn names_for(fields: &[Field], environment: &Arc<Environment>) -> Option<Arc<Environment>> {
-    let has_names = |field: &Field| field.ty.contains(&Type::is_catalog_name);
-    fields.iter().any(has_names).then(|| environment.clone())
+/// The result of a plan.
+struct Executed {
+    /// None for a change without `RETURNING`.
+    rows: Option<Vec<Row>>,
+    /// The number of rows that it has returned or changed.
+    count: u64,
+    /// The rows before `rows`, which a [`Receiver`] has taken.
+    taken: u64,
+    unfetched: Option<Box<Unfetched>>,
+}
+
+fn command_tag(planned: &Planned, count: u64) -> String {
+    let command = match planned {
+        Planned::Change(change, _) => match change.kind {
+            ChangeKind::Insert { .. } => "INSERT 0 ",
+            ChangeKind::Update { .. } => "UPDATE ",
+            ChangeKind::Delete { .. } => "DELETE ",
+            ChangeKind::Merge { .. } => "MERGE ",
+        },
+        _ => "SELECT ",
+    };
+    match count {
+        1 => [command, "1"].concat(),
+        _ => format!("{command}{count}"),
+    }
 }
 
 impl Session {
@@ -51,15 +65,66 @@ impl Session {
         params: &[Value],
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
-        // Who keeps others from changing what there is must not wait for them, and who sees one moment gains nothing by it.
-        let open = self.open.as_mut().ok_or_else(super::without_transaction)?;
-        let may_wait = self.nesting.frame.depth == 0
-            && !open.has_new_catalog
-            && (!open.has_run || !open.store.has_single_snapshot());
-        open.store.lock_timeout = LockTimeout::new(self.settings.all().get("lock_timeout"));
-        if let Statement::Lock(lock) = statement {
-            return Box::pin(self.lock_tables(lock)).await;
+        if !matches!(statement, Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_)) {
+            return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
         }
+        let may_wait = self.may_wait_for_pause()?;
+        let mut ready = self.make_ready(prepared, statement, params).await?;
+        if may_wait
+            && ready.plans.summary.may_pause
+            && let Some(table) =
+                paused(&ready.planned, &ready.environment.catalog, ready.environment.statement_time)
+        {
+            return Box::pin(self.run_after_pause(table, prepared, statement, params, receiver)).await;
+        }
+        let Executed { rows, count, taken, unfetched } =
+            self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
+
+        let tag = command_tag(&ready.planned, count);
+        let Some(rows) = rows else { return Ok(Answer::Done(tag)) };
+        let fields = ready.planned.fields().to_vec();
+        let names = ready.plans.summary.shows_names.then_some(ready.environment);
+        match statement {
+            Statement::Declare(declared) => self.declare(declared, (fields, rows), names, unfetched),
+            _ => {
+                self.routines.unfetched = unfetched;
+                Ok(Answer::Rows { fields, rows, tag, names, taken })
+            }
+        }
+    }
+
+    /// The same for a function's query or change, which needs no command tag and never waits for a paused table.
+    pub(super) async fn run_in_function(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<Outcome> {
+        let mut ready = self.make_ready(prepared, statement, params).await?;
+        let executed = self.run_ready(&mut ready, prepared, statement, params, None).await?;
+        self.routines.unfetched = executed.unfetched;
+        Ok(Outcome {
+            rows: executed.rows.map(|rows| (ready.plans.shared_fields(), rows)),
+            count: Some(executed.count),
+            is_change: matches!(statement, Statement::Dml(_)),
+        })
+    }
+
+    /// A transaction that blocks schema changes must not wait for one, and one with a single snapshot gains nothing by it.
+    pub(super) fn may_wait_for_pause(&self) -> Result<bool> {
+        let open = self.open.as_ref().ok_or_else(super::without_transaction)?;
+        Ok(!self.is_nested() && !open.has_new_catalog && (!open.has_run || !open.store.has_single_snapshot()))
+    }
+
+    /// Takes a statement's table locks and its snapshot. Returns its catalog, and whether cached plans do not apply to that.
+    pub(super) async fn start_statement(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<(Arc<Catalog>, bool)> {
+        let open = self.open.as_mut().ok_or_else(super::without_transaction)?;
+        open.store.lock_timeout = self.settings.known().lock_timeout;
         let mut catalog = self.next_catalog().await?;
         if !catalog.access.lockers.is_empty() {
             catalog = Box::pin(self.lock_for_statement(prepared, statement, catalog)).await?;
@@ -67,99 +132,70 @@ impl Session {
         }
         self.begin_statement().await?;
         self.locate_cursor_row(statement, params)?;
-        let mut is_new = self.transaction().has_new_catalog;
-        if let Some(usable) = self.without_later_indexes(&catalog) {
-            (is_new, catalog) = (true, usable);
+        Ok(match self.without_later_indexes(&catalog) {
+            Some(usable) => (usable, true),
+            None => (catalog, self.transaction().has_new_catalog),
+        })
+    }
+
+    async fn make_ready(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<Ready> {
+        let (catalog, is_new) = self.start_statement(prepared, statement, params).await?;
+        if let Statement::Declare(declared) = statement {
+            self.check_declaration(declared)?;
         }
-        let environment = Arc::new(self.environment(catalog.clone()));
-        match statement {
-            Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_) => {
-                if let Statement::Declare(declared) = statement {
-                    self.check_declaration(declared)?;
-                }
-                let plans = self.planned(prepared, &catalog, is_new)?;
-                let mut planned = self.plan_for(&plans, params, &environment)?;
-                if may_wait && let Some(table) = paused(&planned, &catalog, environment.statement_time) {
-                    return self.run_after_pause(table, prepared, statement, params, receiver).await;
-                }
-                self.note_unlocked_tables(&planned, &catalog);
-                let execution =
-                    super::advisor::Execution { prepared, plans: &plans, params, environment: &environment };
-                let watched = match plans.watch {
-                    Some(_) => Some(Box::pin(self.begin_watched(execution, &mut planned)).await?),
-                    None => None,
-                };
-                if catalog.has_routines() || plans.calls_native {
-                    self.describe_plan(&planned, plans.calls_stable);
-                }
-                let answer = match &*planned {
-                    Planned::Query(query) => {
-                        self.run_query(query, statement, params, &environment, receiver).await
-                    }
-                    Planned::Change(change, fields) => {
-                        self.run_change((change, fields), statement, params, &environment).await
-                    }
-                    Planned::Other => Err(SqlError::internal("a statement has no plan")),
-                };
-                if let (Some(watched), Ok(_)) = (watched, &answer) {
-                    self.end_watched(execution, watched, &planned);
-                }
-                self.end_statement();
-                answer
-            }
-            Statement::Call(call) => {
-                Box::pin(self.call_procedure(call, (&prepared.params, params), &environment)).await
-            }
-            Statement::Do { language, body } => {
-                Box::pin(self.run_block(language.as_deref(), body, &environment)).await
-            }
-            Statement::Access(access) => {
-                self.refuse_read_only(statement)?;
-                Box::pin(self.run_access(access)).await
-            }
-            Statement::Explain { .. } => {
-                Box::pin(self.explain(prepared, statement, params, &environment, may_wait)).await
-            }
-            Statement::Copy(copy) if may_wait && let Some(table) = paused_copy(&copy.kind, &environment) => {
-                self.run_after_pause(table, prepared, statement, params, receiver).await
-            }
-            Statement::Copy(copy) => {
-                self.note_copied_tables(prepared, statement, &catalog);
-                Box::pin(self.copy(copy, &environment, receiver)).await
-            }
-            Statement::Maintain { analyzes, tables, columns, .. } => {
-                tables
-                    .iter()
-                    .zip(columns)
-                    .try_for_each(|(table, columns)| require_columns(table, columns, &environment))?;
-                if *analyzes {
-                    Box::pin(self.analyze(tables, &environment)).await?;
-                }
-                Ok(Answer::Done(statement.command()))
-            }
-            Statement::Ddl(ddl)
-                if let Ddl::CreateTableAs(create) = &**ddl
-                    && create.with_data
-                    && trandb_sql_ddl::continuous::is_continuous(create) =>
-            {
-                self.refuse_read_only(statement)?;
-                Box::pin(self.create_and_refresh(ddl)).await
-            }
-            Statement::Ddl(ddl) => {
-                self.refuse_read_only(statement)?;
-                let answer = Box::pin(self.define(Definition::Statement(ddl))).await?;
-                match &**ddl {
-                    Ddl::CreateFunction(create) => self.check_function(create.name.name(), &catalog, true)?,
-                    Ddl::AlterFunction { function, .. } => {
-                        self.check_function(function.name.name(), &catalog, false)?
-                    }
-                    _ => {}
-                }
-                Ok(answer)
-            }
-            // The statements that control a session get here only through `EXECUTE`.
-            other => Err(SqlError::unsupported(format!("EXECUTE of {}", other.command()))),
+        let authority = self.authority();
+        let plans = self.planned_as(&authority, prepared, &catalog, is_new)?;
+
+        // A watched statement may be bound again, with the variables in its own environment.
+        let shares_environment =
+            self.is_nested() && !is_new && plans.watch.is_none() && self.nesting.frame.cursor_row.is_none();
+        let environment = match shares_environment {
+            true => self.function_environment(authority, catalog),
+            false => Arc::new(self.environment_as(authority, catalog)),
+        };
+        let planned = self.plan_for(&plans, params, &environment)?;
+        Ok(Ready { plans, planned, environment })
+    }
+
+    async fn run_ready(
+        &mut self,
+        ready: &mut Ready,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+        receiver: Option<(&mut dyn Receiver, &mut u64)>,
+    ) -> Result<Executed> {
+        let (plans, environment) = (&*ready.plans, &ready.environment);
+        let summary = &plans.summary;
+        self.note_unlocked_tables(plans, &ready.planned, &environment.catalog);
+        let execution = super::advisor::Execution { prepared, plans, params, environment };
+        let watched = match plans.watch {
+            Some(_) => Some(Box::pin(self.begin_watched(execution, &mut ready.planned)).await?),
+            None => None,
+        };
+        if environment.catalog.has_routines() || plans.calls_native {
+            self.describe_statement(summary.targets.clone(), summary.reads_tables, plans.calls_stable);
         }
+
+        let executed = match &*ready.planned {
+            Planned::Query(query) => {
+                self.run_query((query, summary), statement, params, environment, receiver).await
+            }
+            Planned::Change(change, _) => {
+                self.run_change((change, summary), statement, params, environment).await
+            }
+            Planned::Other => Err(SqlError::internal("a statement has no plan")),
+        };
+        if let (Some(watched), Ok(_)) = (watched, &executed) {
+            self.end_watched(execution, watched, &ready.planned);
+        }
+        self.end_statement();
+        executed
     }
 
     /// Updates the transaction's catalog for the next statement.
@@ -177,17 +213,8 @@ impl Session {
         if self.nesting.is_read_only { Ok(()) } else { self.transaction().store.begin_statement().await }
     }
 
-    pub(super) fn describe_plan(&mut self, planned: &Planned, calls_stable: bool) {
-        let (changes, reads) = match planned {
-            Planned::Query(query) => (query.plan.changes(), reads_tables(&query.plan)),
-            Planned::Change(change, _) => ([vec![&**change], change.source().changes()].concat(), true),
-            Planned::Other => return,
-        };
-        self.describe_statement(changes.iter().map(|change| change.table.id).collect(), reads, calls_stable);
-    }
-
     /// Records what the functions that a statement calls must not disturb.
-    pub(super) fn describe_statement(&mut self, targets: Vec<ObjectId>, reads: bool, calls_stable: bool) {
+    pub(super) fn describe_statement(&mut self, targets: Arc<[ObjectId]>, reads: bool, calls_stable: bool) {
         self.nesting.targets = Some(targets);
         if !self.nesting.is_read_only {
             let view = &mut self.transaction().store.views.current;
@@ -204,17 +231,16 @@ impl Session {
 
     async fn run_query(
         &mut self,
-        query: &Query,
+        (query, summary): (&Query, &Summary),
         statement: &Statement,
         params: &[Value],
         environment: &Arc<Environment>,
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
-    ) -> Result<Answer> {
-        let changes = !query.plan.changes().is_empty();
-        if (self.is_nested() || environment.modes.read_only) && (changes || query.plan.locks_rows()) {
+    ) -> Result<Executed> {
+        let changes = summary.has_nested_changes;
+        if (self.is_nested() || environment.modes.read_only) && (changes || summary.locks_rows) {
             self.refuse_read_only(statement)?;
         }
-        let names = names_for(&query.fields, environment);
         let is_cursor = match statement {
             Statement::Declare(declared) => !declared.with_hold,
             _ => self.nesting.demand == Demand::Cursor,
@@ -223,36 +249,32 @@ impl Session {
             true => Box::pin(self.find_unlocked(query, params, environment)).await?,
             false => None,
         };
+
         let mut exec = self.exec(environment, params);
-        let (rows, taken) = match receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes) {
+        let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
+        let (rows, taken) = match (SingleRowQuery::of(&query.plan), receiver) {
             _ if unfetched.is_some() => (Vec::new(), 0),
-            None => (exec.collect(&query.plan, &Arc::from([])).await?, 0),
-            Some((receiver, taken)) => {
-                (hand_on(&mut exec, query, names.as_deref(), receiver, taken).await?, *taken)
+            (Some(single), _) => (single.run(&mut exec).await?, 0),
+            (None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
+            (None, Some((receiver, taken))) => {
+                let names = summary.shows_names.then_some(&**environment);
+                (Box::pin(hand_on(&mut exec, query, names, receiver, taken)).await?, *taken)
             }
         };
         self.do_as_told(environment).await?;
-
-        let (fields, tag) = (query.fields.clone(), format!("SELECT {}", taken + rows.len() as u64));
-        match statement {
-            Statement::Declare(declared) => self.declare(declared, (fields, rows), names, unfetched),
-            _ => {
-                self.routines.unfetched = unfetched;
-                Ok(Answer::Rows { fields, rows, tag, names, taken })
-            }
-        }
+        Ok(Executed { count: taken + rows.len() as u64, rows: Some(rows), taken, unfetched })
     }
 
     async fn run_change(
         &mut self,
-        (change, fields): (&Change, &[Field]),
+        (change, summary): (&Change, &Summary),
         statement: &Statement,
         params: &[Value],
-        environment: &Arc<Environment>,
-    ) -> Result<Answer> {
+        environment: &Environment,
+    ) -> Result<Executed> {
         let is_temporary =
             change.table.schema == TEMPORARY && environment.catalog.table(change.table.id).is_some();
-        match is_temporary && change.source().changes().is_empty() && !change.source().locks_rows() {
+        match is_temporary && !summary.has_nested_changes && !summary.locks_rows {
             true => self.refuse_nested_write(statement)?,
             false => self.refuse_read_only(statement)?,
         }
@@ -260,22 +282,8 @@ impl Session {
         self.do_as_told(environment).await?;
         self.note_writes(change, changed.count, environment);
 
-        let tag = match &change.kind {
-            ChangeKind::Insert { .. } => format!("INSERT 0 {}", changed.count),
-            ChangeKind::Update { .. } => format!("UPDATE {}", changed.count),
-            ChangeKind::Delete { .. } => format!("DELETE {}", changed.count),
-            ChangeKind::Merge { .. } => format!("MERGE {}", changed.count),
-        };
-        Ok(match change.returning {
-            Some(_) => Answer::Rows {
-                fields: fields.to_vec(),
-                rows: changed.rows,
-                tag,
-                names: names_for(fields, environment),
-                taken: 0,
-            },
-            None => Answer::Done(tag),
-        })
+        let rows = change.returning.is_some().then_some(changed.rows);
+        Ok(Executed { rows, count: changed.count, taken: 0, unfetched: None })
     }
 
     /// Sets what functions of a statement have set, and tells channels what these have told them.
@@ -288,11 +296,11 @@ impl Session {
         }
         let notifications =
             std::mem::take(&mut *environment.notifications.lock().unwrap_or_else(PoisonError::into_inner));
-        self.notify(notifications).await
+        if notifications.is_empty() { Ok(()) } else { Box::pin(self.notify(notifications)).await }
     }
 
     fn refuse_nested_write(&self, statement: &Statement) -> Result<()> {
-        if self.is_nested() {
+        if self.is_nested() && self.acting.is_some() {
             self.refuse_if_restricted(&statement.command())?;
         }
         if self.nesting.forbids_writes {
@@ -339,7 +347,7 @@ pub(super) async fn hand_on(
     receiver: &mut dyn Receiver,
     taken: &mut u64,
 ) -> Result<Vec<Row>> {
-    let mut running = Operator::new(&query.plan, Arc::from([]));
+    let mut running = Operator::new(&query.plan, Outer::default());
     let (mut rows, mut bytes) = (Vec::new(), 0);
     while let Some(mut more) = running.next(exec).await? {
         let weight = weight(&more);

@@ -43,7 +43,11 @@ impl Session {
             {
                 Box::pin(self.begin(None, None, true, None)).await?;
             }
-            let result = match self.control(statement).await {
+            let controlled = match statement {
+                Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
+                _ => Box::pin(self.control(statement)).await,
+            };
+            let result = match controlled {
                 Some(result) => result,
                 None if self.is_failed => Err(failed()),
                 None if analyzed(statement).is_some() => {

@@ -82,7 +82,11 @@ impl Session {
             }
             self.begin_watched(execution, &mut planned).await?;
             if catalog.has_routines() || plans.calls_native {
-                self.describe_plan(&planned, plans.calls_stable);
+                self.describe_statement(
+                    plans.summary.targets.clone(),
+                    plans.summary.reads_tables,
+                    plans.calls_stable,
+                );
             }
             let mut exec = self.exec(environment, &values);
             exec.measure();

@@ -48,9 +48,9 @@ impl Session {
         }
     }
 
-    /// The search path without the schemas that the current user may not use.
-    pub(super) fn search_path(&self, catalog: &Catalog) -> Arc<[String]> {
-        let (known, authority) = (self.settings.known(), self.authority());
+    /// The search path without the schemas that a role may not use.
+    pub(super) fn search_path(&self, authority: &Authority, catalog: &Catalog) -> Arc<[String]> {
+        let known = self.settings.known();
         let path = if authority.user() == known.current_user {
             known.path.clone()
         } else {

@@ -57,6 +57,7 @@ mod table_locks;
 mod table_steps;
 mod temporary;
 mod triggers;
+mod utility;
 mod views;
 mod write_buffer;
 
@@ -78,6 +79,7 @@ use std::sync::{Arc, Mutex};
 use temporary::Temporary;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::deferred::Deferred;
+use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::Begin;
 use trandb_sql_ddl::Keyspaces;
 use trandb_sql_exec::kv::KvTransaction;
@@ -181,7 +183,7 @@ pub struct Session {
     pub is_cancelled: Arc<AtomicBool>,
     cursors_opened: u64,
     /// The role of the running function, if it is not the session's.
-    acting: Option<Arc<trandb_sql_catalog::privileges::Authority>>,
+    acting: Option<Arc<Authority>>,
     nesting: routines::Nesting,
     routines: routines::Routines,
     notices: notices::Notices,
@@ -331,6 +333,11 @@ impl Session {
     }
 
     fn environment(&self, catalog: Arc<Catalog>) -> Environment {
+        self.environment_as(self.authority(), catalog)
+    }
+
+    /// The same for a caller that has the result of [`Self::authority`] already.
+    fn environment_as(&self, authority: Arc<Authority>, catalog: Arc<Catalog>) -> Environment {
         let now = self.shared.database.now();
         let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
         let (statement_time, rows_made) =
@@ -339,10 +346,10 @@ impl Session {
         self.zone.set_now(began);
         Environment {
             clock: Some(self.shared.clone()),
-            path: self.search_path(&catalog),
+            path: self.search_path(&authority, &catalog),
             catalog,
             user: self.user.clone(),
-            authority: self.authority(),
+            authority,
             now: began,
             modes: self.modes(),
             statement_time,

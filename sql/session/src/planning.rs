@@ -3,13 +3,17 @@
 //! A statement with parameters has a generic plan, which is cached. If that is expensive, each execution optimizes the statement again
 //! with the values of its parameters: they may allow a partial index, a prefix of `LIKE`, or a narrow range.
 
+mod summary;
+
+pub(super) use summary::Summary;
+
 use super::Session;
 use super::advisor::Watch;
 use super::routines::Demand;
 use std::sync::{Arc, OnceLock};
 use trandb_sql_catalog::store::Once;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{Change, Expr, Kind, Plan};
+use trandb_sql_expr::plan::{AggregateKind, Change, Expr, Kind, Plan, Scan};
 use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
 use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
@@ -45,6 +49,7 @@ pub(super) struct Plans {
     pub(super) watch: Option<Watch>,
     /// The result of [`Plan::once`] for the generic plan.
     pub(super) once: OnceLock<Option<Once>>,
+    pub(super) summary: Summary,
 }
 
 impl Planned {
@@ -54,6 +59,15 @@ impl Planned {
             Self::Query(query) => Some(&query.plan),
             Self::Change(change, _) => Some(change.source()),
             Self::Other => None,
+        }
+    }
+
+    /// The columns of its result.
+    pub(super) fn fields(&self) -> &[Field] {
+        match self {
+            Self::Query(query) => &query.fields,
+            Self::Change(_, fields) => fields,
+            Self::Other => &[],
         }
     }
 
@@ -85,6 +99,11 @@ impl Planned {
 }
 
 impl Plans {
+    /// The columns of its result, for a function that runs it repeatedly.
+    pub(super) fn shared_fields(&self) -> Arc<[Field]> {
+        self.summary.fields.get_or_init(|| self.generic.fields().into()).clone()
+    }
+
     /// Of a statement that needs none.
     pub(super) fn none() -> Self {
         Self {
@@ -94,6 +113,7 @@ impl Plans {
             calls_native: false,
             reads_clock: false,
             watch: None,
+            summary: Summary::default(),
             once: OnceLock::new(),
         }
     }
@@ -111,12 +131,37 @@ fn has_pattern_parameter(plan: &Plan) -> bool {
         || plan.parts().1.into_iter().any(|(input, _)| has_pattern_parameter(input))
 }
 
-/// Whether a plan or one of its subqueries scans a table.
-pub(super) fn reads_tables(plan: &Plan) -> bool {
-    let (exprs, inputs) = plan.parts();
-    matches!(plan, Plan::Scan(_) | Plan::Change(_))
-        || inputs.into_iter().any(|(input, _)| reads_tables(input))
-        || exprs.into_iter().any(|expr| expr.any(&mut |part| part.subplan().is_some_and(reads_tables)))
+/// Whether a plan only reads a range of a primary key that no other index could serve. It is then the best one for all bounds.
+fn reads_only_key_range(plan: &Plan) -> bool {
+    let is_range = match plan {
+        Plan::Scan(scan) => is_key_range(scan),
+        Plan::Project { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
+            reads_only_key_range(input)
+        }
+        // For a wide range, an index may find an extreme value sooner.
+        Plan::Aggregate(grouping) => {
+            !grouping
+                .aggregates
+                .iter()
+                .any(|aggregate| matches!(aggregate.kind, AggregateKind::Min | AggregateKind::Max))
+                && reads_only_key_range(&grouping.input)
+        }
+        _ => false,
+    };
+    is_range && !plan.parts().0.into_iter().any(Expr::needs_database)
+}
+
+fn is_key_range(Scan { table, access, filter, .. }: &Scan) -> bool {
+    let conjuncts = Expr::conjuncts_of(filter.as_ref());
+    let is_key = |id: u32| table.rows.columns.iter().any(|part| part.column == id);
+    access.index.is_none()
+        && access.lower.is_some()
+        && access.upper.is_some()
+        && !access.is_combined()
+        && conjuncts.len() == access.prefix.len() + 2
+        && conjuncts.iter().all(|conjunct| matches!(conjunct.kind, Kind::Compare { .. }))
+        && table.hypertable.is_none()
+        && table.indexes.iter().all(|index| index.only_if.is_none() && !index.needs().any(is_key))
 }
 
 fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
@@ -202,7 +247,8 @@ impl Session {
         generic.optimize(&optimizer)?;
         let logical = logical.filter(|_| {
             generic.rows_mut().is_some_and(|plan| {
-                has_pattern_parameter(plan) || optimizer.estimator().work(plan) > CUSTOM_FROM
+                has_pattern_parameter(plan)
+                    || optimizer.estimator().work(plan) > CUSTOM_FROM && !reads_only_key_range(plan)
             })
         });
         let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
@@ -210,6 +256,7 @@ impl Session {
         let reads_clock = binder.body.reads_clock.get();
         Ok((
             Plans {
+                summary: Summary::of(&generic, &environment.catalog),
                 generic: Arc::new(generic),
                 logical,
                 calls_stable,

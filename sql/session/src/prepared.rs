@@ -347,34 +347,51 @@ impl Session {
         catalog: &Arc<Catalog>,
         is_new: bool,
     ) -> Result<Arc<Plans>> {
+        self.planned_as(&self.authority(), prepared, catalog, is_new)
+    }
+
+    /// The same for a caller that has the result of [`Self::authority`] already.
+    pub(super) fn planned_as(
+        &self,
+        authority: &Arc<Authority>,
+        prepared: &Prepared,
+        catalog: &Arc<Catalog>,
+        is_new: bool,
+    ) -> Result<Arc<Plans>> {
         let is_new = is_new || self.nesting.frame.cursor_row.is_some();
-        if let Some(plans) = self.cached_plans(prepared, catalog).filter(|_| !is_new) {
+        if let Some(plans) = self.cached_plans(prepared, catalog, authority).filter(|_| !is_new) {
             return Ok(plans);
         }
-        let authority = self.authority();
         let Some(statement) = &prepared.statement else { return Ok(Arc::new(Plans::none())) };
         prepared.plans.fetch_add(1, Ordering::Relaxed);
-        let plans = Arc::new(self.plan_as(statement, catalog, &authority, prepared.params.clone())?.0);
+        let plans = Arc::new(self.plan_as(statement, catalog, authority, prepared.params.clone())?.0);
         if !prepared.answers_as(&plans.generic) {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
         if !is_new && !plans.reads_clock {
             prepared.is_replanned.store(true, Ordering::Relaxed);
             *prepared.plan.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some((self.plan_key(catalog, &authority), plans.clone()));
+                Some((self.plan_key(catalog, authority), plans.clone()));
         }
         Ok(plans)
     }
 
     /// The plans of a statement, if they were made for this catalog and the session's current state.
-    pub(super) fn cached_plans(&self, prepared: &Prepared, catalog: &Catalog) -> Option<Arc<Plans>> {
+    pub(super) fn cached_plans(
+        &self,
+        prepared: &Prepared,
+        catalog: &Catalog,
+        authority: &Arc<Authority>,
+    ) -> Option<Arc<Plans>> {
         let plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
-        plan.as_ref().filter(|(key, _)| self.is_current(key, catalog)).map(|(_, plans)| plans.clone())
+        plan.as_ref()
+            .filter(|(key, _)| self.is_current(key, catalog, authority))
+            .map(|(_, plans)| plans.clone())
     }
 
-    pub(super) fn is_current(&self, key: &PlanKey, catalog: &Catalog) -> bool {
+    pub(super) fn is_current(&self, key: &PlanKey, catalog: &Catalog, authority: &Arc<Authority>) -> bool {
         let known = self.settings.known();
-        key.authority.as_ptr() == Arc::as_ptr(&self.authority())
+        key.authority.as_ptr() == Arc::as_ptr(authority)
             && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
             && (&key.zone, key.date_order) == (&known.zone, known.date_order)
             && (key.stamp, key.row_security, key.reads_past)

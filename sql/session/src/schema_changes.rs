@@ -93,10 +93,16 @@ impl Session {
         if self.locks.are_held() {
             Box::pin(self.locks.verify(&*self.shared.database)).await?;
         }
-        self.follow_other_changes().await?;
+        if self.open.as_ref().is_some_and(|open| open.has_new_catalog) {
+            Box::pin(self.follow_other_changes()).await?;
+        }
         let catalog = self.catalog(false).await?;
-        if self.open.as_ref().is_some_and(|open| !open.has_new_catalog) {
-            self.follow(&catalog).await?;
+        if self
+            .open
+            .as_ref()
+            .is_some_and(|open| !open.has_new_catalog && open.written_by.version < catalog.version)
+        {
+            Box::pin(self.follow(&catalog)).await?;
         }
         Ok(catalog)
     }

@@ -65,7 +65,10 @@ impl Session {
             let is_current = match cached.prepared.statement {
                 Some(Statement::Transaction(_)) => true,
                 _ if cached.prepared.is_replanned.load(Ordering::Relaxed) => false,
-                _ => self.cached_plans(&cached.prepared, &*self.catalog(false).await.ok()?).is_some(),
+                _ => {
+                    let catalog = self.catalog(false).await.ok()?;
+                    self.cached_plans(&cached.prepared, &catalog, &self.authority()).is_some()
+                }
             };
             is_current.then(|| cached.prepared.clone())
         })

@@ -1,5 +1,6 @@
 //! `LOCK TABLE`, and the table locks of other statements. See `locks/tables.rs`.
 
+use super::planning::Plans;
 use super::{Answer, Planned, Prepared, Session, without_transaction};
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
@@ -293,7 +294,7 @@ impl Session {
         wait: Wait,
         is_in_companion: bool,
     ) -> Result<()> {
-        let mut lock_timeout = LockTimeout::new(self.settings.all().get("lock_timeout"));
+        let mut lock_timeout = self.settings.known().lock_timeout;
         for (key, mode) in table_keys(table, mode) {
             for steps in 1.. {
                 let open = self.open.as_mut().ok_or_else(without_transaction)?;
@@ -336,11 +337,18 @@ impl Session {
     }
 
     /// Lists the tables that a statement uses without a lock. The only statement of a transaction is simply ordered before a `LOCK TABLE`.
-    pub(super) fn note_unlocked_tables(&mut self, planned: &Planned, catalog: &Catalog) {
-        if self.outlasts_statement() {
+    pub(super) fn note_unlocked_tables(&mut self, plans: &Plans, planned: &Arc<Planned>, catalog: &Catalog) {
+        if !self.outlasts_statement() {
+            return;
+        }
+        let find = || {
             let mut needed = Needed::new(catalog);
             needed.planned(planned);
-            self.note_unlocked(needed);
+            needed.unlocked
+        };
+        match Arc::ptr_eq(planned, &plans.generic) {
+            true => self.note_unlocked(plans.summary.unlocked_tables.get_or_init(find)),
+            false => self.note_unlocked(&find()),
         }
     }
 
@@ -354,7 +362,7 @@ impl Session {
         if self.outlasts_statement()
             && let Ok(needed) = self.locks_of(prepared, copy, catalog)
         {
-            self.note_unlocked(needed);
+            self.note_unlocked(&needed.unlocked);
         }
     }
 
@@ -362,8 +370,8 @@ impl Session {
         self.open.as_ref().is_some_and(|open| !open.store.is_single_statement() && open.begin.at.is_none())
     }
 
-    fn note_unlocked(&mut self, needed: Needed<'_>) {
-        for (table, mode) in needed.unlocked {
+    fn note_unlocked(&mut self, tables: &[(ObjectId, LockMode)]) {
+        for &(table, mode) in tables {
             self.transaction().store.locks.note_unlocked_table(table, mode);
         }
     }

@@ -15,4 +15,5 @@ mod released;
 mod schema_changes;
 mod scripts;
 mod sessions;
+mod short_statements;
 mod spilling;

@@ -219,13 +219,20 @@ impl Table {
     /// The column of that number.
     #[inline]
     pub fn column(&self, id: u32) -> Option<&Column> {
-        self.columns.iter().find(|column| column.id == id && !column.is_dropped)
+        self.place(id).map(|place| &self.columns[place])
     }
 
     /// Where a column stands among all of the table's columns.
     #[inline]
     pub fn place(&self, id: u32) -> Option<usize> {
-        self.columns.iter().position(|column| column.id == id && !column.is_dropped)
+        let is_it = |column: &Column| column.id == id && !column.is_dropped;
+        // Columns are usually numbered by their position.
+        let usual = (id as usize).wrapping_sub(1);
+        if self.columns.get(usual).is_some_and(is_it) {
+            Some(usual)
+        } else {
+            self.columns.iter().position(is_it)
+        }
     }
 
     /// The letter for it in the column `relkind` of `pg_class`.
@@ -297,11 +304,14 @@ impl Table {
 
     /// The parts of an index's key.
     pub fn parts(&self, index: &Index) -> Vec<Part> {
-        let part = |column: &IndexColumn| {
-            let ty = self.column(column.column).map_or(Type::Unknown, Column::ty);
-            Part { ty, descending: column.descending }
-        };
-        index.columns.iter().map(part).collect()
+        index.columns.iter().map(|column| self.part(column)).collect()
+    }
+
+    /// One of them.
+    #[inline]
+    pub fn part(&self, column: &IndexColumn) -> Part {
+        let ty = self.column(column.column).map_or(Type::Unknown, Column::ty);
+        Part { ty, descending: column.descending }
     }
 
     /// Whether a column's value stands in the row's key alone.

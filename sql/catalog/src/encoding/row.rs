@@ -12,6 +12,9 @@ use trandb_sql_types::types::Type;
 use trandb_sql_types::value::spatial::wkb;
 use trandb_sql_types::value::{Decimal, Value, from_binary, to_binary};
 
+/// The room that is left after a text, so that its length and the row's version need no further allocation.
+const TAIL_BYTES: usize = 24;
+
 fn corrupt() -> SqlError {
     SqlError::new(state::DATA_CORRUPTED, "a stored row cannot be read")
 }
@@ -114,6 +117,7 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
             })
         }
         Type::Text | Type::Varchar => Value::text(std::str::from_utf8(bytes).map_err(|_| corrupt())?),
+        Type::Char => Value::Character(std::str::from_utf8(bytes).map_err(|_| corrupt())?.into()),
         Type::Geometry => Value::scalar(wkb::read(bytes)?),
         ty if nested::applies_to(ty) => nested::take(row, bytes, ty)?,
         ty => from_binary(row.slice_ref(bytes), stored(ty))?,
@@ -149,6 +153,14 @@ pub fn encode_row<'a>(columns: impl IntoIterator<Item = Cell<'a>>, others: &[(u6
             continue;
         }
         put_number(mark(id, value.is_null()), &mut out);
+        if let Value::Text(text) | Value::Character(text) = value
+            && matches!(ty, Type::Text | Type::Varchar | Type::Char)
+        {
+            out.reserve(text.len() + TAIL_BYTES);
+            put_number(text.len() as u64, &mut out);
+            out.extend_from_slice(text.as_bytes());
+            continue;
+        }
         // The length usually takes one byte.
         let length_at = out.len();
         out.push(0);

@@ -47,7 +47,7 @@ pub enum Lock {
 }
 
 /// What is left of a wait for a lock. A statement waits in short steps, so that it notices a cancellation.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockTimeout(Duration);
 
 impl LockTimeout {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
 use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
@@ -48,6 +49,18 @@ pub(super) async fn get(
     }
 }
 
+/// Decodes the columns that a scan returns.
+#[inline]
+pub(super) fn decode(scan: &Scan, key: Bytes, value: Bytes) -> Result<StoredRow> {
+    match &scan.reader {
+        Some(reader) => reader.read(key, value),
+        None => read_row(&scan.table, key, value).map(|mut row| {
+            row.values.extend(scan.has_version.then(|| row.version.into()));
+            row
+        }),
+    }
+}
+
 /// The row of each entry of an access path's index.
 pub(super) async fn rows_of(
     scan: &Scan,
@@ -57,13 +70,7 @@ pub(super) async fn rows_of(
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<StoredRow>>> {
     let (table, index) = (&scan.table, access.index_of(&scan.table));
-    let read = |key, value| match &scan.reader {
-        Some(reader) => reader.read(key, value),
-        None => read_row(table, key, value).map(|mut row| {
-            row.values.extend(scan.has_version.then(|| row.version.into()));
-            row
-        }),
-    };
+    let read = |key, value| decode(scan, key, value);
     if access.index.is_none() {
         return collect_exact(entries.into_iter().map(|(key, value)| read(key, value).map(Some)));
     }
@@ -178,10 +185,16 @@ pub(super) async fn look_up_all<'p>(
 
 /// The key of the only row that a scan [asks for](Scan::reads_one_key). None if a part of it is NULL.
 pub async fn key_of(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
-    Ok(match keys_of(&scan.table, &scan.access, &[], outer, exec).await?.pop() {
-        Some(Keys::One(key)) => Some(key),
-        _ => None,
-    })
+    debug_assert!(scan.reads_one_key());
+    let mut key = KeyBuilder::default();
+    for (values, column) in scan.access.prefix.iter().zip(&scan.table.rows.columns) {
+        let value = exec.compute(&values.exprs()[0], &[], outer).await?;
+        if value.is_null() {
+            return Ok(None);
+        }
+        key.push(&value, scan.table.part(column));
+    }
+    Ok(Some(key.finish()))
 }
 
 /// The row that has these values in a unique index, if there is one.

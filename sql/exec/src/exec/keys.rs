@@ -76,6 +76,20 @@ pub(super) async fn keys_of(
     Ok(keys)
 }
 
+/// How many keys a range of integers holds at most, if it bounds the last column of a unique index.
+pub(super) fn keys_in_range(table: &Table, access: &Access, outer: &Outer, exec: &Exec<'_>) -> Option<usize> {
+    let index = access.index_of(table);
+    if !index.is_unique || access.prefix.len() + 1 != index.columns.len() {
+        return None;
+    }
+    let number = |bound: &Bound| match &bound.exprs[..] {
+        [expr] if expr.ty.is_integer() && expr.is_movable() => exec.value(expr, &[], outer).ok()?.as_int(),
+        _ => None,
+    };
+    let (lower, upper) = (access.lower.as_ref()?, access.upper.as_ref()?);
+    usize::try_from(number(upper)?.checked_sub(number(lower)?)?).ok()?.checked_add(1)
+}
+
 pub(super) async fn values_of(
     values: &KeyValues,
     row: &[Value],

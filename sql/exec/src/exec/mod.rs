@@ -32,6 +32,7 @@ mod recursive;
 mod scan;
 mod sent;
 mod sets;
+mod single_row;
 mod sort;
 mod spatial;
 mod spill;
@@ -47,6 +48,7 @@ pub use locking_cursor::UnlockedRows;
 pub use measured::{Measured, place_of, place_of_node};
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
+pub use single_row::SingleRowQuery;
 
 use crate::exec::dml::Written;
 use crate::kv::{Database, Scratch};

@@ -2,7 +2,7 @@
 
 use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
-use super::keys::{Keys, keys_of};
+use super::keys::{Keys, keys_in_range, keys_of};
 use super::postings::Postings;
 use super::pushdown::{Pipeline, portable};
 use super::sent::Sent;
@@ -22,6 +22,9 @@ use trandb_sql_types::value::Row;
 /// The default size of a range's first page, and the size that pages grow to.
 const PAGE_MIN: usize = 64;
 const PAGE_MAX: usize = 4096;
+
+/// A range that is known to have fewer keys is read as one page.
+const SHORT_RANGE_KEYS: usize = 1024;
 
 /// The pages of a long range that are read before the rest is pushed down to the partitions.
 const PAGES_HERE: usize = 3;
@@ -130,6 +133,13 @@ impl<'p> ScanState<'p> {
         }
         if *order == Some(Direction::Backward) {
             self.unread.make_contiguous().reverse();
+        }
+        if self.scan.first_page.is_none()
+            && self.unread.len() == 1
+            && let Some(keys @ PAGE_MIN..SHORT_RANGE_KEYS) = keys_in_range(table, access, &self.outer, exec)
+        {
+            // A full page would not show that the range has ended.
+            self.page_size = keys + 1;
         }
         self.returned = (!access.union.is_empty()).then(BTreeSet::new);
 

@@ -152,10 +152,23 @@ impl State {
 
 /// The advisory locks of a session, and its lists for `pg_locks` and deadlock detection. All clones share them.
 #[derive(Default, Clone)]
-pub struct Locks {
-    state: Arc<Mutex<State>>,
-    /// A session-level lock was acquired or released since [`Self::begin_statement`].
-    has_changed: Arc<AtomicBool>,
+pub struct Locks(Arc<SessionLocks>);
+
+impl std::ops::Deref for Locks {
+    type Target = SessionLocks;
+
+    #[inline]
+    fn deref(&self) -> &SessionLocks {
+        &self.0
+    }
+}
+
+/// The contents of [`Locks`], which every statement clones.
+#[derive(Default)]
+pub struct SessionLocks {
+    state: Mutex<State>,
+    /// A session-level lock was acquired or released since [`Locks::begin_statement`].
+    has_changed: AtomicBool,
     pub list: LockList,
     pub transactions: TransactionList,
     pub unlocked_tables: SharedList<(u32, u8)>,

@@ -7,7 +7,7 @@ mod tables;
 mod transaction;
 
 pub(crate) use advisory::Level;
-pub use advisory::Locks;
+pub use advisory::{Locks, SessionLocks};
 pub(crate) use advisory_keys::{Numbers, Scope};
 pub use blockers::{EarlierUsers, earlier_users};
 pub(crate) use blockers::{blocking_pids, is_only_locked};

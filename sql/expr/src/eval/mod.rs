@@ -15,7 +15,7 @@ use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 use crate::functions::{Environment, Function, cast};
-use crate::plan::{Expr, Kind, SubplanKind, Test};
+use crate::plan::{Expr, Kind, RoutineCall, SubplanKind, Test};
 use trandb_sql_types::value::scalars::CallTypes;
 
 use containers::{array, slice, subscript};
@@ -97,6 +97,37 @@ pub fn eval_with(
         }
         _ => eval(operand, row, context),
     })
+}
+
+/// Evaluates an expression without columns, and has `run` evaluate its user-defined functions.
+///
+/// # Errors
+/// Those of [`eval`] and of `run`.
+pub fn eval_calling(
+    expr: &Expr,
+    context: Context<'_>,
+    run: &dyn Fn(&RoutineCall, &[Value]) -> Result<Value>,
+) -> Result<Value> {
+    let value = |operand: &Expr| eval_calling(operand, context, run);
+    match &expr.kind {
+        Kind::Subplan(subplan) if let SubplanKind::Routine(routine) = &subplan.what => {
+            let mut args = Vec::with_capacity(routine.args.len());
+            for arg in &routine.args {
+                args.push(value(arg)?);
+            }
+            run(routine, &args)
+        }
+        // As in the executor, an earlier NULL argument does not spare the call.
+        Kind::Call { args, .. } => {
+            let count = args.iter().rposition(Expr::needs_database).map_or(0, |last| last + 1);
+            let mut computed = Vec::with_capacity(count);
+            for arg in &args[..count] {
+                computed.push((arg, value(arg)?));
+            }
+            eval_with(expr, &computed, &[], context)
+        }
+        _ => apply(expr, &[], context, &value),
+    }
 }
 
 /// Evaluates the outermost node of an expression. It asks `value` for its operands from left to right.

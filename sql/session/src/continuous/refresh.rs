@@ -147,7 +147,7 @@ impl Refresh {
             Optimizer::new(&environment, options).query(&mut plan);
             trandb_sql_types::budget::check_refused().map(|()| plan)
         };
-        session.describe_statement(vec![table.id], true, false);
+        session.describe_statement([table.id].into(), true, false);
         let done = materialize(table, first..=last, plan, state, &mut session.exec(&environment, &[])).await;
         session.end_statement();
         let (done, rows) = done?;

@@ -45,7 +45,9 @@ impl Interpreter<'_> {
             (CursorSource::Bound(_), None) => return Err(SqlError::internal("a cursor has no query")),
         };
         let unfetched = self.call.session.routines.unfetched.take().filter(|_| !outcome.is_change);
-        let cursor = Cursor::new(outcome.into_rows()?, Some(self.call.environment()), may_scroll, unfetched);
+        let (fields, rows) = outcome.into_rows()?;
+        let cursor =
+            Cursor::new((fields.to_vec(), rows), Some(self.call.environment()), may_scroll, unfetched);
         self.call.session.add_cursor(name, cursor)
     }
 

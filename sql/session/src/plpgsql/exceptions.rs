@@ -88,6 +88,9 @@ impl Session {
 
     /// The severity with which an optional check is enabled.
     pub(super) fn extra_check_level(&self, check: &str) -> Option<&'static str> {
+        if !self.settings.known().has_extra_checks {
+            return None;
+        }
         let is_listed = |setting: &str| {
             self.settings.all().get(setting).is_some_and(|list| list == "all" || list.contains(check))
         };

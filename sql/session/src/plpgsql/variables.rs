@@ -107,7 +107,7 @@ impl Interpreter<'_> {
         let variable = &self.program.variables[slot];
         self.call.types[slot] = match variable.ty {
             VariableType::OfVariable(other) if !self.is_record[other] => self.call.types[other],
-            _ => declared_type(variable, &self.call.environment())?,
+            _ => self.call.declared_type(slot, |environment| declared_type(variable, environment))?,
         };
         self.is_record[slot] = self.call.types[slot].0 == Type::Record;
         let value = match value {

@@ -4,20 +4,22 @@
 //! types of their variables, since a record variable changes its type.
 
 use super::code::Code;
+use super::inline::{InlinedCalls, InlinedFunction};
 use crate::prepared::PlanKey;
 use crate::{Prepared, Session};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_expr::eval::{Context, eval};
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_exec::exec::Outer;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Declared, Variables};
 use trandb_sql_expr::plan::{Expr, Kind};
-use trandb_sql_planner::bind::{Binder, Scope};
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast;
 use trandb_sql_types::parse::plpgsql::Sql;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
@@ -29,7 +31,7 @@ const VARIANTS_MAX: usize = 32;
 const STEPS_AT_ONCE: usize = 1024;
 
 /// The work that a statement counts for.
-const STEP_UNITS: usize = 256;
+pub(super) const STEP_UNITS: usize = 256;
 
 /// How often the transaction is kept alive while a function only computes.
 const KEEP_ALIVE_MICROS: i64 = 500_000;
@@ -37,17 +39,29 @@ const KEEP_ALIVE_MICROS: i64 = 500_000;
 pub(crate) type Typed = (Value, Type);
 
 /// The state of the session for which plans were made. Equal states share one allocation.
-struct Generation {
+pub(super) struct Generation {
     catalog: Weak<Catalog>,
     key: PlanKey,
     transitions: Option<(Type, Vec<String>)>,
+    /// The declared type of each variable, by slot.
+    declared: Mutex<BTreeMap<usize, Declared>>,
+    /// The function's inlined form for each signature, if it has one.
+    pub(super) inlined: Mutex<Vec<Arc<InlinedVariant>>>,
+}
+
+pub(super) type InlinedVariant = (Arc<CallSignature>, Option<Arc<InlinedFunction>>);
+
+/// An expression that needs no statement.
+struct Simple {
+    expr: Expr,
+    /// None if it needs an executor.
+    calls: Option<InlinedCalls>,
 }
 
 pub(super) struct Cached {
     generation: Arc<Generation>,
     pub(super) variables: Arc<Variables>,
-    /// The expression if it needs no statement, and whether it needs an executor.
-    simple: OnceLock<Option<(Expr, bool)>>,
+    simple: OnceLock<Option<Simple>>,
     pub(super) prepared: OnceLock<Prepared>,
 }
 
@@ -57,13 +71,41 @@ pub(super) struct PlanCache {
     by_id: Mutex<BTreeMap<usize, Vec<Arc<Cached>>>>,
 }
 
-/// Whether it may leave work in the environment for the session.
-fn has_session_effect(expr: &Expr) -> bool {
-    matches!(&expr.kind, Kind::Call { function, .. } if function.is_volatile() && !["random", "clock_timestamp", "gen_random_uuid"].contains(&function.name))
+impl PlanCache {
+    /// The generation for the session's current state.
+    pub(super) fn generation(
+        &self,
+        session: &Session,
+        authority: &Arc<Authority>,
+        catalog: &Arc<Catalog>,
+    ) -> Arc<Generation> {
+        let transitions = session.nesting.frame.transitions.as_ref();
+        let transitions =
+            transitions.map(|all| (all.row_type, all.tables.iter().map(|(name, _)| name.clone()).collect()));
+        find_or_add(
+            &mut self.generations.lock().unwrap_or_else(PoisonError::into_inner),
+            |known| {
+                known.catalog.as_ptr() == Arc::as_ptr(catalog)
+                    && session.is_current(&known.key, catalog, authority)
+                    && known.transitions == transitions
+            },
+            || Generation {
+                catalog: Arc::downgrade(catalog),
+                key: session.plan_key(catalog, authority),
+                transitions: transitions.clone(),
+                declared: Mutex::default(),
+                inlined: Mutex::default(),
+            },
+        )
+    }
 }
 
 /// Returns the entry that fits. Otherwise a new one replaces the oldest.
-fn find_or_add<T>(entries: &mut Vec<Arc<T>>, fits: impl Fn(&T) -> bool, new: impl FnOnce() -> T) -> Arc<T> {
+pub(super) fn find_or_add<T>(
+    entries: &mut Vec<Arc<T>>,
+    fits: impl Fn(&T) -> bool,
+    new: impl FnOnce() -> T,
+) -> Arc<T> {
     if let Some(found) = entries.iter().find(|entry| fits(entry)) {
         return found.clone();
     }
@@ -74,7 +116,7 @@ fn find_or_add<T>(entries: &mut Vec<Arc<T>>, fits: impl Fn(&T) -> bool, new: imp
 
 impl Session {
     /// Whether an environment has the current transaction, catalog and settings.
-    fn is_unchanged_since(&self, environment: &Environment) -> bool {
+    pub(super) fn is_unchanged_since(&self, environment: &Environment) -> bool {
         self.open.as_ref().is_some_and(|open| {
             Arc::ptr_eq(&open.deferred, &environment.deferred)
                 && Arc::ptr_eq(&open.catalog, &environment.catalog)
@@ -83,20 +125,30 @@ impl Session {
         })
     }
 
-    /// The environment for the expressions of the running function.
-    fn function_environment(&mut self, catalog: Arc<Catalog>) -> Arc<Environment> {
-        let frame = &self.nesting.frame;
+    /// The environment that the expressions and statements of the running function share. It has no variables.
+    pub(crate) fn function_environment(
+        &mut self,
+        authority: Arc<Authority>,
+        catalog: Arc<Catalog>,
+    ) -> Arc<Environment> {
+        let (frame, outermost) = (&self.nesting.frame, self.nesting.outermost.as_ref());
         let fits = |known: &&Arc<Environment>| {
             self.is_unchanged_since(known)
+                && Arc::ptr_eq(&known.catalog, &catalog)
+                && Arc::ptr_eq(&known.authority, &authority)
+                && outermost.is_some_and(|(_, rows_made)| Arc::ptr_eq(rows_made, &known.rows_made))
                 && known.frame.trigger_depth == frame.trigger_depth
                 && known.frame.transitions.is_none()
                 && frame.transitions.is_none()
-                && Arc::ptr_eq(&known.authority, &self.authority())
+                && known.hypothetical.all().is_empty()
+                && self.hypothetical.all().is_empty()
         };
         if let Some(known) = self.routines.environments.get(&frame.depth).filter(fits) {
             return known.clone();
         }
-        let environment = Arc::new(self.environment(catalog));
+        let mut environment = self.environment_as(authority, catalog);
+        environment.frame.variables = None;
+        let environment = Arc::new(environment);
         self.routines.environments.insert(frame.depth, environment.clone());
         environment
     }
@@ -140,24 +192,9 @@ impl<'a> Activation<'a> {
         let Self { session, code, state, .. } = self;
         state.take_if(|(environment, _)| !session.is_unchanged_since(environment));
         state.get_or_insert_with(|| {
-            let catalog = session.transaction().catalog.clone();
-            let transitions = session.nesting.frame.transitions.as_ref();
-            let transitions = transitions
-                .map(|all| (all.row_type, all.tables.iter().map(|(name, _)| name.clone()).collect()));
-            let generation = find_or_add(
-                &mut code.plans.generations.lock().unwrap_or_else(PoisonError::into_inner),
-                |known| {
-                    known.catalog.as_ptr() == Arc::as_ptr(&catalog)
-                        && session.is_current(&known.key, &catalog)
-                        && known.transitions == transitions
-                },
-                || Generation {
-                    catalog: Arc::downgrade(&catalog),
-                    key: session.plan_key(&catalog, &session.authority()),
-                    transitions: transitions.clone(),
-                },
-            );
-            (session.function_environment(catalog), generation)
+            let (authority, catalog) = (session.authority(), session.transaction().catalog.clone());
+            let generation = code.plans.generation(session, &authority, &catalog);
+            (session.function_environment(authority, catalog), generation)
         })
     }
 
@@ -165,13 +202,17 @@ impl<'a> Activation<'a> {
         self.state().0.clone()
     }
 
-    pub(super) fn variables(&self, sql: &Sql) -> Variables {
-        let names = sql.names.iter().map(|name| (name.clone(), self.types[name.slot])).collect();
-        Variables {
-            names,
-            conflict: self.code.conflict,
-            constants: None,
-            is_stored: self.code.routine.has_standard_body(),
+    /// The type of a variable, which is resolved once for each generation.
+    pub(crate) fn declared_type(
+        &mut self,
+        slot: usize,
+        resolve: impl FnOnce(&Environment) -> Result<Declared>,
+    ) -> Result<Declared> {
+        let (environment, generation) = self.state();
+        let mut declared = generation.declared.lock().unwrap_or_else(PoisonError::into_inner);
+        match declared.entry(slot) {
+            Entry::Occupied(known) => Ok(*known.get()),
+            Entry::Vacant(entry) => Ok(*entry.insert(resolve(environment)?)),
         }
     }
 
@@ -188,7 +229,7 @@ impl<'a> Activation<'a> {
             },
             || Cached {
                 generation: generation.clone(),
-                variables: Arc::new(self.variables(sql)),
+                variables: Arc::new(self.code.variables(sql, &self.types)),
                 simple: OnceLock::new(),
                 prepared: OnceLock::new(),
             },
@@ -197,33 +238,29 @@ impl<'a> Activation<'a> {
 
     /// Binds something with the variables that an embedded text sees.
     pub(crate) fn bind<T>(&mut self, sql: &Sql, bind: impl FnOnce(&Binder<'_>) -> T) -> T {
-        let (environment, variables) = (self.environment(), self.variables(sql));
+        let (environment, variables) = (self.environment(), self.code.variables(sql, &self.types));
         bind(&Binder::new(&environment, Vec::new()).seeing(&variables))
     }
 
-    /// An error is left to the statement, which reports it.
-    fn bind_simple(&mut self, sql: &Sql, expr: &ast::Expr) -> Option<(Expr, bool)> {
-        // A statement with a literal such as `'now'` is planned for each execution.
-        let bound = self.bind(sql, |binder| {
-            binder.expr(expr, &Scope::default()).ok().filter(|_| !binder.body.reads_clock.get())
-        })?;
-        let is_query = bound.any(&mut |part| {
-            part.subplan().is_some()
-                || matches!(part.kind, Kind::Rows(_) | Kind::Aggregate(_) | Kind::Window(_))
-        });
-        let needs_executor = bound.needs_database() || bound.any(&mut has_session_effect);
-        (!is_query).then_some((bound, needs_executor))
+    fn bind_simple(&mut self, sql: &Sql) -> Option<Simple> {
+        let environment = self.environment();
+        let expr = self.code.bind_expression(sql, &self.types, &environment)?;
+        Some(Simple { calls: self.session.inline_calls(&expr, &environment), expr })
     }
 
     /// Evaluates an expression that needs no statement. None for any other.
     pub(super) async fn evaluate_simple(&mut self, sql: &Sql) -> Result<Option<Typed>> {
-        let Some(parsed) = &sql.expr else { return Ok(None) };
+        if sql.expr.is_none() {
+            return Ok(None);
+        }
         let cached = self.cached(sql);
-        let Some((expr, needs_executor)) = cached.simple.get_or_init(|| self.bind_simple(sql, parsed)) else {
+        let Some(Simple { expr, calls }) = cached.simple.get_or_init(|| self.bind_simple(sql)) else {
             return Ok(None);
         };
-        if !needs_executor {
-            return Ok(Some((self.eval(expr)?, expr.ty)));
+        if let Some(calls) = calls.as_ref().filter(|calls| calls.is_empty() || self.session.may_inline()) {
+            // `cached` has brought the state up to date.
+            let (environment, _) = self.state.as_ref().expect("the expression was just looked up");
+            return Ok(Some((calls.eval(expr, &self.values, environment)?, expr.ty)));
         }
         let value = Box::pin(self.compute(expr)).await?;
         let returned = self
@@ -235,26 +272,17 @@ impl<'a> Activation<'a> {
         Ok(Some((value, returned.unwrap_or(expr.ty))))
     }
 
-    fn eval(&mut self, expr: &Expr) -> Result<Value> {
-        let environment = self.environment();
-        eval(
-            expr,
-            &[],
-            Context { params: &self.values, outer: &[], slots: &BTreeMap::new(), environment: &environment },
-        )
-    }
-
     /// Evaluates an expression that may call functions or have effects.
     pub(crate) async fn compute(&mut self, expr: &Expr) -> Result<Value> {
         let environment = self.environment();
         let session = &mut *self.session;
         session.begin_statement().await?;
         session.describe_statement(
-            Vec::new(),
+            Arc::default(),
             expr.any(&mut |part| part.subplan().is_some()),
             expr.any(&mut trandb_sql_planner::bind::routines::is_stable_call),
         );
-        let value = self.session.exec(&environment, &self.values).compute(expr, &[], &Arc::from([])).await;
+        let value = self.session.exec(&environment, &self.values).compute(expr, &[], &Outer::default()).await;
         self.session.end_statement();
         let value = value?;
         self.session.do_as_told(&environment).await?;

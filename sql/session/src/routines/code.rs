@@ -7,6 +7,9 @@ use trandb_sql_catalog::catalog::routines::{Language, Mode};
 use trandb_sql_catalog::catalog::{ObjectId, Routine};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::identity;
+use trandb_sql_expr::functions::variables::{Declared, Variables};
+use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_planner::bind::{Binder, Scope};
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::plpgsql::{self, Conflict, Header, Name, Program, Returns, Sql};
@@ -131,6 +134,35 @@ impl Code {
             conflict,
             plans: PlanCache::default(),
         })
+    }
+
+    /// Binds an expression that needs no statement. None for any other, and after an error, which the statement reports.
+    pub(super) fn bind_expression(
+        &self,
+        sql: &Sql,
+        types: &[Declared],
+        environment: &Environment,
+    ) -> Option<Expr> {
+        let variables = self.variables(sql, types);
+        let binder = Binder::new(environment, Vec::new()).seeing(&variables);
+        let bound = binder.expr(sql.expr.as_deref()?, &Scope::default()).ok()?;
+        let is_query = bound.any(&mut |part| {
+            part.subplan().is_some()
+                || matches!(part.kind, Kind::Rows(_) | Kind::Aggregate(_) | Kind::Window(_))
+        });
+        // A statement with a literal such as `'now'` is planned for each execution.
+        (!is_query && !binder.body.reads_clock.get()).then_some(bound)
+    }
+
+    /// The variables that an embedded text sees, given the type of each slot.
+    pub(super) fn variables(&self, sql: &Sql, types: &[Declared]) -> Variables {
+        let names = sql.names.iter().map(|name| (name.clone(), types[name.slot])).collect();
+        Variables {
+            names,
+            conflict: self.conflict,
+            constants: None,
+            is_stored: self.routine.has_standard_body(),
+        }
     }
 }
 

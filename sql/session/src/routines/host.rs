@@ -62,6 +62,11 @@ impl Host for Session {
         caller: &'a Environment,
         memory_max: usize,
     ) -> BoxFuture<'a, Result<Value>> {
+        if let Invocation::Function(call, args) = invocation
+            && let Some(function) = self.inlined_function(call, caller)
+        {
+            return Box::pin(std::future::ready(function.call(args, caller)));
+        }
         Box::pin(self.call_from_statement(invocation, caller, memory_max))
     }
 }
@@ -127,7 +132,7 @@ impl Session {
         fired_on: Option<ObjectId>,
     ) -> Result<()> {
         let mut used: Vec<ObjectId> =
-            self.nesting.targets.iter().flatten().copied().chain(fired_on).collect();
+            self.nesting.targets.as_deref().unwrap_or_default().iter().copied().chain(fired_on).collect();
         let mut next = 0;
         while let Some(&id) = used.get(next) {
             let cascades = before

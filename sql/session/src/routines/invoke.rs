@@ -19,7 +19,7 @@ use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
 /// The deepest nesting of calls.
-const DEPTH_MAX: usize = 200;
+pub(super) const DEPTH_MAX: usize = 200;
 
 /// The session's settings, and those that outlast the transaction, before a function's `SET` clauses.
 type SavedSettings = (Settings, Settings);

@@ -7,6 +7,7 @@
 //! | `code.rs` | parsed bodies and their cache |
 //! | `activation.rs`, `statements.rs` | the variables of a call; its expressions and statements |
 //! | `convert.rs`, `sql.rs` | assignment casts; functions in the language SQL |
+//! | `inline.rs` | SQL functions that are one expression, which need no call |
 //! | `detached.rs` | calls without a transaction, as in an index build |
 
 mod activation;
@@ -14,6 +15,7 @@ mod code;
 mod convert;
 mod detached;
 mod host;
+mod inline;
 mod invoke;
 mod sql;
 mod statements;
@@ -64,7 +66,7 @@ pub(super) struct Nesting {
     /// What the function needs of its running query.
     pub(super) demand: Demand,
     /// The tables that its running statement writes. None if they are not known.
-    pub(super) targets: Option<Vec<ObjectId>>,
+    pub(super) targets: Option<Arc<[ObjectId]>>,
 }
 
 /// A function on the call stack, with the line and the name of its running statement.
@@ -74,7 +76,7 @@ pub(super) type Location = (Arc<str>, usize, &'static str);
 #[derive(Default)]
 pub(super) struct Routines {
     pub(super) cache: CodeCache,
-    /// The last environment at each depth, for the next call within the client's statement.
+    /// The last environment at each depth, for the next call or nested statement within the client's statement.
     pub(super) environments: BTreeMap<usize, Arc<Environment>>,
     pub(super) stack: Vec<Location>,
     /// The client's statement has ended a transaction, so it cannot be retried.

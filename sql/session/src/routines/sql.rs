@@ -12,7 +12,7 @@ use trandb_sql_types::parse::plpgsql::Sql;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Array, Row, Value};
 
-fn is_assignable(from: Type, to: Type) -> bool {
+pub(super) fn is_assignable(from: Type, to: Type) -> bool {
     from == to || can_cast(from, to).is_some_and(|kind| kind <= CastKind::Assignment)
 }
 
@@ -63,7 +63,7 @@ impl Activation<'_> {
             else {
                 continue;
             };
-            environment.frame.variables = Some(Arc::new(self.variables(sql)));
+            environment.frame.variables = Some(Arc::new(self.code.variables(sql, &self.types)));
             fields = match &*self.session.plan(&statement, &environment, Vec::new())?.0.generic {
                 Planned::Query(query) => Some(query.fields.clone()),
                 Planned::Change(change, fields) => change.returning.is_some().then(|| fields.clone()),

@@ -17,14 +17,14 @@ use trandb_sql_types::value::{Row, Value};
 #[derive(Default)]
 pub(crate) struct Outcome {
     /// None if it is not one that returns rows.
-    pub(crate) rows: Option<(Vec<Field>, Vec<Row>)>,
+    pub(crate) rows: Option<(Arc<[Field]>, Vec<Row>)>,
     /// The rows that it has processed. None for a utility command.
     pub(crate) count: Option<u64>,
     pub(crate) is_change: bool,
 }
 
 impl Outcome {
-    pub(crate) fn into_rows(self) -> Result<(Vec<Field>, Vec<Row>)> {
+    pub(crate) fn into_rows(self) -> Result<(Arc<[Field]>, Vec<Row>)> {
         self.rows.ok_or_else(|| {
             SqlError::new(state::INVALID_CURSOR_DEFINITION, "the statement does not return rows")
         })
@@ -134,18 +134,32 @@ impl Session {
             | Statement::Call(_) => Some(variables.clone()),
             _ => None,
         };
+        let outcome = match self.is_nested() && (is_query || matches!(statement, Statement::Dml(_))) {
+            true => self.run_in_function(prepared, statement, values).await,
+            false => Box::pin(self.run_like_client(prepared, statement, values)).await,
+        };
+        (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);
+        outcome
+    }
+
+    async fn run_like_client(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        values: &[Value],
+    ) -> Result<Outcome> {
         let is_change = matches!(statement, Statement::Dml(_));
-        let answer = if is_query || is_change { None } else { Box::pin(self.control(statement)).await };
+        let is_planned = is_change || matches!(statement, Statement::Query(_));
+        let answer = if is_planned { None } else { Box::pin(self.control(statement)).await };
         let answer = match answer {
             Some(answer) => answer,
             None if analyzed(statement).is_some() => self.analyze_nested(prepared, statement, values).await,
             None => self.run(prepared, statement, values, None).await,
         };
-        (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);
 
         Ok(match answer? {
             Answer::Rows { fields, rows, .. } => {
-                Outcome { count: Some(rows.len() as u64), rows: Some((fields, rows)), is_change }
+                Outcome { count: Some(rows.len() as u64), rows: Some((fields.into(), rows)), is_change }
             }
             Answer::Done(tag) => Outcome {
                 count: tag.rsplit(' ').next().and_then(|count| count.parse().ok()),

@@ -9,7 +9,7 @@ use definitions::{Definition, MESSAGE_LEVELS, REPORTED};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::store::Isolation;
+use trandb_sql_catalog::store::{Isolation, LockTimeout};
 use trandb_sql_expr::functions::names::parse_name;
 use trandb_sql_planner::optimize::{RuleSet, rule_names};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -64,6 +64,14 @@ pub struct Known {
     pub as_of: Option<AsOf>,
     /// Optimizer rules that do not run.
     pub(crate) disabled_rules: RuleSet,
+    pub(crate) lock_timeout: LockTimeout,
+    /// `default_transaction_deferrable`.
+    pub(crate) is_deferrable: bool,
+    /// The setting `is_superuser`, once it is set.
+    is_superuser: Option<bool>,
+    /// `plpgsql.extra_errors` or `plpgsql.extra_warnings` may enable a check.
+    pub(crate) has_extra_checks: bool,
+    pub(crate) application_name: Option<String>,
 }
 
 /// A time, or how long ago it was.
@@ -128,6 +136,13 @@ impl Known {
             style: OutputStyle::of_settings(all),
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
             disabled_rules: RuleSet::parse(text("trandb.disabled_rules")).unwrap_or_default(),
+            lock_timeout: LockTimeout::new(all.get("lock_timeout")),
+            is_deferrable: text("default_transaction_deferrable") == "on",
+            is_superuser: all.get("is_superuser").map(|value| value == "on"),
+            has_extra_checks: ["plpgsql.extra_errors", "plpgsql.extra_warnings"]
+                .into_iter()
+                .any(|name| !matches!(text(name), "" | "none")),
+            application_name: all.get("application_name").cloned(),
         }
     }
 }
@@ -183,7 +198,7 @@ impl Settings {
     /// Sets `is_superuser`, and returns whether that changed it.
     pub(super) fn set_superuser(&mut self, is_superuser: bool) -> bool {
         let value = if is_superuser { "on" } else { "off" };
-        let differs = self.all.get("is_superuser").is_none_or(|old| old != value);
+        let differs = self.known.is_superuser != Some(is_superuser);
         if differs {
             self.change(|all| drop(all.insert("is_superuser".to_owned(), value.to_owned())));
         }

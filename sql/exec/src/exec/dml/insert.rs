@@ -27,6 +27,33 @@ pub(super) async fn insert(
     conflict: Option<&Conflict>,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
+    if conflict.is_some_and(|conflict| conflict.update.is_some()) {
+        exec.pending().touched.get_or_insert_default();
+        part.writer.may_move = false;
+    }
+    if let Plan::Values(rows) = source
+        && let [values] = &rows[..]
+        && part.incoming.is_empty()
+    {
+        // A single row is complete before it is written, so it needs no operator.
+        let mut row = vec![Value::Null; part.change.table.columns.len()];
+        for (place, expr) in places.iter().zip(values) {
+            row[*place] = exec.of_row(expr, &[]).await?;
+        }
+        exec.pause(1).await?;
+        insert_row(part, row, defaults, conflict, exec).await?;
+        return exec.check();
+    }
+    Box::pin(insert_all(part, source, (places, defaults), conflict, exec)).await
+}
+
+async fn insert_all(
+    part: &mut Part<'_>,
+    source: &Plan,
+    (places, defaults): (&[usize], &[(usize, Expr)]),
+    conflict: Option<&Conflict>,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     let change = part.change;
     // The source must not find the new rows.
     let may_read =
@@ -38,10 +65,6 @@ pub(super) async fn insert(
     } else {
         source
     };
-    if conflict.is_some_and(|conflict| conflict.update.is_some()) {
-        exec.pending().touched.get_or_insert_default();
-        part.writer.may_move = false;
-    }
 
     let mut running = if is_row_by_row {
         begin_row_by_row(change, source, exec)
@@ -58,18 +81,30 @@ pub(super) async fn insert(
             if number % BATCH == 0 {
                 exec.pause(BATCH).await?;
             }
-            let mut row = whole_row(given, places, change.table.columns.len());
-            for (place, expr) in defaults {
-                row[*place] = exec.of_row(expr, &[]).await?;
-            }
-            if let Some(conflict) = conflict {
-                Box::pin(upsert(part, conflict, row, exec)).await?;
-            } else if exec.is_met(part.filter, &row).await? {
-                let row = part.writer.insert(row, exec).await?;
-                part.output(row, XMAX_INSERTED, exec).await?;
-            }
+            let row = whole_row(given, places, change.table.columns.len());
+            insert_row(part, row, defaults, conflict, exec).await?;
         }
         next = running.next(exec).await?;
+    }
+    Ok(())
+}
+
+/// Adds the defaults to a row, and writes it.
+async fn insert_row(
+    part: &mut Part<'_>,
+    mut row: Row,
+    defaults: &[(usize, Expr)],
+    conflict: Option<&Conflict>,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    for (place, expr) in defaults {
+        row[*place] = exec.of_row(expr, &[]).await?;
+    }
+    if let Some(conflict) = conflict {
+        Box::pin(upsert(part, conflict, row, exec)).await?;
+    } else if exec.is_met(part.filter, &row).await? {
+        let row = part.writer.insert(row, exec).await?;
+        part.output(row, XMAX_INSERTED, exec).await?;
     }
     Ok(())
 }

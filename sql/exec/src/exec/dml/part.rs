@@ -52,11 +52,13 @@ impl<'a> Part<'a> {
     ) -> Result<()> {
         let mut rows = ToChange::find(found, LockMode::Update, self, exec).await?;
         // A volatile function sees the rows that the statement has changed already. Subqueries and other functions must not.
-        let is_volatile = assignments.iter().any(|(_, expr)| expr.any(&mut is_volatile_call));
+        let needs_database = assignments.iter().any(|(_, expr)| expr.needs_database());
+        let is_volatile =
+            needs_database && assignments.iter().any(|(_, expr)| expr.any(&mut is_volatile_call));
         if is_volatile {
             exec.hide_own_writes();
         }
-        let computes_first = !is_volatile && assignments.iter().any(|(_, expr)| expr.needs_database());
+        let computes_first = needs_database && !is_volatile;
         let mut waiting = Vec::new();
         while let Some((found, old)) = rows.next(condition, exec).await? {
             let row = assigned(assignments, &old, &found, exec).await?;
@@ -129,7 +131,9 @@ pub(super) async fn assigned(
     found: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<Row> {
-    let (layout, mut row) = (&old.member.layout, old.row.values.clone());
+    // `RETURNING` extends the row to the width of `found`.
+    let (layout, mut row) = (&old.member.layout, Row::with_capacity(found.len().max(old.row.values.len())));
+    row.extend_from_slice(&old.row.values);
     for (places, expr) in assignments {
         match (&places[..], exec.of_row(expr, found).await?) {
             ([_, _, ..], Value::Record(values)) => places

@@ -1,0 +1,72 @@
+//! Runs a query that returns at most one row without an operator tree: a lookup by primary key, or a `SELECT` without `FROM`.
+
+use super::fetch::{decode, key_of};
+use super::{Exec, Outer};
+use trandb_sql_catalog::store::Reading;
+use trandb_sql_expr::plan::{Expr, Plan, Scan, returns_sets};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, Value, weight};
+
+/// The parts of such a query's plan.
+#[derive(Clone, Copy)]
+pub struct SingleRowQuery<'p> {
+    /// None without `FROM`.
+    scan: Option<&'p Scan>,
+    /// None if it returns the columns of the scan.
+    outputs: Option<&'p [Expr]>,
+}
+
+impl<'p> SingleRowQuery<'p> {
+    /// None if the plan needs operators.
+    pub fn of(plan: &'p Plan) -> Option<Self> {
+        match plan {
+            Plan::Nothing => Some(Self { scan: None, outputs: None }),
+            Plan::Scan(scan) if scan.reads_one_key() && !scan.access.is_combined() => {
+                Some(Self { scan: Some(scan), outputs: None })
+            }
+            Plan::Limit { input, count: Some(count), skip: None }
+                if matches!(count.as_const(), Some(Value::Int(1..))) =>
+            {
+                Self::of(input)
+            }
+            Plan::Project { input, exprs } if !returns_sets(exprs) => {
+                let input = Self::of(input).filter(|input| input.outputs.is_none())?;
+                Some(Self { outputs: Some(exprs), ..input })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the same as [`Exec::collect`].
+    ///
+    /// # Errors
+    /// Those of its expressions and of the database.
+    pub async fn run(self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+        let outer = Outer::default();
+        exec.check()?;
+        let found = match self.scan {
+            Some(scan) => look_up(scan, &outer, exec).await?,
+            None => Some(Row::new()),
+        };
+        let rows = match (found, self.outputs) {
+            (Some(row), Some(outputs)) => vec![exec.compute_all(outputs, &row, &outer).await?],
+            (found, _) => Vec::from_iter(found),
+        };
+        exec.pause(rows.len()).await?;
+        exec.charge(weight(&rows))?;
+        Ok(rows)
+    }
+}
+
+async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Row>> {
+    let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
+    let Some(value) = exec.store.get(&scan.table.rows.keyspace, key.clone(), Reading::Snapshot).await? else {
+        return Ok(None);
+    };
+    let row = decode(scan, key, value)?.values;
+    let is_met = match &scan.filter {
+        Some(filter) => exec.compute(filter, &row, outer).await?.is_true(),
+        None => true,
+    };
+    Ok(is_met.then_some(row))
+}
