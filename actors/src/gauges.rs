@@ -1,13 +1,24 @@
 //! The node's gauges and counters that actors set. Names and meanings stand in the telemetry's table.
 
-use metrics::{Histogram, counter, gauge, histogram};
+use metrics::{Counter, Histogram, counter, gauge, histogram};
+use std::sync::OnceLock;
 use std::time::Duration;
 use trandb_cluster::{NodeId, PartitionId};
 
-/// Sets a node's gauges. Most change once per tick or per rare event, and are looked up by name each time. Those of each entry are kept.
+/// What a transaction's commit wrote to: nothing, one log entry, or several.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum CommitKind {
+    Read,
+    One,
+    Several,
+}
+
+/// Sets a node's gauges. Most change once per tick or per rare event, and are looked up by name each time. Those of each entry and commit are kept.
 pub(crate) struct Gauges {
     batch_writes: Histogram,
     commit_seconds: Histogram,
+    /// By [`CommitKind`].
+    commits: [OnceLock<(Counter, Histogram)>; 3],
 }
 
 impl Default for Gauges {
@@ -15,6 +26,7 @@ impl Default for Gauges {
         Self {
             batch_writes: histogram!("trandb_raft_batch_writes"),
             commit_seconds: histogram!("trandb_raft_commit_seconds"),
+            commits: Default::default(),
         }
     }
 }
@@ -73,6 +85,23 @@ impl Gauges {
     pub(crate) fn proposed(&self, writes: usize, took: Duration) {
         self.batch_writes.record(writes as f64);
         self.commit_seconds.record(took.as_secs_f64());
+    }
+
+    /// A transaction has committed, which took this long.
+    pub(crate) fn committed(&self, kind: CommitKind, took: Duration) {
+        let (total, seconds) = self.commits[kind as usize].get_or_init(|| {
+            let kind = match kind {
+                CommitKind::Read => "read",
+                CommitKind::One => "one",
+                CommitKind::Several => "several",
+            };
+            (
+                counter!("trandb_txn_commits_total", "kind" => kind),
+                histogram!("trandb_txn_commit_seconds", "kind" => kind),
+            )
+        });
+        total.increment(1);
+        seconds.record(took.as_secs_f64());
     }
 
     /// A page of a scan was read from so many partitions.

@@ -1,17 +1,17 @@
 //! The node's oracle: timestamps for everyone on this node, and on the system group's leader for all nodes.
 //!
-//! On the leader's own node, most take them without asking the actor ([`NodeContext::timestamps_now`]). Requests that come while an answer
-//! is on its way are gathered into the next one.
+//! On the leader's own node, most take them without asking the actor ([`NodeContext::timestamps_now`]). On other nodes several calls to the
+//! leader can be in flight. A request never joins a call that was sent before it arrived, because those timestamps may be too old for it.
 
 use crate::context::{NodeContext, propose};
-use crate::mailboxes::{GrantCall, GrantSink, LocalOracle, OracleMessage};
-use futures_util::future::join_all;
+use crate::mailboxes::{GrantCall, GrantSink, LocalOracle, OracleMessage, Waiter};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::oracle::{GRANT_MAX, Grant};
+use trandb_cluster::pacer::Pacer;
 use trandb_cluster::system::SystemApplied;
 use trandb_cluster::timeline::TAGGED_GRANT_MAX;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
@@ -22,6 +22,9 @@ const WAITING_MAX: usize = 65_536;
 
 /// Concurrent calls to the system leader, which suffice for about 200 full batches of writes.
 const CALLS_MAX: usize = 64;
+
+/// Concurrent calls that are sent however near the leader is. Its [`Pacer`] admits further ones.
+const CALLS_UNPACED: usize = 2;
 
 /// How long the system leader is given to answer.
 const REMOTE_DEADLINE: Duration = Duration::from_millis(500);
@@ -35,13 +38,6 @@ const ROUND_TRIPS: u32 = 4;
 /// How long after a failed attempt the next one is made.
 const RETRY: Duration = Duration::from_millis(10);
 
-struct Waiter {
-    count: u64,
-    /// The uptime at which the request arrived.
-    since: Duration,
-    sink: GrantSink,
-}
-
 /// The actor. See the module.
 pub(crate) struct OracleActor;
 
@@ -50,8 +46,11 @@ pub(crate) struct OracleState {
     context: Arc<NodeContext>,
     me: ActorRef<OracleMessage>,
     waiting: VecDeque<Waiter>,
-    /// Waiters whose timestamps the system leader was asked for, by call.
-    asked: Vec<Vec<Waiter>>,
+    /// Unanswered calls to the system leader.
+    calls: usize,
+    pacer: Pacer,
+    /// A [`LocalOracle::Gathered`] is in the mailbox.
+    is_gathering: bool,
     /// When the reservation that is under way was proposed.
     reserving: Option<Instant>,
     /// The uptime at which this node last checked whether its leadership needs confirming.
@@ -73,7 +72,9 @@ impl Actor for OracleActor {
             context,
             me,
             waiting: VecDeque::new(),
-            asked: Vec::new(),
+            calls: 0,
+            pacer: Pacer::default(),
+            is_gathering: false,
             reserving: None,
             confirmed_at: Duration::ZERO,
             retrying: false,
@@ -119,7 +120,11 @@ impl Actor for OracleActor {
                 }
             }
             OracleMessage::Local(LocalOracle::Want { count, sink }) => oracle.want(count, sink),
-            OracleMessage::Local(LocalOracle::Answered(answers)) => oracle.answered(answers),
+            OracleMessage::Local(LocalOracle::Answered(result)) => oracle.answered(result),
+            OracleMessage::Local(LocalOracle::Gathered) => {
+                oracle.is_gathering = false;
+                oracle.work();
+            }
             OracleMessage::Local(LocalOracle::Reserved(result)) => {
                 let took = oracle.reserving.take().map_or(Duration::ZERO, |since| since.elapsed());
                 reach("reserved");
@@ -153,7 +158,12 @@ impl OracleState {
             return;
         }
         self.waiting.push_back(Waiter { count, since: self.context.now(), sink });
-        self.work();
+        if self.calls == 0 {
+            self.work();
+        } else if !std::mem::replace(&mut self.is_gathering, true) {
+            // Requests come in bursts, and the first of them should not use up the calls.
+            let _ = self.me.cast(OracleMessage::Local(LocalOracle::Gathered));
+        }
     }
 
     /// Serves who waits: from the window, or by asking the leader.
@@ -202,8 +212,10 @@ impl OracleState {
         });
     }
 
+    /// Sends all waiters' requests to the system leader, unless too many calls are unanswered.
     fn ask_leader(&mut self) {
-        if !self.asked.is_empty() {
+        let now = self.context.now();
+        if self.calls >= CALLS_UNPACED && !self.pacer.admits(self.calls, now) {
             return;
         }
         let leader = self.context.leader(PartitionId::SYSTEM).filter(|&leader| leader != self.context.node);
@@ -213,48 +225,37 @@ impl OracleState {
         };
 
         // The timestamps of one call must fit one band of a tag. Waiters beyond the last call go with the next round.
-        while self.asked.len() < CALLS_MAX && !self.waiting.is_empty() {
-            let (mut call, mut room) = (Vec::new(), TAGGED_GRANT_MAX);
-            while let Some(waiter) = self.waiting.pop_front_if(|next| next.count <= room || call.is_empty()) {
+        self.pacer.sent(now);
+        while self.calls < CALLS_MAX && !self.waiting.is_empty() {
+            let (mut waiters, mut room) = (Vec::new(), TAGGED_GRANT_MAX);
+            while let Some(waiter) =
+                self.waiting.pop_front_if(|next| next.count <= room || waiters.is_empty())
+            {
                 room = room.saturating_sub(waiter.count);
-                call.push(waiter);
+                waiters.push(waiter);
             }
-            self.asked.push(call);
+            self.calls += 1;
+            let (context, me) = (self.context.clone(), self.me.clone());
+            tokio::spawn(async move {
+                let result = ask(&context, leader, waiters).await.map(|()| context.now().saturating_sub(now));
+                let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(result)));
+            });
         }
-        let counts: Vec<u64> =
-            self.asked.iter().map(|call| call.iter().map(|waiter| waiter.count).sum()).collect();
-        let (hub, me, fence) = (self.context.hub.clone(), self.me.clone(), self.context.fence_index());
-        tokio::spawn(async move {
-            let calls: Vec<_> =
-                counts.into_iter().map(|count| ask(&hub, leader, GrantCall { count, fence })).collect();
-            let answers = join_all(calls).await;
-            let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(answers)));
-        });
     }
 
-    fn answered(&mut self, answers: Vec<Result<Timestamp, String>>) {
-        let mut failed = Vec::new();
-        for (call, answer) in std::mem::take(&mut self.asked).into_iter().zip(answers) {
-            match answer {
-                Ok(mut next) => {
-                    for waiter in call {
-                        (waiter.sink)(Ok(next));
-                        next = next.plus(waiter.count);
-                    }
-                }
-                Err(error) => {
-                    tracing::debug!(error, "the system group's leader issued no timestamps");
-                    failed.extend(call);
-                }
+    fn answered(&mut self, result: Result<Duration, Vec<Waiter>>) {
+        self.calls -= 1;
+        match result {
+            Ok(took) => {
+                self.pacer.answered(took);
+                self.work();
+            }
+            Err(failed) => {
+                self.waiting.extend(failed);
+                self.waiting.make_contiguous().sort_by_key(|waiter| waiter.since);
+                self.retry_later();
             }
         }
-        if failed.is_empty() {
-            return self.work();
-        }
-        for waiter in failed.into_iter().rev() {
-            self.waiting.push_front(waiter);
-        }
-        self.retry_later();
     }
 
     /// Refuses who has waited too long and tries again soon for the others.
@@ -270,14 +271,29 @@ impl OracleState {
     }
 }
 
-async fn ask(
-    hub: &trandb_runtime::peer::PeerHub,
-    leader: NodeId,
-    call: GrantCall,
-) -> Result<Timestamp, String> {
+/// Serves waiters with one call to the system leader. Returns them if it fails.
+async fn ask(context: &NodeContext, leader: NodeId, waiters: Vec<Waiter>) -> Result<(), Vec<Waiter>> {
+    let count = waiters.iter().map(|waiter| waiter.count).sum();
+    let call = GrantCall { count, fence: context.fence_index() };
     let make = |reply| OracleMessage::Grant(call, reply);
-    match hub.call(leader, "oracle", REMOTE_DEADLINE + hub.round_trip() * ROUND_TRIPS, 64, make).await {
+    let deadline = REMOTE_DEADLINE + context.hub.round_trip() * ROUND_TRIPS;
+    let answer: Result<Timestamp, String> = match context.hub.call(leader, "oracle", deadline, 64, make).await
+    {
         Ok(answer) => answer,
         Err(error) => Err(format!("{leader}: {error}")),
+    };
+
+    match answer {
+        Ok(mut next) => {
+            for waiter in waiters {
+                (waiter.sink)(Ok(next));
+                next = next.plus(waiter.count);
+            }
+            Ok(())
+        }
+        Err(error) => {
+            tracing::debug!(error, "the system group's leader issued no timestamps");
+            Err(waiters)
+        }
     }
 }

@@ -80,6 +80,21 @@ pub enum Command {
     Write(WriteBatch),
     /// Steps of transactions.
     Txn(TxnEntry),
+    /// Prepares, resolutions and finishes that took no timestamps. Requires cluster version 9.
+    ///
+    /// The entry's timestamp is the leader's estimate of the time. It starts leases and feeds checks that the anchor repeats, but never
+    /// becomes a version or the partition's applied timestamp.
+    Unstamped(TxnEntry),
+}
+
+impl Command {
+    /// Its steps of transactions, if it has any.
+    pub fn txn_entry(&self) -> Option<&TxnEntry> {
+        match self {
+            Self::Write(_) => None,
+            Self::Txn(entry) | Self::Unstamped(entry) => Some(entry),
+        }
+    }
 }
 
 /// Writes that were proposed together. The i-th write's version is `timestamp + i`.

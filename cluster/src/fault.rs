@@ -37,6 +37,8 @@ pub enum Planted {
     SkipValidation,
     /// Readers pass over what a transaction is about to write, without asking whether it has been decided.
     PassIntent,
+    /// A resolution without a timestamp installs versions above the partition's applied timestamp.
+    ResolveKeepsTimestamp,
     /// All partitions of a commit but one are told a later timestamp.
     ResolveWrongTimestamp,
     /// A replica answers reads of the past that it has not come to.
@@ -155,6 +157,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("lose-anchor-record", Planted::LoseAnchorRecord),
     ("skip-validation", Planted::SkipValidation),
     ("pass-intent", Planted::PassIntent),
+    ("resolve-keeps-timestamp", Planted::ResolveKeepsTimestamp),
     ("resolve-wrong-timestamp", Planted::ResolveWrongTimestamp),
     ("read-ahead-of-log", Planted::ReadAheadOfLog),
     ("segment-without-name", Planted::SegmentWithoutName),

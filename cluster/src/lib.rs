@@ -42,6 +42,7 @@ pub mod metadata;
 pub mod mvcc;
 pub mod oracle;
 pub mod pace;
+pub mod pacer;
 pub mod partition;
 pub mod partition_map;
 pub mod peer_addresses;

@@ -22,6 +22,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::TakesInAnybody, "uninvited_nodes"),
     (Planted::StandWhenDown, "flapping_link"),
     (Planted::OldMapTaken, "old_map"),
+    (Planted::ResolveKeepsTimestamp, "unstamped_steps"),
     (Planted::TrustOwnClock, "wrong_clock"),
     (Planted::SkipWindow, "wrong_clock"),
     (Planted::NeverRelay, "broken_link"),

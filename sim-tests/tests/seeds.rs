@@ -342,6 +342,17 @@ fn false_exits_find_intents_that_are_dropped_without_a_decision() {
     find("orphans-skip-anchor", 1);
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn a_resolution_above_the_applied_timestamp_is_found() {
+    let flags = ["--scenario", "unstamped_steps", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "resolve-keeps-timestamp"]].concat());
+    assert!(code == Some(1) && report.contains("a stale read of"), "{report}");
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

@@ -75,6 +75,7 @@ use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::replica::Now;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::system::SystemState;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::Announcement;
 use trandb_cluster::wire::{Fields, Message};
 use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
@@ -232,6 +233,7 @@ impl NodeContext {
             oldest_snapshot: self.oldest_snapshot(),
             history_hold: self.history_hold(),
             fence: self.write_fence(),
+            allows_unstamped: self.cluster_version() >= ClusterVersion::V9,
             exits,
             catalog,
         }

@@ -18,6 +18,7 @@ use trandb_backend::{LARGE_BYTES, rules};
 use trandb_cluster::txn::{
     Conflict, Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
 };
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
@@ -193,11 +194,20 @@ impl Database {
         let is_removable = |anchor: &PartitionId| {
             map.shared().all(|shared| shared != *anchor) && !is_planted(Planted::DropIgnoresIntents)
         };
+        let may_decide = |anchor: PartitionId| !(core.writes_several_keyspaces() && is_removable(&anchor));
+
+        // An anchor on the oracle's node saves a round trip. Every run of a named batch must choose the same anchor wherever the leaders
+        // are, and other key-value transactions keep its order so that the two do not block each other. So only SQL has this preference.
+        let has_preference = self.is_sql && self.context.cluster_version() >= ClusterVersion::V9;
+        let oracle = routes.leader(PartitionId::SYSTEM).filter(|_| has_preference);
+        let is_near = |partition: PartitionId| oracle.is_some() && routes.leader(partition) == oracle;
+        let plan = plan.prefer_anchor(|partition| is_near(partition) && may_decide(partition));
+
         match &plan {
-            Plan::Commit { anchor, .. } if core.writes_several_keyspaces() && is_removable(anchor) => {
-                // Every run of a named batch chooses the same anchor.
-                let place = core.txn().begin.millis() % map.shared().len().max(1) as u64;
-                Ok(plan.with_anchor(map.shared().nth(place as usize).ok_or_else(no_map)?))
+            Plan::Commit { anchor, .. } if !may_decide(*anchor) => {
+                let place = (core.txn().begin.millis() % map.shared().len().max(1) as u64) as usize;
+                let near = map.shared().skip(place).chain(map.shared()).find(|&shared| is_near(shared));
+                Ok(plan.with_anchor(near.or_else(|| map.shared().nth(place)).ok_or_else(no_map)?))
             }
             _ => Ok(plan),
         }

@@ -1,12 +1,23 @@
 //! The mailbox of a node's oracle.
 
 use std::fmt;
+use std::time::Duration;
 use trandb_cluster::calls::{GrantAnswer, GrantCall};
 use trandb_cluster::{Error, Timestamp};
 use trandb_runtime::rpc::Reply;
 
 /// Called with the first of the timestamps asked for.
 pub(crate) type GrantSink = Box<dyn FnOnce(Result<Timestamp, Error>) + Send>;
+
+/// A caller that waits for timestamps.
+pub(crate) struct Waiter {
+    /// How many.
+    pub count: u64,
+    /// The uptime at which the request arrived.
+    pub since: Duration,
+    /// Receives the result.
+    pub sink: GrantSink,
+}
 
 /// What an oracle is sent. The first may come from a peer.
 pub(crate) enum OracleMessage {
@@ -31,8 +42,10 @@ pub(crate) enum LocalOracle {
         /// Who.
         sink: GrantSink,
     },
-    /// The system leader has answered, or could not be reached: one result for each call.
-    Answered(Vec<Result<Timestamp, String>>),
+    /// A call to the system leader has ended: how long it took, or its waiters if it failed.
+    Answered(Result<Duration, Vec<Waiter>>),
+    /// The requests that were ahead of this message in the mailbox have been gathered, and can share a call.
+    Gathered,
     /// A window was reserved, or was not.
     Reserved(Result<(Timestamp, Timestamp), String>),
     /// Try again for those who wait.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::memory::write_rate;
 use trandb_cluster::raft::{GroupMessage, Record};
-use trandb_cluster::replica::{Effects, Input, Now, Push};
+use trandb_cluster::replica::{Effects, Input, Now, Push, Stamps};
 use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::reach;
@@ -21,14 +21,14 @@ use trandb_runtime::raft::witness;
 /// Between two turns that nobody asked for.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// A replica proposes nothing while it waits for timestamps, so it gets exactly one result: an error if the oracle dies with the request.
-struct TimestampRequest(Option<(Turns, Arc<Seat>)>);
+/// A batch holds up all later ones until it has its timestamps, so it gets exactly one result: an error if the oracle dies with the request.
+struct TimestampRequest(Option<(Turns, Arc<Seat>, u64)>);
 
 impl TimestampRequest {
     fn complete(&mut self, first: Result<Timestamp, Error>) {
         // A partition that died meanwhile has dropped the batch with its callers.
-        if let Some((turns, seat)) = self.0.take() {
-            turns.give(&seat, Input::Stamped(first));
+        if let Some((turns, seat, batch)) = self.0.take() {
+            turns.give(&seat, Input::Stamped(batch, first));
         }
     }
 }
@@ -72,13 +72,15 @@ impl Partition {
             });
             let mut effects = effects?;
             // If its timestamps can be had at once, the turn goes on with them.
-            let first = effects.stamps.and_then(|count| self.context.timestamps_now(count));
+            let first = effects
+                .stamps
+                .and_then(|stamps| Some((stamps.batch, self.context.timestamps_now(stamps.count)?)));
             effects.stamps = effects.stamps.filter(|_| first.is_none());
             self.carry_out(effects);
             match first {
-                Some(first) => {
+                Some((batch, first)) => {
                     now.fence = self.context.write_fence();
-                    inputs = vec![Input::Stamped(Ok(first))];
+                    inputs = vec![Input::Stamped(batch, Ok(first))];
                 }
                 None => break then,
             }
@@ -107,8 +109,8 @@ impl Partition {
         for (to, message) in effects.messages {
             self.send(to, message);
         }
-        if let Some(count) = effects.stamps {
-            self.ask_for_timestamps(count);
+        if let Some(stamps) = effects.stamps {
+            self.ask_for_timestamps(stamps);
         }
         for push in effects.pushes {
             self.push(push);
@@ -207,8 +209,8 @@ impl Partition {
         }
     }
 
-    fn ask_for_timestamps(&mut self, count: u64) {
-        let mut request = TimestampRequest(Some((self.context.turns.clone(), self.seat.clone())));
+    fn ask_for_timestamps(&mut self, Stamps { batch, count }: Stamps) {
+        let mut request = TimestampRequest(Some((self.context.turns.clone(), self.seat.clone(), batch)));
         let sink: GrantSink = Box::new(move |first| request.complete(first));
         // If the oracle is not running, dropping the request reports that.
         let _ = self.context.oracle(OracleMessage::want(count, sink));

@@ -59,8 +59,12 @@ pub(crate) fn deliver(
             Input::History { scan, caller: Asker::new(Port::History(reply), Span::none()) }
         }
         PartitionMessage::ReadIndex((), reply) => {
-            reply
-                .send(replica.core(|core| core.read_index(context.now(), context.granted_lease())).flatten());
+            let now = context.now();
+            reply.send(replica.core(|core| core.read_index(now, context.granted_lease())).flatten());
+            // The follower now waits for that index, and would otherwise learn of its commit with the next heartbeat.
+            if replica.core(|core| core.group_mut().announce_commit(now)) == Some(true) {
+                context.turns.want(&seat);
+            }
             return true;
         }
         PartitionMessage::Txn(call, reply) => {

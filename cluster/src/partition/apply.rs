@@ -21,6 +21,7 @@ impl PartitionState {
         let applied = match command {
             Command::Write(batch) => self.apply_batch(index, batch),
             Command::Txn(entry) => self.apply_txns(entry),
+            Command::Unstamped(entry) => self.apply_unstamped(entry),
         };
         self.end_values();
         self.history.record(index, self.digest(), self.counters.live_keys);

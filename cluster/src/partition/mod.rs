@@ -11,6 +11,9 @@
 //! the state at a log index, which is what a checkpoint or snapshot of that index holds, is a prefix of every key's
 //! versions together with what is held by transactions that are undecided.
 //!
+//! An [unstamped](crate::command::Command::Unstamped) entry has no timestamp of its own. Its resolutions raise the applied timestamp to
+//! their commit timestamps, so no version is newer than the applied timestamp, and no later entry is older.
+//!
 //! # Memory and runs
 //!
 //! ```text
@@ -71,6 +74,7 @@ pub use flush::Flush;
 pub use history::DIGEST_HISTORY_MAX;
 pub use load::{KeyLoad, Load, Loaded};
 pub use open::Manifest;
+pub use packed::PACKED_VALUE_BYTES_MAX;
 pub use read::NotInMemory;
 pub use restore::PartitionRestore;
 pub use retention::Retention;

@@ -107,7 +107,7 @@ impl PartitionState {
     pub fn missing_for(&self, command: &Command) -> Vec<KeyLoad> {
         match command {
             Command::Write(batch) => self.missing_for_writes(&batch.writes),
-            Command::Txn(_) => self.missing(|visit| self.visit_needs(command, visit)),
+            Command::Txn(_) | Command::Unstamped(_) => self.missing(|visit| self.visit_needs(command, visit)),
         }
     }
 
@@ -160,7 +160,7 @@ impl PartitionState {
     fn visit_needs(&self, command: &Command, visit: Visitor<'_>) {
         let entry = match command {
             Command::Write(batch) => return visit_writes(&batch.writes, visit),
-            Command::Txn(entry) => entry,
+            Command::Txn(entry) | Command::Unstamped(entry) => entry,
         };
         // For each transaction that the entry may install: at what timestamp at the earliest, and in how many steps.
         let mut installed = BTreeMap::<TxnId, (Timestamp, usize)>::new();
@@ -194,7 +194,7 @@ impl PartitionState {
 
     /// The ranges that the command validates or drops.
     fn ranges_of<'a>(&'a self, command: &'a Command) -> impl Iterator<Item = ChangedSince> + 'a {
-        let steps = if let Command::Txn(entry) = command { &entry.steps[..] } else { &[] };
+        let steps = command.txn_entry().map_or(&[][..], |entry| &entry.steps[..]);
         let read = steps.iter().filter_map(effects_of).flat_map(|effects| &effects.ranges);
         let read = read.filter(|range| range.start < range.end && !self.is_dropped(&range.start));
         let read = read.map(|range| ChangedSince {
@@ -210,7 +210,7 @@ impl PartitionState {
     }
 
     fn range_load(&self, command: &Command) -> Option<Load> {
-        let Command::Txn(entry) = command else { return None };
+        let entry = command.txn_entry()?;
         let expired_by = self.keys.floor_max();
         for range in
             self.ranges_of(command).filter(|range| (self.gc_floor..expired_by).contains(&range.since))

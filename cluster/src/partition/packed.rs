@@ -11,7 +11,7 @@ use crate::mvcc::{Value, Version, VersionView};
 use crate::timestamp::Timestamp;
 
 /// Values up to this length are packed. Copying a longer one costs more than the allocations that packing saves.
-const VALUE_BYTES_MAX: usize = 1024;
+pub const PACKED_VALUE_BYTES_MAX: usize = 1024;
 
 const HEADER_BYTES: usize = 8 + 8 + 2;
 
@@ -32,7 +32,7 @@ impl Packed {
     /// None if the version is too large to be packed.
     pub(super) fn new(key: &[u8], version: VersionView<'_>) -> Option<Self> {
         let value = version.value.as_deref().unwrap_or_default();
-        if value.len() > VALUE_BYTES_MAX || key.len() >= usize::from(HAS_VALUE) {
+        if value.len() > PACKED_VALUE_BYTES_MAX || key.len() >= usize::from(HAS_VALUE) {
             return None;
         }
         let has_value = if version.value.is_some() { HAS_VALUE } else { 0 };

@@ -16,6 +16,21 @@ const ROUNDS_MAX: usize = 8;
 const TELL_COMMIT_AFTER: Duration = Duration::from_millis(50);
 
 impl Group {
+    /// From now on, followers learn that a command is committed only from the next append or heartbeat, or by [`Self::announce_commit`].
+    pub fn announce_commits_lazily(&mut self) {
+        self.announces_lazily = true;
+    }
+
+    /// Sends the commit index to the followers that lack it, once for each index. Returns whether [`Self::tick`] is due for that.
+    pub fn announce_commit(&mut self, now: Duration) -> bool {
+        let committed = self.raw.raft.raft_log.committed;
+        let is_due = self.leads() && std::mem::replace(&mut self.announced, committed) < committed;
+        if is_due {
+            self.tell_commit = Some(now);
+        }
+        is_due
+    }
+
     /// The output since the last call.
     ///
     /// # Errors
@@ -117,6 +132,7 @@ impl Group {
         let Some(last) = entries.last().map(|entry| LogId { term: entry.term, index: entry.index }) else {
             return Ok(());
         };
+        let mut is_urgent = !self.announces_lazily;
         for entry in entries {
             let id = LogId { term: entry.term, index: entry.index };
             let body = match Payload::of_entry(&entry) {
@@ -132,6 +148,7 @@ impl Group {
                     Body::Membership(membership)
                 }
             };
+            is_urgent |= !matches!(body, Body::Command(_));
             output.committed.push(Committed { id, body });
         }
         self.raw.mut_store().applied = last;
@@ -142,7 +159,7 @@ impl Group {
             let term = self.term();
             self.raw.raft.become_follower(term, ::raft::INVALID_ID);
         }
-        if self.leads() {
+        if self.leads() && is_urgent {
             self.tell_commit.get_or_insert(now + TELL_COMMIT_AFTER);
         }
         Ok(())

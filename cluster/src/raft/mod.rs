@@ -105,6 +105,10 @@ pub struct Group {
     leads_since: Duration,
     next_heartbeat: Duration,
     tell_commit: Option<Duration>,
+    /// See [`Group::announce_commits_lazily`].
+    announces_lazily: bool,
+    /// The commit index at the last [`Group::announce_commit`].
+    announced: u64,
     offered: BTreeMap<u64, Duration>,
     /// The last term in which this replica led and began to hand over: others may have been elected since.
     given_away: u64,
@@ -162,6 +166,8 @@ impl Group {
             leads_since: now,
             next_heartbeat: now,
             tell_commit: None,
+            announces_lazily: false,
+            announced: 0,
             offered: BTreeMap::new(),
             given_away: 0,
             may_lead: true,

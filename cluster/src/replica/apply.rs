@@ -40,7 +40,8 @@ impl<C: Caller> Replica<C> {
             return Ok(());
         }
         let undecodable = |error| RaftError::Damaged(format!("{}: log entry {id}: {error}", self.id));
-        self.backlog.push(Decoded::new(entry).map_err(undecodable)?);
+        let decoded = Decoded::new(entry, self.writes.take_command(id)).map_err(undecodable)?;
+        self.backlog.push(decoded);
         Ok(())
     }
 
@@ -204,7 +205,7 @@ impl<C: Caller> Replica<C> {
 
 /// For each step of an entry: its transaction, the decision that it brings, and whether its answer is one.
 fn told(command: &Command) -> Vec<(TxnId, Option<Option<Timestamp>>, bool)> {
-    let Command::Txn(entry) = command else { return Vec::new() };
+    let Some(entry) = command.txn_entry() else { return Vec::new() };
     let told = |step: &TxnStep| {
         let decides = matches!(step, TxnStep::Commit { .. } | TxnStep::Push { .. } | TxnStep::Abort { .. });
         let decision = match step {

@@ -24,11 +24,13 @@ pub(super) struct Decoded {
 }
 
 impl Decoded {
-    pub(super) fn new(Committed { id, body }: Committed) -> Result<Self, Error> {
+    /// `proposed` is the entry's command, if this replica still has it.
+    pub(super) fn new(Committed { id, body }: Committed, proposed: Option<Command>) -> Result<Self, Error> {
         let blank = Self { id, command: None, membership: None, bytes: 0 };
         Ok(match body {
             Body::Command(bytes) => {
-                Self { command: Some(decode_sharing(&bytes)?), bytes: bytes.len(), ..blank }
+                let command = proposed.map_or_else(|| decode_sharing(&bytes), Ok)?;
+                Self { command: Some(command), bytes: bytes.len(), ..blank }
             }
             Body::Membership(membership) => Self { membership: Some(membership), ..blank },
             Body::Blank => blank,

@@ -13,6 +13,9 @@
 //! | `turn.rs` | nothing: it names what goes into a turn and comes out |
 //! | `hand_over.rs` | when another replica may lead |
 //! | `writes.rs` | batches |
+//! | `stamping.rs` | when a batch requests its timestamps |
+//! | `unstamped.rs` | which steps need none |
+//! | `propose.rs` | a batch's log entry |
 //! | `fence.rs` | which writes a switchover refuses |
 //! | `apply.rs` | what became of them |
 //! | `backlog.rs` | committed entries that wait for the disk |
@@ -34,12 +37,15 @@ mod key_locks;
 mod lazy_resolve;
 mod loads;
 mod orphans;
+mod propose;
 mod reads;
+mod stamping;
 mod turn;
+mod unstamped;
 mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};
-pub use turn::{Caller, Effects, Input, Now, Patience, Push, Stepped};
+pub use turn::{Caller, Effects, Input, Now, Patience, Push, Stamps, Stepped};
 pub use writes::keyspace_dropped;
 
 use crate::command::Write;
@@ -108,7 +114,14 @@ pub struct Replica<C> {
 
 impl<C: Caller> Replica<C> {
     /// A replica on `me` that goes on from a state and the group that applied it.
-    pub fn new(id: PartitionId, me: NodeId, group: Group, state: PartitionState, history_ms: u64) -> Self {
+    pub fn new(
+        id: PartitionId,
+        me: NodeId,
+        mut group: Group,
+        state: PartitionState,
+        history_ms: u64,
+    ) -> Self {
+        group.announce_commits_lazily();
         Self {
             id,
             me,
@@ -180,7 +193,7 @@ impl<C: Caller> Replica<C> {
                 // A node may have exited after it answered.
                 self.release_orphaned_locks(now, effects);
             }
-            Input::Stamped(first) => self.stamped(first, now, effects),
+            Input::Stamped(batch, first) => self.stamped(batch, first, now, effects),
             Input::Pushed { txn, number, answer } => self.pushed(txn, number, answer, now, effects),
             Input::Finished(txn) => self.finished(txn),
             Input::Loaded(number, result) => self.loaded(number, result, now, effects),
@@ -239,7 +252,7 @@ impl<C: Caller> Replica<C> {
             self.expire_locks(now, effects);
         }
         if let Some(why) = &now.no_room {
-            self.writes.refuse_unstamped(&Refusal::CutOff(why.clone()), effects);
+            self.writes.refuse_unproposed(&Refusal::CutOff(why.clone()), effects);
         }
         if self.group.is_cut_off(now.time) {
             self.refuse_cut_off(effects);
@@ -268,7 +281,7 @@ impl<C: Caller> Replica<C> {
             || self.hand_over.is_some()
             || self.changing.is_some();
         Patience {
-            with_writes: self.writes.is_stamping(),
+            with_writes: self.writes.awaits_timestamps(),
             with_syncs: !waits && !self.group.waits_for_sync(),
             with_followers: !waits && !self.group.waits_for_followers(),
         }
@@ -381,35 +394,6 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Asks for the timestamps of the next batch if one may go.
-    fn pump(&mut self, now: &Now, effects: &mut Effects<C>) {
-        if effects.stamps.is_none() {
-            effects.stamps = self.writes.next_batch(now);
-        }
-    }
-
-    fn stamped(&mut self, first: Result<Timestamp, Error>, now: &Now, effects: &mut Effects<C>) {
-        let Some((sequence, mut batch)) = self.writes.stamped() else { return };
-        self.refuse_locked(&mut batch, effects);
-        let refusal = match first {
-            Ok(timestamp) => {
-                batch.refuse_late(timestamp, effects);
-                if let Some(fence) = now.fence.filter(|_| !is_planted(Planted::PartitionsIgnoreFence)) {
-                    batch.apply_fence(fence, &self.state, effects);
-                }
-                let floor = now.gc_floor(timestamp, self.history_ms);
-                let command = Writes::command(&mut batch, timestamp, floor);
-                match self.group.propose(command) {
-                    Ok(id) => return self.writes.proposed(id, sequence, batch, now.time),
-                    Err(why @ RaftError::TooLarge(_)) => Refusal::Failed(Error::too_large(why.to_string())),
-                    Err(_) => Refusal::NotLeader(self.leads().err().flatten()),
-                }
-            }
-            Err(error) => Refusal::Failed(error),
-        };
-        batch.refuse(&refusal, effects);
-    }
-
     /// Whether anything may be proposed here.
     fn takes_proposals(&self, now: &Now) -> Result<(), Refusal> {
         if !self.writes.paused
@@ -441,7 +425,7 @@ impl<C: Caller> Replica<C> {
     /// Refuses what would otherwise wait until the others are back. What was proposed may still be done.
     fn refuse_cut_off(&mut self, effects: &mut Effects<C>) {
         let refusal = self.cut_off();
-        self.writes.refuse_unstamped(&refusal, effects);
+        self.writes.refuse_unproposed(&refusal, effects);
         for read in self.reads.take_unconfirmed() {
             read.refuse(&refusal, effects);
         }
@@ -570,7 +554,7 @@ impl<C: Caller> Replica<C> {
 
 #[cfg(test)]
 mod tests {
-    use super::writes::Batch;
+    use super::writes::{Batch, InFlight};
     use super::*;
     use crate::raft::{Body, EntryLog, Membership, NoArchive, Options, Start, Vote};
 
@@ -601,7 +585,9 @@ mod tests {
         let mut replica = replica();
         for (index, caller) in [(7, 70), (9, 90)] {
             let writes = CallerWrites { writes: Vec::new(), results: Vec::new(), weight: 0, caller };
-            replica.writes.proposed(LogId { term: 1, index }, 0, Batch::Writes(vec![writes]), Duration::ZERO);
+            let (id, batch) = (LogId { term: 1, index }, Some(Batch::Writes(vec![writes])));
+            let flight = InFlight { id, sequence: 0, batch, command: None, since: Duration::ZERO };
+            replica.writes.in_flight.push_back(flight);
         }
         let mut effects = Effects::default();
         let entry = Committed { id: LogId { term: 2, index: 9 }, body: Body::Blank };

@@ -46,6 +46,8 @@ pub struct Now {
     pub history_hold: Option<Timestamp>,
     /// The fence of a switchover. It must have been read after the timestamps of this turn were issued.
     pub fence: Option<WriteFence>,
+    /// The cluster version permits entries without timestamps.
+    pub allows_unstamped: bool,
     /// The exits of other nodes' processes. They must have been read after the inputs of this turn were collected.
     pub exits: Exits,
     /// The keyspace of the SQL catalog. It is needed only while a node is down.
@@ -109,8 +111,8 @@ pub enum Input<C> {
         /// The locks of all nodes that answered.
         locks: Vec<HeldLock>,
     },
-    /// The first of the timestamps that were asked for.
-    Stamped(Result<Timestamp, Error>),
+    /// The response to a [`Stamps`]: its batch, and the first of the timestamps.
+    Stamped(u64, Result<Timestamp, Error>),
     /// The answer to a [`Push`].
     Pushed {
         /// The transaction.
@@ -169,14 +171,21 @@ impl<C> Input<C> {
     pub fn may_wait(&self, patience: Patience) -> bool {
         match self {
             Self::Keys { ops, .. } => patience.with_writes && ops.iter().any(KeyOp::is_write),
-            Self::Step { step, .. } => {
-                patience.with_writes && matches!(step, TxnStep::Prepare(_) | TxnStep::Commit { .. })
-            }
+            Self::Step { step, .. } => patience.with_writes && matches!(step, TxnStep::Commit { .. }),
             Self::Synced(_) => patience.with_syncs,
             Self::Peer(_, message) => patience.with_followers && message.confirms(),
             _ => false,
         }
     }
+}
+
+/// A request for consecutive timestamps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamps {
+    /// Identifies it in [`Input::Stamped`].
+    pub batch: u64,
+    /// How many.
+    pub count: u64,
 }
 
 /// The question what became of a transaction, for its anchor.
@@ -206,8 +215,8 @@ pub struct Stepped {
 pub struct Effects<C> {
     /// Answers to those who asked.
     pub answers: Vec<(C, Reply)>,
-    /// So many timestamps are wanted.
-    pub stamps: Option<u64>,
+    /// A request to the oracle.
+    pub stamps: Option<Stamps>,
     /// Questions for anchors of transactions.
     pub pushes: Vec<Push>,
     /// Prepared transactions whose process has probably exited. Their anchors are to decide them.

@@ -2,22 +2,25 @@
 //!
 //! ```text
 //! queue ──▶ batch waits for timestamps ──▶ proposed, in flight ──▶ applied: callers are answered
+//!   └────── prepares and resolutions ──────────▲
 //! ```
 //!
 //! While a batch waits for its timestamps, the next one gathers. So batches grow with load, and nothing waits when idle.
 
 use super::answer::{Refusal, Reply};
 use super::lazy_resolve::LazyResolve;
-use super::{Caller, Effects, Now};
-use crate::command::{Command, Write, WriteBatch, WriteOutcome};
+use super::stamping::Stamping;
+use super::unstamped::may_skip_oracle;
+use super::{Caller, Effects, Now, Stamps};
+use crate::command::{Command, Write, WriteOutcome};
 use crate::error::Error;
 use crate::key::EncodedKey;
 use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
+use crate::partition::PartitionState;
 use crate::raft::LogId;
 use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, TxnEntry, TxnStep};
-use crate::wire::{self, KeyResult};
-use bytes::Bytes;
+use crate::txn::{Blocker, TxnStep};
+use crate::wire::KeyResult;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -30,9 +33,6 @@ const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 /// The longest pause between two throttled batches. Lease extensions wait in the same queue.
 const THROTTLE_PAUSE_MAX: Duration = Duration::from_millis(250);
-
-/// What names and lengths add to a write, or to a batch, when it is encoded.
-const ENCODED_OVERHEAD_BYTES: usize = 64;
 
 /// One caller's writes, and the results that its call has already.
 #[derive(Debug)]
@@ -152,7 +152,7 @@ pub(super) enum Batch<C> {
 
 impl<C> Batch<C> {
     /// The timestamps that it needs.
-    fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         match self {
             Self::Writes(callers) => callers.iter().map(|caller| caller.writes.len()).sum(),
             Self::Steps(steps) => steps.len(),
@@ -164,7 +164,7 @@ impl<C> Batch<C> {
     ///
     /// A prepare does not: its transaction gets a commit timestamp only after the prepare is applied. Neither does a resolution: until it is
     /// applied, readers find the intent.
-    fn may_write(&self, is_read: &impl Fn(&EncodedKey) -> bool) -> bool {
+    pub(super) fn may_write(&self, is_read: &impl Fn(&EncodedKey) -> bool) -> bool {
         match self {
             Self::Writes(callers) => {
                 callers.iter().flat_map(|caller| &caller.writes).any(|write| is_read(&write.key))
@@ -196,33 +196,6 @@ impl<C> Batch<C> {
         }
     }
 
-    fn encode(&self, timestamp: Timestamp, gc_floor: Timestamp) -> Bytes {
-        let (command, bytes) = match self {
-            Self::Writes(callers) => {
-                let writes: Vec<Write> =
-                    callers.iter().flat_map(|caller| caller.writes.iter().cloned()).collect();
-                let bytes: usize = writes.iter().map(|write| write.weight() + ENCODED_OVERHEAD_BYTES).sum();
-                (Command::Write(WriteBatch { timestamp, gc_floor, writes }), bytes)
-            }
-            Self::Steps(steps) => {
-                let steps: Vec<TxnStep> = steps.iter().map(|step| step.step.clone()).collect();
-                let bytes: usize = steps.iter().map(|step| step.weight() + ENCODED_OVERHEAD_BYTES).sum();
-                (
-                    Command::Txn(TxnEntry {
-                        timestamp,
-                        gc_floor,
-                        steps,
-                        packs_outcomes: true,
-                        in_steps: true,
-                    }),
-                    bytes,
-                )
-            }
-            Self::Floor => (Command::Write(WriteBatch { timestamp, gc_floor, writes: Vec::new() }), 0),
-        };
-        wire::encode_sized(&command, bytes + ENCODED_OVERHEAD_BYTES).into()
-    }
-
     pub(super) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         for queued in self.into_queued() {
             queued.refuse(refusal, effects);
@@ -243,10 +216,20 @@ impl<C> Batch<C> {
 #[derive(Debug)]
 pub(super) struct InFlight<C> {
     pub(super) id: LogId,
-    sequence: u64,
+    pub(super) sequence: u64,
     /// None once its callers were told that its outcome is unknown.
     pub(super) batch: Option<Batch<C>>,
+    /// The entry's command, if it need not be decoded when it is committed.
+    pub(super) command: Option<Command>,
     pub(super) since: Duration,
+}
+
+/// A batch that has left the queue.
+pub(super) enum Next<C> {
+    /// It waits for these timestamps.
+    Stamps(Stamps),
+    /// Its sequence number, and steps that can be proposed at once.
+    Unstamped(u64, Vec<CallerStep<C>>),
 }
 
 /// See the [module](self).
@@ -254,8 +237,7 @@ pub(super) struct InFlight<C> {
 pub(super) struct Writes<C> {
     queue: VecDeque<Queued<C>>,
     queued_bytes: usize,
-    /// The batch that waits for its timestamps. Its callers may have been refused meanwhile.
-    stamping: Option<(u64, Option<Batch<C>>)>,
+    pub(super) stamping: Stamping<Batch<C>>,
     pub(super) in_flight: VecDeque<InFlight<C>>,
     next_sequence: u64,
     /// They go before other steps.
@@ -273,7 +255,7 @@ impl<C> Default for Writes<C> {
         Self {
             queue: VecDeque::new(),
             queued_bytes: 0,
-            stamping: None,
+            stamping: Stamping::default(),
             in_flight: VecDeque::new(),
             next_sequence: 0,
             lazy: LazyResolve::default(),
@@ -327,14 +309,14 @@ impl<C: Caller> Writes<C> {
         self.queued_bytes
     }
 
-    /// Whether timestamps are on their way. The next batch begins when they have come.
-    pub(super) fn is_stamping(&self) -> bool {
-        self.stamping.is_some()
+    /// Whether the next request for timestamps has to wait for the response to the last one.
+    pub(super) fn awaits_timestamps(&self) -> bool {
+        !self.stamping.is_empty() && !self.stamping.is_oracle_distant()
     }
 
     /// Whether nothing has a timestamp or may be getting one.
     pub(super) fn is_settled(&self) -> bool {
-        self.stamping.is_none() && self.in_flight.is_empty()
+        self.stamping.is_empty() && self.in_flight.is_empty()
     }
 
     /// Batches with a sequence number below this may have timestamps already.
@@ -344,15 +326,14 @@ impl<C: Caller> Writes<C> {
 
     /// Whether every batch below `horizon` has ended.
     pub(super) fn is_settled_below(&self, horizon: u64) -> bool {
-        self.stamping.as_ref().is_none_or(|(sequence, _)| *sequence >= horizon)
+        self.stamping.iter().all(|(sequence, _)| sequence >= horizon)
             && self.in_flight.iter().all(|flight| flight.sequence >= horizon)
     }
 
     /// Whether a batch below `horizon` that has not ended may write one of the keys. A batch whose callers were refused may write any key.
     pub(super) fn may_write_below(&self, horizon: u64, is_read: impl Fn(&EncodedKey) -> bool) -> bool {
-        let stamping = self.stamping.iter().map(|(sequence, batch)| (*sequence, batch));
         let in_flight = self.in_flight.iter().map(|flight| (flight.sequence, &flight.batch));
-        in_flight.chain(stamping).any(|(sequence, batch)| {
+        in_flight.chain(self.stamping.iter()).any(|(sequence, batch)| {
             sequence < horizon && batch.as_ref().is_none_or(|batch| batch.may_write(&is_read))
         })
     }
@@ -362,16 +343,55 @@ impl<C: Caller> Writes<C> {
         (!self.not_before.is_zero()).then_some(self.not_before)
     }
 
-    /// Closes the next batch if one may go; answers how many timestamps it needs.
-    pub(super) fn next_batch(&mut self, now: &Now) -> Option<u64> {
+    /// Closes the next batch if one may go. Without `may_request`, only one that needs no timestamps.
+    pub(super) fn next_batch(
+        &mut self,
+        now: &Now,
+        state: &PartitionState,
+        may_request: bool,
+    ) -> Option<Next<C>> {
         if now.write_rate.is_some() && now.time < self.not_before {
             return None;
         }
         self.not_before = Duration::ZERO;
-        if self.paused || self.stamping.is_some() || self.in_flight.len() >= IN_FLIGHT_MAX {
+        if self.paused || self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
-        let floor = std::mem::take(&mut self.floor);
+
+        let may_request = may_request && self.stamping.admits(now.time);
+        let unstamped = self.count_unstamped(now, state, may_request);
+        let batch = match unstamped {
+            0 if !may_request => return None,
+            0 => {
+                let floor = std::mem::take(&mut self.floor);
+                self.take_batch(usize::MAX, true, floor, now)?
+            }
+            _ => self.take_batch(unstamped, self.stamping.is_empty(), false, now)?,
+        };
+
+        let sequence = self.next_sequence;
+        self.next_sequence += 1;
+        Some(match batch {
+            Batch::Steps(steps) if unstamped > 0 => Next::Unstamped(sequence, steps),
+            batch => {
+                let count = batch.count() as u64;
+                self.stamping.push(sequence, batch, now.time);
+                Next::Stamps(Stamps { batch: sequence, count })
+            }
+        })
+    }
+
+    /// How many steps at the front of the queue are to be proposed without timestamps.
+    fn count_unstamped(&self, now: &Now, state: &PartitionState, may_request: bool) -> usize {
+        let skips = |queued: &&Queued<C>| matches!(queued, Queued::Step(step) if may_skip_oracle(&step.step, &self.stamping, state, now));
+        let count = self.queue.iter().take(BATCH_WRITES_MAX).take_while(skips).count();
+        // With a near oracle, an entry of their own costs more than waiting for the timestamps of the steps behind them.
+        let is_followed = matches!(self.queue.get(count), Some(Queued::Step(_)));
+        if is_followed && may_request && !self.stamping.is_oracle_distant() { 0 } else { count }
+    }
+
+    /// Takes up to `calls_max` calls of one kind from the queue.
+    fn take_batch(&mut self, calls_max: usize, with_lazy: bool, floor: bool, now: &Now) -> Option<Batch<C>> {
         let mut batch = match self.queue.front() {
             Some(Queued::Writes(_)) => Batch::Writes(Vec::new()),
             Some(Queued::Step(_)) => Batch::Steps(Vec::new()),
@@ -379,12 +399,13 @@ impl<C: Caller> Writes<C> {
             None => return None,
         };
         let (mut count, mut bytes) = (0, 0);
-        if let Batch::Steps(steps) = &mut batch {
+        if with_lazy && let Batch::Steps(steps) = &mut batch {
             *steps = self.lazy.take(BATCH_WRITES_MAX, BATCH_BYTES_MAX);
             count = steps.len();
             bytes = steps.iter().map(|step| step.step.weight()).sum();
         }
-        while let Some(next) = self.queue.front() {
+        for _ in 0..calls_max {
+            let Some(next) = self.queue.front() else { break };
             let full = count + next.count() > BATCH_WRITES_MAX || bytes + next.weight() > BATCH_BYTES_MAX;
             let fits = matches!(
                 (&batch, next),
@@ -407,31 +428,12 @@ impl<C: Caller> Writes<C> {
             self.not_before =
                 now.time + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64).min(THROTTLE_PAUSE_MAX);
         }
-        let count = batch.count() as u64;
-        self.stamping = Some((self.next_sequence, Some(batch)));
-        self.next_sequence += 1;
-        Some(count)
+        Some(batch)
     }
 
-    /// The batch whose timestamps have come, and its command; none if its callers were refused meanwhile.
-    pub(super) fn stamped(&mut self) -> Option<(u64, Batch<C>)> {
-        let (sequence, batch) = self.stamping.take()?;
-        Some((sequence, batch?))
-    }
-
-    pub(super) fn command(batch: &mut Batch<C>, timestamp: Timestamp, gc_floor: Timestamp) -> Bytes {
-        match batch {
-            Batch::Writes(callers) => callers.iter_mut().for_each(|writes| writes.caller.proposed()),
-            Batch::Steps(steps) => {
-                steps.iter_mut().filter_map(|step| step.caller.as_mut()).for_each(C::proposed)
-            }
-            Batch::Floor => {}
-        }
-        batch.encode(timestamp, gc_floor)
-    }
-
-    pub(super) fn proposed(&mut self, id: LogId, sequence: u64, batch: Batch<C>, since: Duration) {
-        self.in_flight.push_back(InFlight { id, sequence, batch: Some(batch), since });
+    /// The command of a committed entry, if this replica has proposed it and kept the command.
+    pub(super) fn take_command(&mut self, id: LogId) -> Option<Command> {
+        self.in_flight.iter_mut().find(|flight| flight.id == id)?.command.take()
     }
 
     /// A batch that came too late for its timestamps is the next to go.
@@ -452,10 +454,10 @@ impl<C: Caller> Writes<C> {
         callers.into_iter().filter_map(|caller| caller.answer(&mut outcomes, effects)).collect()
     }
 
-    /// Refuses everything that has no timestamp yet, and is surely not done. The timestamps that were asked for still come, for
+    /// Refuses everything that is not proposed yet, and is surely not done. The timestamps that were asked for still come, for
     /// nobody.
-    pub(super) fn refuse_unstamped(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
-        if let Some(batch) = self.stamping.as_mut().and_then(|(_, batch)| batch.take()) {
+    pub(super) fn refuse_unproposed(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
+        for batch in self.stamping.take_batches() {
             batch.refuse(refusal, effects);
         }
         self.refuse_queued(refusal, effects);

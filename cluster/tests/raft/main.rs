@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod commit_path;
 mod contract;
 mod node;
 mod replica;

@@ -14,7 +14,7 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{
     EntryLog, Group, GroupMessage, LogId, Membership, MembershipAt, NoArchive, Options, Record, Start, Vote,
 };
-use trandb_cluster::replica::{Answer, Effects, Input, LockAsk, Now, Replica, Reply};
+use trandb_cluster::replica::{Answer, Effects, Input, LockAsk, Now, Replica, Reply, Stamps};
 use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
@@ -40,11 +40,14 @@ struct Node {
     syncing: VecDeque<(u64, Vec<(NodeId, GroupMessage)>)>,
     /// What waits for the next turn.
     inputs: Vec<Input<u64>>,
+    /// The batches that wait for timestamps.
+    stamping: VecDeque<u64>,
     /// The orphans that it has reported.
     orphans: Vec<TxnId>,
 }
 
-struct Runner {
+pub(crate) struct Runner {
+    pub(crate) allows_unstamped: bool,
     nodes: BTreeMap<NodeId, Node>,
     /// From, to, what.
     sent: VecDeque<(NodeId, NodeId, GroupMessage)>,
@@ -75,10 +78,20 @@ impl Default for Runner {
             let mut state = PartitionState::default();
             state.skip(1);
             let replica = Replica::new(PartitionId(1), me, group, state, 1000);
-            (me, Node { replica, syncing: VecDeque::new(), inputs: Vec::new(), orphans: Vec::new() })
+            (
+                me,
+                Node {
+                    replica,
+                    syncing: VecDeque::new(),
+                    inputs: Vec::new(),
+                    stamping: VecDeque::new(),
+                    orphans: Vec::new(),
+                },
+            )
         });
         let time = Duration::from_secs(1);
         Self {
+            allows_unstamped: false,
             nodes: nodes.into(),
             sent: VecDeque::new(),
             frozen: None,
@@ -148,6 +161,10 @@ fn show_reply(reply: &Reply) -> String {
 }
 
 impl Runner {
+    pub(crate) fn state(&self, node: u64) -> &PartitionState {
+        self.nodes[&NodeId(node)].replica.state()
+    }
+
     fn at(&mut self, id: NodeId) -> &mut Node {
         self.nodes.get_mut(&id).expect("one of three")
     }
@@ -170,6 +187,7 @@ impl Runner {
             lease: LEASE,
             exits: self.exits.clone(),
             catalog: Some(catalog()),
+            allows_unstamped: self.allows_unstamped,
             ..Now::default()
         };
         let node = self.at(id);
@@ -187,7 +205,8 @@ impl Runner {
             let applied: Vec<String> = effects.applied.iter().map(LogId::to_string).collect();
             let _ = writeln!(text, "{id} applies {}", applied.join(", "));
         }
-        if let Some(count) = effects.stamps {
+        if let Some(Stamps { batch, count }) = effects.stamps {
+            self.at(id).stamping.push_back(batch);
             let _ = writeln!(text, "{id} wants timestamps: {count}");
         }
         for push in effects.pushes {
@@ -312,7 +331,14 @@ impl goldenscript::Runner for Runner {
             // stamp NODE TIMESTAMP: the first of the timestamps that it wants.
             "stamp" => {
                 let (id, first) = (node(&next(&mut args)?)?, next(&mut args)?.parse()?);
-                self.give(id, Input::Stamped(Ok(Timestamp(first))))
+                let batch = self.at(id).stamping.pop_front().ok_or("no timestamps are wanted")?;
+                self.give(id, Input::Stamped(batch, Ok(Timestamp(first))))
+            }
+            // announce NODE: a follower has asked for the read index.
+            "announce" => {
+                let (id, time) = (node(&next(&mut args)?)?, self.time);
+                self.at(id).replica.group_mut().announce_commit(time);
+                self.turn(id)
             }
             "sync" => {
                 let id = node(&next(&mut args)?)?;
@@ -364,6 +390,12 @@ impl goldenscript::Runner for Runner {
                     TxnPut { key, value: None, since: Timestamp::MAX, lifetime: None, is_locked: false };
                 let effects = txn::Effects { writes: vec![put], ..Default::default() };
                 let step = TxnStep::Prepare(Prepare { txn, anchor: PartitionId(2), part: 0, effects });
+                self.call(id, |caller| Input::Step { step, caller })
+            }
+            // resolve NODE TXN TIMESTAMP: the transaction has committed.
+            "resolve" => {
+                let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
+                let step = TxnStep::Resolve { txn, committed: Some(Timestamp(next(&mut args)?.parse()?)) };
                 self.call(id, |caller| Input::Step { step, caller })
             }
             // scan NODE SNAPSHOT

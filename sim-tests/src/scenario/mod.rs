@@ -34,6 +34,7 @@ mod storm;
 mod switchover;
 mod timestamps_ahead;
 mod uninvited_nodes;
+mod unstamped_steps;
 mod voter_demotion;
 mod wrong_clock;
 
@@ -91,6 +92,7 @@ pub const SCENARIOS: &[Scenario] = &[
     flapping_link::SCENARIO,
     uninvited_nodes::SCENARIO,
     old_map::SCENARIO,
+    unstamped_steps::SCENARIO,
     wrong_clock::SCENARIO,
     broken_link::SCENARIO,
     slow_links::SCENARIO,

@@ -9,15 +9,14 @@
 
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::trace::phase;
-use super::{commit, ops};
+use super::{batch_ops, commit};
 use crate::context::NodeContext;
 use crate::context::OpenSnapshot;
 use crate::database::{Database, RequestContext, ended};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::rules;
-use trandb_cluster::limits::{TXN_BATCH_RESULT_BYTES_MAX, TXN_NAME_MS_MAX, TXN_NAMES_MAX};
+use trandb_cluster::limits::{TXN_NAME_MS_MAX, TXN_NAMES_MAX};
 use trandb_cluster::reshape::ANCHOR_MS;
 use trandb_cluster::txn::{
     Coordinator, NAMES_PER_GRANT, Names, TxnBatch, TxnOutcome, TxnRequest, TxnResponse,
@@ -203,19 +202,9 @@ impl Database {
         request: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let (txn, began) = (core.txn(), core.read_at());
-        let (mut results, mut bytes) = (Vec::with_capacity(batch.ops.len().min(1024)), 0);
         let mut keyspaces = SnapshotKeyspaces::new(self, core);
         let mut storage = ClusterStorage { database: self, request, keyspaces: &mut keyspaces };
-        for (index, op) in batch.ops.into_iter().enumerate() {
-            let key = rules::condition_key(&op);
-            let result = ops::run(&mut storage, core, op).await;
-            let result = result.map_err(|error| rules::in_batch(index, key.as_ref(), error))?;
-            bytes += result.weight();
-            if bytes > TXN_BATCH_RESULT_BYTES_MAX {
-                return Err(Error::too_large("the batch's results are too large"));
-            }
-            results.push(result);
-        }
+        let results = batch_ops::run_all(&mut storage, core, batch.ops).await?;
         let wrote = core.has_written();
         let result = commit::commit(self, core, again, request).await;
         if let Some(running) = running {

@@ -3,6 +3,7 @@
 
 use super::trace::phase;
 use crate::database::{Database, RequestContext};
+use crate::gauges::CommitKind;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -101,21 +102,19 @@ pub(super) async fn commit(
         skip_validation(&mut plan);
     }
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
-        None => ("read", Ok(core.read_at())),
+        None => (CommitKind::Read, Ok(core.read_at())),
         Some(mut commit) => {
             if database.is_job && database.context.write_fence().is_some() {
                 commit.mark_replicated();
             }
             let _committing =
                 commit.has_phases().then(|| database.context.transactions.begin_commit(core.txn()));
-            let kind = if commit.has_phases() { "several" } else { "one" };
+            let kind = if commit.has_phases() { CommitKind::Several } else { CommitKind::One };
             (kind, Run::new(database, core.txn(), commit, request.trace).answer().await)
         }
     };
     if result.is_ok() {
-        metrics::counter!("trandb_txn_commits_total", "kind" => kind).increment(1);
-        metrics::histogram!("trandb_txn_commit_seconds", "kind" => kind)
-            .record(began.elapsed().as_secs_f64());
+        database.context.gauges.committed(kind, began.elapsed());
     }
     result
 }

@@ -6,6 +6,7 @@
 //! remembered for a while, so that its end can be asked for again; later the partitions know.
 
 mod batch;
+mod batch_ops;
 mod catalog_leases;
 mod commit;
 #[cfg(test)]

@@ -84,13 +84,11 @@ impl Commands {
             return Command::Write(WriteBatch { timestamp, gc_floor, writes });
         }
         let steps = dice.several(4, |dice| self.step(dice));
-        Command::Txn(TxnEntry {
-            timestamp,
-            gc_floor,
-            steps,
-            packs_outcomes: true,
-            in_steps: dice.below(8) > 0,
-        })
+        let skips_oracle = |step: &TxnStep| matches!(step, TxnStep::Prepare(_) | TxnStep::Resolve { .. });
+        let is_unstamped = steps.iter().all(skips_oracle) && timestamp.0.is_multiple_of(2);
+        let entry =
+            TxnEntry { timestamp, gc_floor, steps, packs_outcomes: true, in_steps: dice.below(8) > 0 };
+        if is_unstamped { Command::Unstamped(entry) } else { Command::Txn(entry) }
     }
 
     /// An entry after which no read of the past is permitted and all values with an expiry have expired.

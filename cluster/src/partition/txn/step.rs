@@ -41,6 +41,22 @@ impl PartitionState {
         Applied::Txns(answers)
     }
 
+    pub(in crate::partition) fn apply_unstamped(&mut self, entry: TxnEntry) -> Applied {
+        self.raise_gc_floor(entry.gc_floor);
+        self.holdings.in_steps = entry.in_steps;
+        let mut answers = Vec::with_capacity(entry.steps.len());
+        for step in entry.steps {
+            if let TxnStep::Resolve { committed: Some(at), .. } = step
+                && !is_planted(Planted::ResolveKeepsTimestamp)
+            {
+                self.last_timestamp = self.last_timestamp.max(at);
+            }
+            // Values that expired by the applied timestamp may have left memory, so every check must see them as expired.
+            answers.push(self.apply_step(entry.timestamp.max(self.last_timestamp), step));
+        }
+        Applied::Txns(answers)
+    }
+
     fn apply_step(&mut self, now: Timestamp, step: TxnStep) -> TxnApplied {
         if let TxnStep::Reshape(id, step) = step {
             return TxnApplied::Reshaped(Box::new(self.apply_reshape(id, step, now)));
@@ -380,6 +396,11 @@ impl PartitionState {
     /// A transaction as it holds something here.
     pub fn held_by(&self, txn: TxnId) -> Option<Blocker> {
         self.holds(txn).then(|| self.holdings.blocker(txn))
+    }
+
+    /// Whether an undecided transaction has an intent or a guard on `key`.
+    pub fn is_held(&self, key: &EncodedKey) -> bool {
+        self.holdings.any_holder(key).is_some()
     }
 
     /// Whether a transaction holds something here.

@@ -36,6 +36,19 @@ impl Plan {
         Self::anchored(new_anchor, prepares)
     }
 
+    /// The same commit, decided by the first preferred partition that it writes in, if there is one. Transactions with the same
+    /// preference still agree on the order of any two partitions.
+    #[must_use]
+    pub fn prefer_anchor(self, is_preferred: impl Fn(PartitionId) -> bool) -> Self {
+        let Self::Commit { anchor, prepares, .. } = &self else { return self };
+        let written = prepares.iter().filter(|(_, parts)| parts.iter().any(|part| !part.writes.is_empty()));
+        let preferred = written.map(|(&partition, _)| partition).find(|&partition| is_preferred(partition));
+        match preferred {
+            Some(preferred) if !is_preferred(*anchor) => self.with_anchor(preferred),
+            _ => self,
+        }
+    }
+
     fn anchored(anchor: PartitionId, mut prepares: BTreeMap<PartitionId, Vec<Effects>>) -> Self {
         let last = prepares.get_mut(&anchor).and_then(Vec::pop).unwrap_or_default();
         prepares.retain(|_, parts| !parts.is_empty());

@@ -49,6 +49,29 @@ fn the_anchor_is_the_first_partition_that_is_written_in() {
 }
 
 #[test]
+fn a_preferred_partition_is_the_anchor_only_if_it_is_written_in() {
+    let anchor = |writes_second: bool, preferred: &[PartitionId]| {
+        let mut txn = open(Isolation::Serializable);
+        for key in (0..16).map(|number: u32| key(&number.to_string())) {
+            match by_parity(&key) == Some(ALL[0]) || writes_second {
+                true => txn.write(key, None, None).expect("within bounds"),
+                false => txn.saw(&key, Timestamp(10)).expect("within bounds"),
+            }
+        }
+        let plan = txn.plan(by_parity, everywhere).expect("is planned");
+        let Plan::Commit { anchor, prepares, .. } = plan.prefer_anchor(|id| preferred.contains(&id)) else {
+            panic!()
+        };
+        assert!(prepares.len() == 1 && !prepares.contains_key(&anchor));
+        anchor
+    };
+    assert_eq!(anchor(true, &[]), ALL[0]);
+    assert_eq!(anchor(true, &ALL), ALL[0]);
+    assert_eq!(anchor(true, &ALL[1..]), ALL[1]);
+    assert_eq!(anchor(false, &ALL[1..]), ALL[0]);
+}
+
+#[test]
 fn what_wrote_nothing_needs_no_commit() {
     let mut txn = open(Isolation::Serializable);
     txn.saw(&key("a"), Timestamp(10)).expect("within bounds");

@@ -3,6 +3,7 @@
 //!
 //! `TRANDB_STRIDE=1` enumerates all pairs instead of a sample. `TRANDB_SCHEDULES` sets the number of random schedules.
 
+mod batches;
 mod judge;
 mod memory;
 mod operations;
