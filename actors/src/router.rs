@@ -14,7 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_cluster::calls::Gossip;
 use trandb_cluster::peer_addresses::PeerAddresses;
+use trandb_cluster::placement::CpuReport;
 use trandb_cluster::table::RoutingTable;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted, pace};
@@ -65,6 +67,10 @@ impl Actor for RouterActor {
             }
             RouterMessage::Heard(heard) => router.heard(&heard),
             RouterMessage::Publish => router.gossip(),
+            RouterMessage::Cpu(report) => {
+                router.note_cpu(router.context.node, report);
+                router.gossip();
+            }
             RouterMessage::Members(epoch, members) => {
                 router.peer_addresses.tell(epoch, members);
                 router.map_changed();
@@ -147,6 +153,7 @@ impl RouterState {
                 full.insert(node);
             }
             epochs.insert(node, gossip.epoch);
+            self.note_cpu(node, std::mem::take(&mut gossip.cpu));
             self.usage.insert(node, std::mem::take(&mut gossip.usage));
             loads.extend(gossip.loads.into_iter().map(|(partition, [keys, bytes, reads, writes])| {
                 (partition, PartitionLoad { keys, bytes, reads, writes })
@@ -183,6 +190,13 @@ impl RouterState {
         }
         self.learn(news);
         self.judge_limits();
+    }
+
+    fn note_cpu(&mut self, node: NodeId, report: CpuReport) {
+        if self.routes.cpu.get(&node) != Some(&report) {
+            Arc::make_mut(&mut self.routes.cpu).insert(node, report);
+            self.tell_quietly();
+        }
     }
 
     /// Sums the usage of the keyspaces that have limits.
@@ -239,7 +253,9 @@ impl RouterState {
         };
         self.usage.insert(me, usage.clone());
         self.judge_limits();
+        let cpu = self.routes.cpu.get(&me).filter(|_| self.context.cluster_version() >= ClusterVersion::V9);
         let gossip = Gossip {
+            cpu: cpu.cloned().unwrap_or_default(),
             leads,
             stopping,
             full,

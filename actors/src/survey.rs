@@ -8,8 +8,10 @@ use std::time::Duration;
 use trandb_cluster::layout::{
     Departure, LayoutReport, MoveReport, NodeReport, PartitionReport, ReshapeReport,
 };
-use trandb_cluster::placement::{Measured, NodeState, Placed, Planner, Status};
-use trandb_cluster::settings::DEAD_AFTER;
+use trandb_cluster::placement::{
+    ClusterLoad, CpuReport, Measured, NodeState, Placed, Planner, Spread, Status,
+};
+use trandb_cluster::settings::{DEAD_AFTER, SPLIT_RATE};
 use trandb_cluster::span::Span;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::PartitionLoad;
@@ -63,6 +65,37 @@ impl<'a> Survey<'a> {
             _ if self.state.layout.leaving.contains_key(&node) => Status::Draining,
             true if !self.groups.routes.stopping.contains(&node) => Status::Up,
             _ => Status::Down,
+        }
+    }
+
+    /// The partitions whose leaders belong on the oracle's node.
+    pub(crate) fn gathered(&self) -> BTreeSet<PartitionId> {
+        match self.state.layout.colocation.spread {
+            Spread::No if self.state.colocates() => self.state.live_partitions().map(|(id, _)| id).collect(),
+            _ => self.homed(),
+        }
+    }
+
+    /// Those of them that also need a replica there: each holds whole databases.
+    fn homed(&self) -> BTreeSet<PartitionId> {
+        match self.state.layout.colocation.spread {
+            Spread::No | Spread::BySize if self.state.colocates() => {
+                self.state.small_groups().into_values().collect()
+            }
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// The input of the decision whether this node, as the oracle's, keeps the leaders.
+    pub(crate) fn cluster_load(&self) -> ClusterLoad {
+        let (me, cpu, live) = (self.context.node, &self.groups.routes.cpu, || self.state.live_partitions());
+        let can_help = |(node, report): (&NodeId, &CpuReport)| {
+            *node != me && report.has_spare && self.status(*node) == Status::Up
+        };
+        ClusterLoad {
+            bytes: live().map(|(id, _)| self.bytes(id)).sum(),
+            rate: live().map(|(id, _)| self.observed.rate(id).0).sum(),
+            is_overloaded: cpu.get(&me).is_some_and(|report| report.is_saturated) && cpu.iter().any(can_help),
         }
     }
 
@@ -120,7 +153,9 @@ impl<'a> Survey<'a> {
             .map(|(id, _)| (id, NodeState { zone: layout.zone(id).to_owned(), status: self.status(id) }));
         let seats = self.state.seats().into_iter().zip(self.state.partitions.values());
         let started = seats.filter(|(seat, _)| !self.members(seat.id).is_empty());
+        let (oracle, homed) = (self.groups.routes.leader(PartitionId::SYSTEM), self.homed());
         let partitions = started.map(|(seat, info)| Placed {
+            home: oracle.filter(|_| homed.contains(&seat.id)),
             id: seat.id,
             replicas: info.replicas.clone(),
             wanted: seat.replicas,
@@ -139,7 +174,15 @@ impl<'a> Survey<'a> {
     /// An active partition as the resize policy sees it.
     pub(crate) fn measure(&self, id: PartitionId, span: Span) -> Measured {
         let (rate, observed) = self.observed.rate(id);
+        let (layout, routes) = (&self.state.layout, &self.groups.routes);
+        let leader_cpu = routes.leader(id).and_then(|leader| routes.cpu.get(&leader));
         Measured {
+            // A split costs two-phase commits, which a high rate alone does not justify.
+            ignores_rate: (self.state.colocates() || span.start.is_in_group())
+                && layout.settings.explicit(SPLIT_RATE).is_none()
+                && !matches!(layout.colocation.spread, Spread::ByLoad(_)),
+            is_saturated: (self.state.colocates() || span.start.is_in_group())
+                && leader_cpu.is_some_and(|report| report.saturated.contains(&id)),
             id,
             span,
             bytes: self.bytes(id),

@@ -24,6 +24,9 @@ pub trait CatalogSnapshot: Any + Send + Sync {
     /// Whether the database exists.
     fn has_database(&self, name: &str) -> bool;
 
+    /// The name and OID of each database, and the keyspaces of its tables and indexes.
+    fn database_keyspaces(&self) -> Vec<(String, u32, Vec<String>)>;
+
     /// Whether the table exists.
     fn has_table(&self, table: (Option<&str>, &str)) -> bool;
 

@@ -1,4 +1,4 @@
-//! `cluster placement|split|merge|move|drain|decommission|rebalance`. The cluster does the work, and these commands wait for it.
+//! `cluster placement|databases|gather|split|merge|move|drain|decommission|rebalance`. The cluster does the work, and these commands wait for it.
 
 use super::args::Format;
 use super::confirm::Confirm;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::{Client, NodeId};
 use trandb_cluster::PartitionId;
+use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::layout::{Departure, LayoutReport, LayoutRequest, PartitionReport};
 use trandb_cluster::placement::{Move, Reason};
 
@@ -27,6 +28,16 @@ const OUTAGE_MAX: Duration = Duration::from_secs(120);
 pub(crate) enum Command {
     /// Show each node's zone, replicas and data.
     Placement,
+    /// List SQL databases with their partitions and leaders.
+    Databases,
+    /// Move an SQL database into one partition while it serves, so that each commit is one log entry.
+    Gather {
+        /// The database.
+        database: String,
+        /// Return once the move has started. It also continues after ctrl-c.
+        #[arg(long)]
+        detach: bool,
+    },
     /// Split a partition in two.
     Split {
         /// The partition, as shown by `cluster partitions`: 3 or p3.
@@ -85,6 +96,12 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let report = match command {
         Command::Placement => client.layout(LayoutRequest::Report).await?,
+        Command::Databases => {
+            return Ok(databases(&client.databases(DatabaseRequest::List).await?).print(format, out)?);
+        }
+        Command::Gather { database, detach } => {
+            return Ok(databases(&gather(client, database, detach).await?).print(format, out)?);
+        }
         Command::Split { partition, at } => {
             return reshape(LayoutRequest::Split(partition, at.map(Into::into)), partition, client, out)
                 .await;
@@ -141,6 +158,28 @@ async fn reshape(
         ids.map(|it| it.id.to_string()).collect::<Vec<_>>().join(" and ")
     };
     Ok(writeln!(out, "replaced {} with {}", missing(&before, &after), missing(&after, &before))?)
+}
+
+async fn gather(client: &Client, name: String, detach: bool) -> Result<Vec<DatabasePlacement>, Failure> {
+    let mut placed = client.databases(DatabaseRequest::Gather(name.clone())).await?;
+    while !detach && placed.iter().any(|database| database.is_gathering) {
+        let holders = &placed[0].partitions;
+        let is_done = |report: &LayoutReport| {
+            report
+                .reshapes
+                .iter()
+                .all(|it| !it.sources.iter().chain(&it.targets).any(|id| holders.contains(id)))
+        };
+        wait(client, LayoutRequest::Report, is_done).await?;
+        sleep(POLL).await;
+        placed = client.databases(DatabaseRequest::List).await?;
+        placed.retain(|database| database.name == name);
+    }
+    if !detach && !placed.iter().any(|database| database.is_colocated) {
+        let why = "the move was cancelled, or a table was created meanwhile; run the command again";
+        return Err(Failure::new(FAILED, format!("{name} is not colocated: {why}")));
+    }
+    Ok(placed)
 }
 
 /// Resolves an ID or an address. Returns none if only removed nodes had the address.
@@ -235,6 +274,25 @@ fn nodes(report: &LayoutReport) -> Rows {
             json!(node.replicas),
             json!(node.leads),
             json!(node.bytes),
+        ]);
+    }
+    rows
+}
+
+fn databases(databases: &[DatabasePlacement]) -> Rows {
+    let mut rows = Rows::new(&["name", "placement", "partitions", "leaders"]);
+    for database in databases {
+        let placement = match database.partitions.len() {
+            _ if database.is_gathering => "gathering",
+            0 => "empty",
+            1 => "colocated",
+            _ => "spread",
+        };
+        rows.push(vec![
+            json!(database.name),
+            json!(placement),
+            json!(database.partitions),
+            json!(database.leaders),
         ]);
     }
     rows

@@ -7,6 +7,7 @@ use crate::routing::Target;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::jobs::{JobRequest, JobResponse};
 use trandb_cluster::layout::{FollowerRead, LayoutReport, LayoutRequest};
@@ -89,6 +90,12 @@ impl Client {
     #[doc(hidden)]
     pub async fn layout(&self, request: LayoutRequest) -> Result<LayoutReport, Error> {
         wire::decode(&self.extension(Extension::Layout(request), None).await?)
+    }
+
+    /// For the command line; not a stable interface.
+    #[doc(hidden)]
+    pub async fn databases(&self, request: DatabaseRequest) -> Result<Vec<DatabasePlacement>, Error> {
+        wire::decode(&self.extension(Extension::Databases(request), None).await?)
     }
 
     /// Reads a key at the first node that this client was given. It is served by that node's replica, or by the nearest one.

@@ -2,6 +2,7 @@
 //!
 //! The response is a [`Response::Value`](crate::wire::Response::Value) that holds the encoded result. Earlier releases answer `invalid`.
 
+use crate::colocation::DatabaseRequest;
 use crate::feed::WatchRequest;
 use crate::ids::NodeId;
 use crate::jobs::JobRequest;
@@ -25,6 +26,8 @@ pub enum Extension {
     Read(FollowerRead),
     /// Returns a [`Part`]. A client sends this after a response was refused as `too_large`.
     Part(PartRequest),
+    /// See [`DatabaseRequest`].
+    Databases(DatabaseRequest),
 }
 
 /// A request for a part of a response that exceeds a frame.
@@ -60,7 +63,7 @@ impl Extension {
             Self::Watch(request) => Some(PartRequest::Watch(request.clone())),
             Self::Job(request) => Some(PartRequest::Job(request.clone())),
             Self::Replication(request) => Some(PartRequest::Replication(request.clone())),
-            Self::Layout(_) | Self::Read(_) | Self::Part(_) => None,
+            Self::Layout(_) | Self::Databases(_) | Self::Read(_) | Self::Part(_) => None,
         }
     }
 }

@@ -106,6 +106,8 @@ pub enum Planted {
     StandbySplitsTransactions,
     /// A split or merge does not copy the writes of its last moments.
     ReshapeSkipsTail,
+    /// A request that a retired partition refuses does not follow the keyspaces that were gathered in another ring.
+    RerouteIgnoresGather,
     /// A partition is retired although transactions are prepared in it.
     FenceIgnoresIntents,
     /// A retired partition keeps serving reads.
@@ -191,6 +193,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("feed-ignores-intents", Planted::FeedIgnoresIntents),
     ("standby-splits-transactions", Planted::StandbySplitsTransactions),
     ("reshape-skips-tail", Planted::ReshapeSkipsTail),
+    ("reroute-ignores-gather", Planted::RerouteIgnoresGather),
     ("fence-ignores-intents", Planted::FenceIgnoresIntents),
     ("retired-serves-reads", Planted::RetiredServesReads),
     ("follower-skips-read-index", Planted::FollowerSkipsReadIndex),

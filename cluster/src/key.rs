@@ -118,6 +118,12 @@ impl EncodedKey {
         is_internal(&self.0)
     }
 
+    /// The key's position on a ring. In a colocation group, all keys of an ordered keyspace have the same one.
+    pub(crate) fn ring_token(&self) -> Token {
+        let keyspace = self.keyspace();
+        if keyspace.placement().is_ordered() { Token::of_part(keyspace, &[]) } else { self.token() }
+    }
+
     /// Where the key lies on the ring, if its keyspace is not in order.
     pub fn token(&self) -> Token {
         let keyspace = self.keyspace();

@@ -184,7 +184,20 @@ impl KeyKind {
 /// In a keyspace's number: its values are compressed.
 const COMPRESSED: u32 = 1 << 22;
 
+/// The placement code of a colocation group's ID. No keyspace has it.
+const GROUP_CODE: u32 = 5;
+
 impl KeyspaceId {
+    /// The ID of the [colocation group](crate::colocation) that starts as this partition.
+    pub fn of_group(first: PartitionId) -> Self {
+        Self(GROUP_CODE << 24 | first.0)
+    }
+
+    /// Whether it is the ID of a colocation group rather than of a keyspace.
+    pub fn is_group(self) -> bool {
+        self.0 >> 24 == GROUP_CODE
+    }
+
     /// Of a new keyspace. `number` is at most [`NUMBER_MAX`].
     pub fn new(number: u32, placement: Placement, keys: KeyKind) -> Self {
         debug_assert!(number <= NUMBER_MAX, "numbers are given out up to the limit");
@@ -252,6 +265,9 @@ pub const SQL_PREFIX: &str = "sql-";
 
 /// The keyspace that says which tables there are.
 pub const SQL_CATALOG: &str = "sql-catalog";
+
+/// Ends the hidden name under which a job loads an ordered SQL table or index, so that it is colocated like one.
+pub const STAGED_TABLE_SUFFIX: &str = ".sql";
 
 /// What can be changed about a keyspace.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]

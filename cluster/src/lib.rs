@@ -14,6 +14,7 @@ pub mod calls;
 pub mod catch_up;
 pub mod change;
 pub mod cluster_time;
+pub mod colocation;
 pub mod command;
 pub mod compression;
 pub mod cursor;

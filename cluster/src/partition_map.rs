@@ -1,13 +1,16 @@
 //! Which partition holds a key.
 //!
 //! Most keyspaces share the partitions of the ring, each of which holds an interval of hashes. A keyspace whose keys are in order, or
-//! that wants another number of replicas, has partitions of its own.
+//! that wants another number of replicas, has partitions of its own. The members of a [colocation group](crate::colocation) share the
+//! group's partitions.
 
+use crate::colocation::{Colocation, PastRelocation};
+use crate::fault::{Planted, is_planted};
 use crate::ids::{KeyspaceId, PartitionId};
 use crate::key::{EncodedKey, Token};
 use crate::span::Span;
 pub use crate::span::Territory;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// See the [module](self).
@@ -21,6 +24,10 @@ pub struct PartitionMap {
     own: BTreeMap<KeyspaceId, Range<usize>>,
     /// Partitions that a split or merge has replaced.
     retired: BTreeMap<PartitionId, Span>,
+    /// The group of each colocated keyspace.
+    members: BTreeMap<KeyspaceId, KeyspaceId>,
+    /// See [`Colocation::past`].
+    relocations: Vec<PastRelocation>,
 }
 
 impl PartitionMap {
@@ -43,6 +50,12 @@ impl PartitionMap {
     #[must_use]
     pub fn with_retired(self, retired: BTreeMap<PartitionId, Span>) -> Self {
         Self { retired, ..self }
+    }
+
+    /// The same map, which also knows the members of colocation groups.
+    #[must_use]
+    pub fn with_colocation(self, colocation: &Colocation) -> Self {
+        Self { members: colocation.members.clone(), relocations: colocation.past.clone(), ..self }
     }
 
     /// All partitions with their bounds, in order.
@@ -69,24 +82,64 @@ impl PartitionMap {
         self.retired.contains_key(&partition)
     }
 
-    /// The bounds of a retired partition, and the partitions that hold its keys now. They may hold other keys too.
-    pub fn successors(&self, partition: PartitionId) -> Option<(Span, Vec<PartitionId>)> {
+    /// The partitions that hold the keys of a retired partition now. They may hold other keys too.
+    pub fn successors(&self, partition: PartitionId) -> Option<Vec<PartitionId>> {
         let span = self.retired.get(&partition)?;
-        Some((
-            span.clone(),
-            self.spans().filter(|(_, other)| other.overlaps(span)).map(|(id, _)| id).collect(),
-        ))
+        let mut successors: Vec<PartitionId> =
+            self.spans().filter(|(_, other)| other.overlaps(span)).map(|(id, _)| id).collect();
+
+        let relocated = self.relocations_since(partition).flat_map(|relocation| &relocation.from);
+        let departed = relocated.filter(|(_, ring)| **ring == span.start.keyspace);
+        let mut others: BTreeSet<PartitionId> =
+            departed.flat_map(|(keyspace, _)| self.partitions_of(*keyspace)).collect();
+        others.retain(|other| !successors.contains(other));
+        successors.extend(others);
+        Some(successors)
     }
 
-    /// The partitions that belong to no single keyspace. Dropping a keyspace does not remove them.
+    /// Whether a retired partition held a key.
+    pub fn has_held(&self, partition: PartitionId, key: &EncodedKey) -> bool {
+        let keyspace = key.keyspace();
+        let former = self.relocations_since(partition).find_map(|it| it.from.get(&keyspace).copied());
+        let ring = former.unwrap_or_else(|| self.ring_of(keyspace));
+        self.retired.get(&partition).is_some_and(|span| span.start.keyspace == ring && span.contains(key))
+    }
+
+    fn relocations_since(&self, partition: PartitionId) -> impl Iterator<Item = &PastRelocation> {
+        let since = self.relocations.iter().filter(move |relocation| partition < relocation.before);
+        since.filter(|_| !is_planted(Planted::RerouteIgnoresGather))
+    }
+
+    /// A keyspace's colocation group, or the keyspace itself if it has its own partitions. None for the shared ring.
+    pub fn ring_of(&self, keyspace: KeyspaceId) -> Option<KeyspaceId> {
+        self.members.get(&keyspace).copied().or_else(|| self.own.contains_key(&keyspace).then_some(keyspace))
+    }
+
+    /// Whether a partition is removed when a keyspace is dropped.
+    pub fn is_owned(&self, partition: PartitionId) -> bool {
+        !self.partitions.iter().any(|(territory, id)| *id == partition && territory.owner().is_none())
+    }
+
+    /// The partitions of the shared ring.
     pub fn shared(&self) -> impl ExactSizeIterator<Item = PartitionId> {
         self.partitions[..self.shared].iter().map(|(_, id)| *id)
     }
 
-    /// All partitions that can hold keys of the keyspace.
+    /// All partitions that can hold keys of a keyspace or group.
     fn of_keyspace(&self, keyspace: KeyspaceId) -> &[(Territory, PartitionId)] {
-        let places = self.own.get(&keyspace).cloned().unwrap_or(0..self.shared);
-        &self.partitions[places]
+        let group = self.members.get(&keyspace);
+        let places = self.own.get(group.unwrap_or(&keyspace)).cloned().unwrap_or(0..self.shared);
+        let partitions = &self.partitions[places];
+        if group.is_some() && keyspace.placement().is_ordered() {
+            let at = after(partitions, Token::of_part(keyspace, &[])).saturating_sub(1);
+            return partitions.get(at..=at).unwrap_or_default();
+        }
+        partitions
+    }
+
+    /// The partition that holds all keys of a keyspace or group, if one does.
+    pub fn only_partition_of(&self, keyspace: KeyspaceId) -> Option<PartitionId> {
+        if let [(_, only)] = self.of_keyspace(keyspace) { Some(*only) } else { None }
     }
 
     /// The same by their ids.
@@ -97,6 +150,9 @@ impl PartitionMap {
     /// The partition that holds the key; none before the cluster is founded.
     pub fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
         let partitions = self.of_keyspace(key.keyspace());
+        if let [(_, only)] = partitions {
+            return Some(*only);
+        }
         let after = match key.keyspace().placement() {
             placement if placement.is_ordered() => {
                 let key = &key.as_bytes()[EncodedKey::KEYSPACE_BYTES..];
@@ -113,6 +169,11 @@ impl PartitionMap {
     pub fn partitions_in(&self, start: &EncodedKey, end: &EncodedKey) -> Vec<PartitionId> {
         let keyspace = start.keyspace();
         let partitions = self.of_keyspace(keyspace);
+        if let [(_, only)] = partitions
+            && self.members.contains_key(&keyspace)
+        {
+            return vec![*only];
+        }
         let (first, last) = (start.user_key(), end.user_key());
         let is_bounded = end.keyspace() == keyspace;
         let within = match keyspace.placement() {

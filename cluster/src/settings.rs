@@ -14,6 +14,8 @@ const CHANGES_MAX: usize = 256;
 #[derive(Debug, Clone, Copy)]
 enum Kind {
     Flag,
+    /// One of these words, stored as its position.
+    Choice(&'static [&'static str]),
     /// Each of these three has a minimum and a maximum.
     Count(u64, u64),
     Bytes(u64, u64),
@@ -53,12 +55,19 @@ settings! {
     MERGE "merge.enabled", Kind::Flag, 1, "undo automatic splits that are no longer needed";
     MERGE_AFTER "merge.idle_after", Kind::Millis(1000, 30 * DAY_MS), 300_000, "age of a partition before it can be merged";
     DEAD_AFTER "node.dead_after", Kind::Millis(1000, 365 * DAY_MS), 600_000, "downtime after which replicas are replaced";
+    PLACEMENT "placement.mode", Kind::Choice(&["auto", "colocate", "spread"]), PLACEMENT_AUTO, "of new SQL databases and of leaders";
     COPY_RATE "split.copy_rate", Kind::Bytes(1 << 16, 1 << 40), 32 << 20, "bytes per second that a split or merge copies";
     SPLIT "split.enabled", Kind::Flag, 1, "split by size, load and node count";
     RETIRED_KEEP "split.keep_outcomes", Kind::Millis(180_000, DAY_MS), DAY_MS, "lifetime of a retired partition";
     SPLIT_RATE "split.requests_per_second", Kind::Count(10, 1 << 32), 2500, "load above which a hot partition splits";
     SPLIT_BYTES "split.size", Kind::Bytes(1 << 16, 1 << 40), 512 << 20, "live data above which a partition splits";
 }
+
+/// The value of [`PLACEMENT`] that colocates unless the cluster was started with a number of partitions.
+pub const PLACEMENT_AUTO: u64 = 0;
+
+/// The value of [`PLACEMENT`] that colocates regardless.
+pub const PLACEMENT_COLOCATE: u64 = 1;
 
 /// The setting of that name.
 ///
@@ -108,6 +117,9 @@ impl Setting {
                     .map(|nth| nth as u64 % 2),
                 "on or off".to_owned(),
             ),
+            Kind::Choice(words) => {
+                (words.iter().position(|word| *word == text).map(|nth| nth as u64), words.join(" or "))
+            }
             Kind::Count(min, max) => within(text.parse().ok(), min, max),
             Kind::Bytes(min, max) => {
                 let (value, range) = within(parse_size(text), min, max);
@@ -126,6 +138,9 @@ impl Setting {
         let time = |minute: u64| format!("{:02}:{:02}", minute / 60, minute % 60);
         match self.kind {
             Kind::Flag => if value == 0 { "off" } else { "on" }.to_owned(),
+            Kind::Choice(words) => {
+                words.get(value as usize).map_or_else(|| value.to_string(), ToString::to_string)
+            }
             Kind::Count(..) => value.to_string(),
             Kind::Bytes(..) => in_units(value, &[(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]),
             Kind::Millis(..) => {
@@ -154,6 +169,11 @@ impl Settings {
             Some(value) => self.0.insert(name.to_owned(), value),
             None => self.0.remove(name),
         }
+    }
+
+    /// The value of a setting, if an operator has set it.
+    pub fn explicit(&self, setting: Setting) -> Option<u64> {
+        self.0.get(setting.name).copied()
     }
 
     /// The value of a flag.

@@ -4,11 +4,12 @@ use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, Token};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The start of a partition. It holds the keys from there up to the start of the next one.
 #[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Territory {
-    /// The only keyspace that has keys in it; none: all that have no partitions of their own.
+    /// The only keyspace that has keys in it, or its [colocation group](crate::colocation); none: all other keyspaces.
     #[serde(default)]
     pub keyspace: Option<KeyspaceId>,
     /// Its first token.
@@ -16,6 +17,18 @@ pub struct Territory {
     /// Its first key, where the keyspace is ordered.
     #[serde(default)]
     pub first_key: Bytes,
+}
+
+impl Territory {
+    /// The keyspace that has the partition for itself, and with which it is removed.
+    pub fn owner(&self) -> Option<KeyspaceId> {
+        self.keyspace.filter(|keyspace| !keyspace.is_group())
+    }
+
+    /// Whether the partition belongs to a colocation group.
+    pub fn is_in_group(&self) -> bool {
+        self.keyspace.is_some_and(KeyspaceId::is_group)
+    }
 }
 
 /// A partition's bounds. They never change: a split or merge replaces the partition.
@@ -28,6 +41,11 @@ pub struct Span {
 }
 
 impl Span {
+    /// All keys of a group or keyspace.
+    pub fn whole(ring: KeyspaceId) -> Self {
+        Self { start: Territory { keyspace: Some(ring), ..Territory::default() }, end: None }
+    }
+
     /// Whether it is an interval of keys.
     pub fn is_ordered(&self) -> bool {
         self.start.keyspace.is_some_and(|keyspace| keyspace.placement().is_ordered())
@@ -38,7 +56,7 @@ impl Span {
         let keyspace = self.start.keyspace;
         match self.is_ordered() {
             true => Territory { keyspace, first_key: key.user_key(), ..Territory::default() },
-            false => Territory { keyspace, start: key.token(), ..Territory::default() },
+            false => Territory { keyspace, start: key.ring_token(), ..Territory::default() },
         }
     }
 
@@ -70,7 +88,14 @@ impl Span {
     ///
     /// With `is_sequence` it must also divide the earlier and the later half of the sample. That rules out a load that moves through the
     /// keys in order, which a split would not spread.
+    ///
+    /// No token divides an ordered member of a colocation group. If one has a quarter of the sample, the result is the start of that
+    /// keyspace, which then gets a partition of its own.
     pub fn split_point(&self, sample: &[EncodedKey], is_sequence: bool) -> Option<Territory> {
+        if let Some(keyspace) = dominant_ordered(sample).filter(|_| self.start.is_in_group()) {
+            return Some(Self::whole(keyspace).start);
+        }
+
         let positions: Vec<Territory> =
             sample.iter().filter(|key| self.contains(key)).map(|key| self.position(key)).collect();
         let divides = |at: &Territory, part: &[Territory]| {
@@ -90,6 +115,16 @@ impl Span {
             .map(|&at| Territory { first_key: Bytes::copy_from_slice(&at.first_key), ..at.clone() });
         self.middle().into_iter().chain(median).find(is_good)
     }
+}
+
+/// The ordered keyspace with the most keys of a sample, if it has at least a quarter of them.
+fn dominant_ordered(sample: &[EncodedKey]) -> Option<KeyspaceId> {
+    let mut counts: BTreeMap<KeyspaceId, usize> = BTreeMap::new();
+    for keyspace in sample.iter().map(EncodedKey::keyspace).filter(|id| id.placement().is_ordered()) {
+        *counts.entry(keyspace).or_default() += 1;
+    }
+    let (keyspace, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+    (count * 4 >= sample.len()).then_some(keyspace)
 }
 
 #[cfg(test)]

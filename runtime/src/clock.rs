@@ -13,6 +13,20 @@ pub trait Clock: Send + Sync + 'static {
     fn since_boot(&self) -> Option<Duration> {
         None
     }
+
+    /// Processor time so far. None if the platform does not tell it.
+    fn cpu_times(&self) -> Option<CpuTimes> {
+        None
+    }
+}
+
+/// Processor time, summed over all cores.
+#[derive(Debug, Clone, Copy)]
+pub struct CpuTimes {
+    /// Used by this process.
+    pub process: Duration,
+    /// Used by no process of the machine.
+    pub idle: Duration,
 }
 
 /// The operating system's clock.
@@ -31,5 +45,18 @@ impl Clock for SystemClock {
         use rustix::time::{ClockId, clock_gettime};
         let time = clock_gettime(ClockId::Boottime);
         Some(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn cpu_times(&self) -> Option<CpuTimes> {
+        use rustix::time::{ClockId, clock_gettime};
+        let process = clock_gettime(ClockId::ProcessCPUTime);
+        // The first line is `cpu user nice system idle iowait …`, in hundredths of a second.
+        let statistics = std::fs::read_to_string("/proc/stat").ok()?;
+        let idle = statistics.split_whitespace().skip(4).take(2).map(|ticks| ticks.parse::<u64>().ok());
+        Some(CpuTimes {
+            process: Duration::new(process.tv_sec as u64, process.tv_nsec as u32),
+            idle: Duration::from_millis(idle.sum::<Option<u64>>()? * 10),
+        })
     }
 }

@@ -34,6 +34,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::SwitchoverAssumesDemotion, "switchover"),
     (Planted::PartitionsIgnoreFence, "switchover"),
     (Planted::ReshapeSkipsTail, "reshapes"),
+    (Planted::RerouteIgnoresGather, "gather"),
     (Planted::FenceIgnoresIntents, "reshapes"),
     (Planted::RetiredServesReads, "reshapes"),
     (Planted::FollowerSkipsReadIndex, "reshapes"),

@@ -223,6 +223,7 @@ fn named_scenarios_hold() {
         "switchover",
         "rollback",
         "elastic",
+        "gather",
         "scale",
     ] {
         let (ok, report) = simulate(&["--scenario", scenario, "--seed", "1"]);
@@ -251,6 +252,7 @@ fn named_scenarios_find_their_bugs() {
         "standby-splits-transactions",
         "timelines-ignored",
         "reshape-skips-tail",
+        "reroute-ignores-gather",
         "follower-skips-read-index",
     ] {
         find(planted, 1);

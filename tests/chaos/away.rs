@@ -31,7 +31,7 @@ const BACK_MAX: Duration = Duration::from_secs(300);
 fn away() {
     let keys = settings::number("TRANDB_CHAOS_KEYS", 1_000_000);
     let runtime = Runtime::new().expect("a runtime");
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
     let mut figures = Figures::new("a node that was away for many writes");
     figures.note("writes meanwhile", keys);

@@ -158,7 +158,7 @@ fn bank() {
     let seconds: u64 = settings::number("TRANDB_CHAOS_BANK_SECONDS", 300);
     let customers: usize = settings::number("TRANDB_CHAOS_CUSTOMERS", 32);
     let runtime = Runtime::new().expect("a runtime");
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
 
     let opening = (0..ACCOUNTS).fold(Batch::new(), |batch, at| batch.put(account(at), OPENING.to_string()));

@@ -43,7 +43,7 @@ fn cut_off() {
     let mut random = StdRng::seed_from_u64(settings::seed());
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let hosts = (0..3).map(|node| (ports(network.addresses(node)), network.wrapper(node))).collect();
-    let cluster = Cluster::start_on(hosts, &["--insecure", "--peer-secret", "chaos"]);
+    let cluster = Cluster::start_on(hosts, &["--insecure", "--peer-secret", "chaos", "--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
     let keys = probe::keys(&cluster.client().topology().expect("a map"), "cut");
     let alone = random.random_range(0..cluster.nodes.len());

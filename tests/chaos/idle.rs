@@ -28,7 +28,7 @@ const HELD: Duration = Duration::from_secs(15);
 #[test]
 #[ignore = "long/chaos: takes a minute"]
 fn idle_cluster() {
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
     std::thread::sleep(SETTLED);
     let during = Duration::from_secs(settings::seconds());
     let used = process::processor_percent(&cluster.nodes, || std::thread::sleep(during));

@@ -24,7 +24,7 @@ fn kill_loop() {
     let mut random = StdRng::seed_from_u64(settings::seed());
     let kills: u32 = settings::number("TRANDB_CHAOS_KILLS", 20);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
     let keys = probe::keys(&cluster.client().topology().expect("a map"), "probe");
 

@@ -37,7 +37,7 @@ fn large_values() {
     // What the clients of large values do to a runtime is not what is measured: the small ones have their own.
     let runtime = Runtime::new().expect("a runtime");
     let small_runtime = Runtime::new().expect("a runtime");
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
     let client = cluster.client();
     for number in 0..SMALL_KEYS {

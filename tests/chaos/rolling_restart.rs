@@ -27,7 +27,7 @@ const FILLERS: usize = 4;
 #[ignore = "long/chaos: takes five to ten minutes and 5 GB of memory"]
 fn rolling_restart() {
     let values = settings::number("TRANDB_CHAOS_MISSED_MB", 400_usize) * 1_000_000 / VALUE_BYTES;
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let keys = probe::keys(&cluster.client().topology().expect("a map"), "timed");
     let (addrs, stop) = (cluster.addrs(), AtomicBool::new(false));
     let mut figures = Figures::new("rolling restart under load");

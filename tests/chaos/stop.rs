@@ -32,7 +32,7 @@ const GROWTH_MIB: f64 = 256.0;
 fn stop_and_continue() {
     let mut random = StdRng::seed_from_u64(settings::seed());
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
     let keys = probe::keys(&cluster.client().topology().expect("a map"), "register");
     let frozen = random.random_range(0..cluster.nodes.len());

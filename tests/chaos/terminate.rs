@@ -16,7 +16,7 @@ const DRAIN: Duration = Duration::from_secs(30);
 #[ignore = "long/chaos: takes a minute"]
 fn terminate() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.native.clone()).collect();
     let writers = Writers::start(&runtime, &addrs, settings::clients());
     let mut ends = Vec::new();

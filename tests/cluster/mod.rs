@@ -1,6 +1,7 @@
 //! Membership, replication, failover, repair and monitoring.
 
 mod actor_kills;
+mod colocation;
 mod divergence;
 mod elastic;
 mod failures;

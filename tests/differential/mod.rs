@@ -6,10 +6,11 @@
 //! |---|---|---|
 //! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
 //! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 or 60 |
-//! | `DIFFERENTIAL_INTERLEAVINGS` | how many interleavings of concurrent sessions to run | 60 |
+//! | `DIFFERENTIAL_INTERLEAVINGS` | how many interleavings of concurrent sessions to run in each placement | 30 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
 //! | `DIFFERENTIAL_LITERALS` | how many literals of a statement become its only parameter in turn | 1 |
 //! | `DIFFERENTIAL_PLANT` | a fault to plant in debug nodes, which the test should find | |
+//! | `TRANDB_TEST_PLACEMENT` | `colocated` or `spread` | some tests use each |
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
 
@@ -26,7 +27,7 @@ mod templates;
 mod wire;
 mod workload;
 
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Placement, eventually};
 use crate::sql::row_locks::ask;
 use crate::sql::statements::connect;
 use pair::{History, Pair};
@@ -171,32 +172,35 @@ impl<'a> Round<'a> {
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
 fn transactions_agree_with_postgresql() {
-    compare(&FOREIGN_KEYS, 200);
+    compare(&FOREIGN_KEYS, 200, Placement::Spread);
 }
 
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
 fn triggers_policies_and_inverted_indexes_agree_with_postgresql() {
-    compare(&documents::DOCUMENTS, 60);
+    compare(&documents::DOCUMENTS, 60, Placement::Colocated);
 }
 
 #[test]
 #[ignore = "ci/models: needs PostgreSQL 15 and PostGIS"]
 fn data_models_agree_with_postgresql() {
-    compare(&models::MODELS, 60);
+    compare(&models::MODELS, 60, Placement::Colocated);
 }
 
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
 fn automatic_indexes_agree_with_postgresql() {
-    compare(&automatic::AUTOMATIC, 60);
+    compare(&automatic::AUTOMATIC, 60, Placement::Spread);
 }
 
-fn compare(workload: &Workload, default_count: u64) {
+fn compare(workload: &Workload, default_count: u64, placement: Placement) {
     let postgres = Postgres::start();
     let planted = std::env::var("DIFFERENTIAL_PLANT").map(|fault| ("TRANDB_PLANT", fault));
-    let cluster =
-        Cluster::start_with(setting("DIFFERENTIAL_NODES", 1) as usize, &[], planted.into_iter().collect());
+    let cluster = Cluster::start_with(
+        setting("DIFFERENTIAL_NODES", 1) as usize,
+        placement.flags(),
+        planted.into_iter().collect(),
+    );
     let sessions = cluster.nodes.iter().map(|node| connect(&node.ports.postgres)).collect();
     let mut pair = Pair { reference: postgres.connect("ada"), sessions, node: 0 };
     assert!(pair.compare("CREATE ROLE tenant", &mut History::new(0, false)));

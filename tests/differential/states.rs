@@ -4,7 +4,7 @@ use super::pair::Pair;
 use super::reference::Postgres;
 use super::workload::FOREIGN_KEYS;
 use super::{run_rounds, setting};
-use crate::harness::Cluster;
+use crate::harness::{Cluster, Placement};
 use crate::sql::row_locks::run;
 use crate::sql::states;
 use postgres::Client;
@@ -42,7 +42,7 @@ fn transactions_agree_on_disk_across_restarts_and_splits() {
 fn transactions_agree_for_a_plain_owner_in_a_second_database() {
     let postgres = Postgres::start();
     run(&mut postgres.connect("ada"), "CREATE USER bob; ALTER DATABASE postgres OWNER TO bob");
-    let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, &[]);
+    let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, Placement::Colocated.flags());
     states::create_plain_owner(&cluster);
     let mut pair =
         Pair { reference: postgres.connect("bob"), sessions: sessions(&cluster, "bob", "shop"), node: 0 };

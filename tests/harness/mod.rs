@@ -8,9 +8,11 @@
 mod cluster;
 pub(crate) mod http;
 mod metrics;
+mod placement;
 
 pub(crate) use cluster::Cluster;
 pub(crate) use http::{HttpAnswer, request, request_within};
+pub(crate) use placement::Placement;
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;

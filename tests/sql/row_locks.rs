@@ -1,12 +1,12 @@
 //! SQL sessions on different nodes that want the same rows. The expected answers are those of PostgreSQL 15.
 
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Placement, eventually};
 use crate::sql::statements::connect;
 use postgres::{Client, NoTls, SimpleQueryMessage};
 
 /// Three nodes with a table of three rows, and two sessions.
 pub(crate) fn start() -> (Cluster, Client, Client) {
-    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    let cluster = Cluster::start(3, Placement::Spread.flags());
     let [mut a, mut b] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
     run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int, code int UNIQUE)");
     run(&mut a, "INSERT INTO t VALUES (1, 10), (2, 20), (3, 30)");

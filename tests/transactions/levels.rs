@@ -1,6 +1,6 @@
 //! What each isolation level lets happen, with real nodes. The table of all anomalies is proved by the cores' scripts.
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, Placement};
 use trandb_client::blocking::Client;
 use trandb_client::{Error, ErrorCode, Isolation, ScanRequest, Timestamp, TxnOptions};
 
@@ -32,7 +32,7 @@ fn write_skew(one: &Client, two: &Client, isolation: Isolation) -> Result<Timest
 
 #[test]
 fn write_skew_is_refused_on_serializable_and_allowed_on_snapshot() {
-    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    let cluster = Cluster::start(3, Placement::Spread.flags());
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     let refused = write_skew(&clients[0], &clients[1], Isolation::Serializable);
     assert_eq!(refused.expect_err("the first has changed what it read").code, ErrorCode::Conflict);
@@ -44,7 +44,7 @@ fn write_skew_is_refused_on_serializable_and_allowed_on_snapshot() {
 #[test]
 #[ignore = "ci"]
 fn a_phantom_is_refused_on_serializable_and_allowed_on_snapshot() {
-    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    let cluster = Cluster::start(3, Placement::Colocated.flags());
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     for (isolation, refused) in [(Isolation::Serializable, true), (Isolation::Snapshot, false)] {
         let prefix = format!("phantom/{}/", isolation.name());
@@ -65,7 +65,7 @@ fn a_phantom_is_refused_on_serializable_and_allowed_on_snapshot() {
 #[test]
 #[ignore = "ci"]
 fn a_read_only_transaction_shows_one_point_in_time_and_never_aborts() {
-    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    let cluster = Cluster::start(3, Placement::Spread.flags());
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     for key in 0..8 {
         clients[0].put(format!("r/{key}"), "old").expect("is written");
@@ -93,7 +93,7 @@ fn a_read_only_transaction_shows_one_point_in_time_and_never_aborts() {
 #[test]
 #[ignore = "ci"]
 fn what_was_read_for_an_update_is_checked_at_every_level() {
-    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    let cluster = Cluster::start(3, Placement::Spread.flags());
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     for isolation in [Isolation::ReadCommitted, Isolation::Snapshot, Isolation::Serializable] {
         let name = isolation.name();

@@ -9,7 +9,7 @@
 //! | `a`, `b` | run in that session |
 //! | `b waits` | must wait for a lock; then `a` commits |
 
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Placement, eventually};
 use crate::sql::row_locks::{ask, ask_waiting, run, start};
 use crate::sql::states::{create_plain_owner, sign_in};
 use postgres::Client;
@@ -34,7 +34,17 @@ fn ask_blocked(a: &mut Client, b: &mut Client, statements: &str) -> String {
 #[test]
 #[ignore = "ci"]
 fn concurrent_changes_have_the_results_of_postgresql() {
-    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    run_cases(Placement::Spread);
+}
+
+#[test]
+#[ignore = "ci"]
+fn concurrent_changes_in_a_colocated_database_have_the_results_of_postgresql() {
+    run_cases(Placement::Colocated);
+}
+
+fn run_cases(placement: Placement) {
+    let cluster = Cluster::start(3, placement.flags());
     create_plain_owner(&cluster);
     let [mut a, mut b] = [0, 1].map(|node| sign_in(&cluster.nodes[node], "bob", "shop"));
     // A wait that must not happen fails the test instead of hanging it.

@@ -1,6 +1,6 @@
 //! SQL on top of the key-value transactions.
 
-use crate::harness::{Cluster, Node};
+use crate::harness::{Cluster, Node, Placement};
 use postgres::{Client, NoTls};
 use std::sync::Barrier;
 
@@ -26,7 +26,7 @@ fn count(client: &mut Client, from: &str) -> i64 {
 #[test]
 #[ignore = "ci"]
 fn rows_behind_a_transactions_own_deletes_are_kept() {
-    let cluster = Cluster::single(&[]);
+    let cluster = Cluster::single(Placement::Spread.flags());
     let mut client = connect(&cluster.nodes[0]);
     run(&mut client, "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 3000)");
     run(&mut client, "BEGIN; DELETE FROM t WHERE k <= 2000");
@@ -39,7 +39,7 @@ fn rows_behind_a_transactions_own_deletes_are_kept() {
 #[test]
 #[ignore = "ci"]
 fn a_late_lock_does_not_hide_a_duplicate_key() {
-    let cluster = Cluster::single(&[]);
+    let cluster = Cluster::single(Placement::Spread.flags());
     let [mut a, mut b] = [0, 0].map(|node| connect(&cluster.nodes[node]));
     run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int)");
     run(
@@ -55,7 +55,7 @@ fn a_late_lock_does_not_hide_a_duplicate_key() {
 #[test]
 #[ignore = "ci"]
 fn write_skew_never_commits_twice_and_never_waits_for_a_lease() {
-    let cluster = Cluster::single(&["--partitions", "4"]);
+    let cluster = Cluster::single(Placement::Spread.flags());
     let mut clients = [0, 0].map(|node| connect(&cluster.nodes[node]));
     run(&mut clients[0], "CREATE TABLE doctors (id int PRIMARY KEY, on_call bool)");
     run(&mut clients[0], "INSERT INTO doctors SELECT g, true FROM generate_series(0, 19) g");

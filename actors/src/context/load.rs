@@ -28,6 +28,7 @@ pub(crate) struct Load {
     unflushed_bytes: AtomicU64,
     reads: AtomicU64,
     writes: AtomicU64,
+    turn_nanos: AtomicU64,
     usage: Mutex<Arc<BTreeMap<KeyspaceId, Usage>>>,
     /// Keys of recent requests, oldest first.
     sample: Mutex<VecDeque<EncodedKey>>,
@@ -63,6 +64,15 @@ impl Load {
     /// Keys and bytes of each keyspace in this partition.
     pub(crate) fn usage(&self) -> Arc<BTreeMap<KeyspaceId, Usage>> {
         self.usage.lock().expect("no holder of the lock panics").clone()
+    }
+
+    pub(crate) fn add_turn_time(&self, took: Duration) {
+        self.turn_nanos.fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
+    }
+
+    /// The time that turns have taken since the last call.
+    pub(super) fn take_turn_time(&self) -> Duration {
+        Duration::from_nanos(self.turn_nanos.swap(0, Ordering::Relaxed))
     }
 
     /// Counts reads. `key` is one of their keys.

@@ -4,6 +4,7 @@
 mod bulk_reads;
 mod checkpointed;
 mod cluster_clock;
+mod cpu;
 mod fatal;
 mod feeds;
 mod granted;
@@ -32,6 +33,7 @@ mod version;
 pub(crate) use bulk_reads::BulkReads;
 pub(crate) use checkpointed::Checkpointed;
 pub(crate) use cluster_clock::{ClusterClock, watch_clocks};
+pub(crate) use cpu::watch_cpu;
 pub use fatal::Fatal;
 pub(crate) use feeds::{Feeds, SortedWindow};
 pub(crate) use granted::Granted;

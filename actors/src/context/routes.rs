@@ -4,6 +4,7 @@ use crate::mailboxes::Lead;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_cluster::keyspace::Usage;
+use trandb_cluster::placement::CpuReport;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{Epoch, KeyspaceId, NodeId, PartitionId};
@@ -27,6 +28,8 @@ pub(crate) struct Routes {
     pub epochs: Arc<BTreeMap<NodeId, Epoch>>,
     /// Other nodes, with what they lead and cannot serve in full.
     pub impaired: Arc<BTreeMap<NodeId, Impaired>>,
+    /// The last verdict of each node on its processors, this one included.
+    pub cpu: Arc<BTreeMap<NodeId, CpuReport>>,
 }
 
 /// What a node cannot do with its groups.

@@ -3,13 +3,14 @@
 use super::reshape::request;
 use crate::database::Database;
 use futures_util::future::try_join_all;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
+use trandb_cluster::layout::Reshape;
 use trandb_cluster::limits::BATCH_WRITES_MAX;
 use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep, is_moved};
 use trandb_cluster::settings::COPY_RATE;
-use trandb_cluster::span::Span;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp};
 
@@ -27,7 +28,7 @@ type Window = (Option<Timestamp>, Timestamp);
 pub(super) struct Copier<'a> {
     pub(super) database: &'a Database,
     pub(super) id: u64,
-    pub(super) targets: &'a [(PartitionId, Span)],
+    pub(super) reshape: &'a Reshape,
 }
 
 impl Copier<'_> {
@@ -60,7 +61,7 @@ impl Copier<'_> {
                 self.copy_long_history(source, &start, window, is_throttled).await?;
                 next = Some(start.successor());
             }
-            self.write(page.versions, is_throttled).await?;
+            self.write(source, page.versions, is_throttled).await?;
         }
         Ok(())
     }
@@ -88,7 +89,7 @@ impl Copier<'_> {
                 versions.extend(page.versions);
                 next = page.next.filter(|next| next.key == *key);
             }
-            self.write(versions, is_throttled).await?;
+            self.write(source, versions, is_throttled).await?;
             since = since.max(Some(upto));
         }
         Ok(())
@@ -113,20 +114,22 @@ impl Copier<'_> {
         }
     }
 
-    async fn write(&self, mut versions: Vec<KeyVersion>, is_throttled: bool) -> Result<(), Error> {
+    async fn write(
+        &self,
+        source: PartitionId,
+        mut versions: Vec<KeyVersion>,
+        is_throttled: bool,
+    ) -> Result<(), Error> {
         let (began, bytes) = (Instant::now(), versions.iter().map(KeyVersion::weight).sum::<usize>());
         versions.sort_by(|one, other| (&one.key, one.timestamp).cmp(&(&other.key, other.timestamp)));
-        let writes = self.targets.iter().map(|(target, span)| {
-            self.write_to(
-                *target,
-                versions.extract_if(.., |version| span.contains(&version.key)).collect(),
-                is_throttled,
-            )
-        });
-        try_join_all(writes.collect::<Vec<_>>()).await?;
-        if let Some(stray) = versions.first() {
-            return Err(Error::internal(format!("no target holds a key of {}", stray.key.keyspace())));
+        let mut parts: BTreeMap<PartitionId, Vec<KeyVersion>> = BTreeMap::new();
+        for version in versions {
+            let stray = || Error::internal(format!("no target holds a key of {}", version.key.keyspace()));
+            let target = self.reshape.target_of(source, &version.key).ok_or_else(stray)?;
+            parts.entry(target).or_default().push(version);
         }
+        let writes = parts.into_iter().map(|(target, part)| self.write_to(target, part, is_throttled));
+        try_join_all(writes.collect::<Vec<_>>()).await?;
         if is_throttled {
             let rate = self.database.context().system().layout.settings.get(COPY_RATE);
             sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64)).await;

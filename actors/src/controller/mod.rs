@@ -3,11 +3,12 @@
 //!
 //! 1. The map follows the members, their zones and the data (`elastic`). Before cluster version 5 it follows the ring.
 //! 2. Groups follow the map: their leaders are told the members that they should have.
-//! 3. Leaders are spread evenly over the nodes that are up.
+//! 3. Leaders gather on this node, or are spread evenly over the nodes that are up (`leaders`).
 //! 4. Keys of dropped keyspaces are removed.
 
 mod copy;
 mod elastic;
+mod leaders;
 mod reshape;
 
 use crate::context::{NodeContext, propose};
@@ -23,8 +24,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::layout::Departure;
 use trandb_cluster::placement::{
-    Members, Presence, STAY_MS, Status, place, rebalance_leaders, relieve_busiest, shape_partition,
-    shape_system_among,
+    Gathering, Members, Presence, STAY_MS, place, shape_partition, shape_system_among,
 };
 use trandb_cluster::system::{SystemCommand, SystemState};
 use trandb_cluster::version::ClusterVersion;
@@ -42,9 +42,6 @@ const RECONFIGURE_MAX: usize = 4;
 
 /// Dropped keyspaces that are emptied after one look. The end of a hold can release thousands.
 const EMPTIED_MAX: usize = 64;
-
-/// Above so many requests per second in the cluster, leaders are balanced by load instead of by number.
-const BUSY_RATE: u64 = 2000;
 
 /// What the controller is sent.
 #[derive(Debug)]
@@ -70,7 +67,7 @@ pub(crate) struct Controller {
     me: ActorRef<ControllerMessage>,
     /// Groups that something was asked of and that have not answered.
     busy: BTreeSet<PartitionId>,
-    /// Whether a map is proposed and not answered.
+    /// Whether a map, or a change of the placement of leaders, is proposed and not answered.
     placing: bool,
     /// Whether a dropped keyspace is being emptied.
     emptying: bool,
@@ -81,6 +78,7 @@ pub(crate) struct Controller {
     /// Since when it has been these.
     calm_since: Instant,
     elastic: Elastic,
+    gathering: Gathering,
 }
 
 impl Actor for ControllerActor {
@@ -104,6 +102,7 @@ impl Actor for ControllerActor {
             up_since: BTreeMap::new(),
             calm_since: Instant::now(),
             elastic: Elastic::default(),
+            gathering: Gathering::default(),
         })
     }
 
@@ -141,7 +140,7 @@ impl Controller {
         observe(&context, &survey);
         let state = &survey.state;
         if context.leader(PartitionId::SYSTEM) != Some(context.node) || state.cluster_id.is_none() {
-            self.elastic = Elastic::default();
+            (self.elastic, self.gathering) = Default::default();
             return;
         }
         let is_calm = self.calm_since.elapsed() >= CALM;
@@ -152,24 +151,10 @@ impl Controller {
         self.drain_leaders(&survey);
         self.reconfigure(&survey);
         self.empty(state);
+        self.decide_spread(&survey);
+        self.gather(&survey);
         if is_calm {
             self.spread(&survey);
-        }
-    }
-
-    /// Transfers the leadership of groups away from nodes that are being drained.
-    fn drain_leaders(&mut self, survey: &Survey<'_>) {
-        for &group in survey.state.partitions.keys().chain(&[PartitionId::SYSTEM]) {
-            let Some(lead) = survey.groups.routes.leads.get(&group) else { continue };
-            let Some(leader) = lead.leader.filter(|node| survey.state.layout.leaving.contains_key(node))
-            else {
-                continue;
-            };
-            let heirs: Vec<NodeId> =
-                lead.voters.iter().copied().filter(|node| survey.status(*node) == Status::Up).collect();
-            if let Some(&to) = heirs.get(self.context.random.next_u64() as usize % heirs.len().max(1)) {
-                self.ask(group, leader, ControlCall::Transfer { group, to });
-            }
         }
     }
 
@@ -293,44 +278,6 @@ impl Controller {
     fn ask_for(&mut self, group: PartitionId, leader: NodeId, map: Epoch, next: Members) {
         let (voters, learners) = (next.voters.into_iter().collect(), next.learners.into_iter().collect());
         self.ask(group, leader, ControlCall::Reconfigure { group, map, voters, learners });
-    }
-
-    /// Moves leaders until every node leads about as many groups as any other.
-    fn spread(&mut self, survey: &Survey<'_>) {
-        let state = &survey.state;
-        if self.busy.iter().any(|group| !group.is_system()) {
-            return;
-        }
-        let routes = self.context.routes.borrow().clone();
-        let mut leaders = BTreeMap::new();
-        for (id, _) in state.live_partitions() {
-            // While a group has no leader, or is being changed, nobody is moved.
-            let Some(leader) = routes.leader(id) else { return };
-            leaders.insert(id, leader);
-        }
-        // Those of the replicas that can lead: others only follow as yet.
-        let voting = |id, replicas: &[NodeId]| -> Vec<NodeId> {
-            let voters = routes.voters(id).unwrap_or_default();
-            replicas.iter().copied().filter(|node| voters.contains(node)).collect()
-        };
-        let mut replicas: BTreeMap<_, _> =
-            state.live_partitions().map(|(id, info)| (id, voting(id, &info.replicas))).collect();
-        // The system group costs its leader, this node, as much as another group, and stays.
-        leaders.insert(PartitionId::SYSTEM, self.context.node);
-        replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
-        // A partition takes no writes while its next leader fetches what it lacks.
-        let is_fit =
-            |node: &NodeId| !routes.is_catching_up(*node) && !state.layout.leaving.contains_key(node);
-        let up = self.up_since.keys().copied().filter(is_fit).collect();
-        let rates: BTreeMap<_, _> =
-            state.live_partitions().map(|(id, _)| (id, survey.observed.rate(id).0)).collect();
-        let transfers = match rates.values().sum::<u64>() > BUSY_RATE {
-            true => relieve_busiest(&leaders, &replicas, &up, &rates).into_iter().collect(),
-            false => rebalance_leaders(&leaders, &replicas, &up),
-        };
-        for (group, from, to) in transfers {
-            self.ask(group, from, ControlCall::Transfer { group, to });
-        }
     }
 
     fn ask(&mut self, group: PartitionId, leader: NodeId, call: ControlCall) {

@@ -21,6 +21,10 @@ const PASSES_MAX: u32 = 8;
 const DRAIN: Duration = Duration::from_millis(100);
 const DRAIN_ATTEMPTS_MAX: u32 = 5;
 
+/// How often a relocation runs through these attempts. It closes many sources, and an attempt fails if one of them has prepared a
+/// transaction that another one refuses.
+const RELOCATION_ROUNDS: u32 = 4;
+
 /// Between two questions whether they have drained.
 const POLL: Duration = Duration::from_millis(2);
 
@@ -36,7 +40,7 @@ pub(super) async fn run(
     reshape: &Reshape,
     gives_up: bool,
 ) -> Result<bool, Error> {
-    let driver = Driver { copier: Copier { database, id, targets: &reshape.targets }, reshape };
+    let driver = Driver { copier: Copier { database, id, reshape }, reshape };
     let is_done = reshape.is_published || driver.hand_over(gives_up).await?;
     driver.all(&reshape.sources, if is_done { ReshapeStep::Clear } else { ReshapeStep::Cancel }).await?;
     database.change_layout(LayoutCommand::Finish(id), &request()).await?;
@@ -104,7 +108,8 @@ impl Driver<'_> {
         self.all(targets, ReshapeStep::Begin(floor)).await?;
         let mut copied = floor;
         self.copy_all(None, floor, true).await?;
-        for attempt in 0..DRAIN_ATTEMPTS_MAX {
+        let rounds = if self.reshape.relocation.is_some() { RELOCATION_ROUNDS } else { 1 };
+        for attempt in (0..rounds).flat_map(|_| 0..DRAIN_ATTEMPTS_MAX) {
             for _ in 0..PASSES_MAX {
                 let (began, upto) = (Instant::now(), self.copier.database.timestamp(&request()).await?);
                 self.copy_all(Some(copied), upto, copied == floor).await?;

@@ -36,7 +36,7 @@ pub(crate) fn partitions_since(state: &SystemState, journal_next: u64) -> Result
     let keyspaces: BTreeSet<KeyspaceId> = dropped.chain(state.keyspaces.values().copied()).collect();
     let needed = state
         .active_partitions()
-        .filter(|(_, info)| info.territory.keyspace.is_none_or(|id| keyspaces.contains(&id)));
+        .filter(|(_, info)| info.territory.owner().is_none_or(|id| keyspaces.contains(&id)));
     Ok(needed.map(|(id, _)| id).collect())
 }
 

@@ -140,7 +140,7 @@ impl Database {
             return error;
         }
         let state = self.context.system();
-        let keyspace = state.partitions.get(&partition).and_then(|info| info.territory.keyspace);
+        let keyspace = state.partitions.get(&partition).and_then(|info| info.territory.owner());
         let or_drop = keyspace.map(|id| format!(", or drop the keyspace {}", self.keyspace_name(id)));
         Error::condition_failed(format!(
             "{partition} cannot be read, because a majority of its replicas is down: start their nodes{}",

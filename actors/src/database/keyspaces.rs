@@ -6,8 +6,9 @@ use futures_util::future::try_join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::colocation::TableHome;
 use trandb_cluster::keyspace::{
-    KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, is_hidden,
+    KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, is_hidden,
 };
 use trandb_cluster::reshape::{is_moved, moved};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
@@ -43,15 +44,7 @@ impl Database {
                     .map(|(name, &id)| view(&system, name, id));
                 Ok(KeyspaceResponse::List(views.collect()))
             }
-            KeyspaceRequest::Make(new) => {
-                self.can_audit(&new.settings)?;
-                let name = new.name.clone();
-                let is_there = |system: &SystemState, id| system.keyspaces.values().any(|known| *known == id);
-                let id = self.change_keyspace(SystemCommand::MakeKeyspace(new), is_there, context).await?;
-                self.until_led(id, context).await?;
-                self.until_readable(id, context).await?;
-                Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
-            }
+            KeyspaceRequest::Make(new) => self.make_keyspace(new, None, context).await,
             KeyspaceRequest::Alter { name, settings } => {
                 self.can_audit(&settings)?;
                 self.known_keyspace(&name)?;
@@ -72,6 +65,29 @@ impl Database {
                 Ok(KeyspaceResponse::Dropped)
             }
         }
+    }
+
+    /// Creates a keyspace. That of an SQL table or index has a `home`.
+    pub(super) async fn make_keyspace(
+        &self,
+        new: NewKeyspace,
+        home: Option<TableHome>,
+        context: &RequestContext,
+    ) -> Result<KeyspaceResponse, Error> {
+        self.can_audit(&new.settings)?;
+        let name = new.name.clone();
+        let command = match home.filter(|_| self.context.cluster_version() >= ClusterVersion::V9) {
+            Some(home) => {
+                self.decide_colocation(context).await?;
+                SystemCommand::MakeTableKeyspace { new, home, nodes: self.nodes_for_group() }
+            }
+            None => SystemCommand::MakeKeyspace(new),
+        };
+        let is_there = |system: &SystemState, id| system.keyspaces.values().any(|known| *known == id);
+        let id = self.change_keyspace(command, is_there, context).await?;
+        self.until_led(id, context).await?;
+        self.until_readable(id, context).await?;
+        Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
     }
 
     pub(crate) fn can_audit(&self, settings: &KeyspaceSettings) -> Result<(), Error> {
@@ -170,7 +186,7 @@ impl Database {
         let at_once = system.version() >= ClusterVersion::V3;
         let step = Arc::new(TxnStep::DropKeys { keyspace: id, at_once, keeps_history });
         let steps = self.partitions_of(id).into_iter().map(|partition| {
-            let own = system.partitions.get(&partition).filter(|info| info.territory.keyspace.is_some());
+            let own = system.partitions.get(&partition).filter(|info| info.territory.owner().is_some());
             let (step, system) = (&step, &*system);
             async move {
                 if own.is_some() && lost_for(&self.context, system, partition).is_some() {
@@ -207,7 +223,7 @@ impl Database {
         const WITHIN: Duration = Duration::from_secs(5);
         let context = || RequestContext::until(Instant::now() + WITHIN);
         let system = self.context.system();
-        let has_own = system.partitions.values().any(|info| info.territory.keyspace == Some(id));
+        let has_own = system.active_partitions().any(|(_, info)| info.territory.keyspace == Some(id));
         while self.drop_keys(id, &context()).await? {
             if has_own {
                 // The controller tries again, so that a stalled partition costs one entry per attempt.

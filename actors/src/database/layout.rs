@@ -88,6 +88,9 @@ impl Database {
             }
             LayoutRequest::Set(name, value) => {
                 let setting = settings::find(&name).map_err(Error::invalid)?;
+                if name == settings::PLACEMENT.name {
+                    self.check_colocation_version()?;
+                }
                 let value =
                     value.map(|text| setting.parse(&text, parse_size)).transpose().map_err(Error::invalid)?;
                 LayoutCommand::Set(name, value)
@@ -99,7 +102,7 @@ impl Database {
     }
 
     /// Waits for elections and leadership transfers, during which a healthy partition seems to have no majority.
-    async fn survey_with_leaders(&self, context: &RequestContext) -> Survey<'_> {
+    pub(super) async fn survey_with_leaders(&self, context: &RequestContext) -> Survey<'_> {
         let config = &self.context.config;
         let patience = Duration::from_millis(config.limits.leader_wait_ms + 2 * config.raft.election_max_ms);
         let until =

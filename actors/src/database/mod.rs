@@ -9,6 +9,7 @@ mod announce;
 mod audit;
 mod backend;
 mod checkpoint;
+mod colocation;
 pub(crate) mod coordinators;
 mod destinations;
 mod expiry;
@@ -171,8 +172,11 @@ impl Database {
         self.routes.borrow().table.lifetime(key.keyspace())
     }
 
-    /// A keyspace's name, for a label.
+    /// The name of a keyspace or colocation group, for a label.
     pub(crate) fn keyspace_name(&self, id: KeyspaceId) -> String {
+        if id.is_group() {
+            return format!("sql-group-{}", id.number());
+        }
         let routes = self.routes.borrow();
         let name = routes.table.keyspaces().find(|(_, known)| *known == id).map(|(name, _)| name.to_owned());
         name.unwrap_or_else(|| id.to_string())

@@ -84,7 +84,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<RangePage, Error> {
         let table = self.map_without(partition, context).await?;
-        let (span, successors) = table.map().successors(partition).unwrap_or_default();
+        let successors = table.map().successors(partition).unwrap_or_default();
         let order = |one: &EncodedKey, other: &EncodedKey| {
             if scan.is_reverse { other.cmp(one) } else { one.cmp(other) }
         };
@@ -100,7 +100,8 @@ impl Database {
             let known_upto = ends.map(|(key, _)| key.clone()).min_by(order);
             let mut entries: Vec<_> = pages.into_iter().flat_map(|page| page.entries).collect();
             entries.retain(|(key, _)| {
-                span.contains(key) && known_upto.as_ref().is_none_or(|upto| order(key, upto).is_le())
+                table.map().has_held(partition, key)
+                    && known_upto.as_ref().is_none_or(|upto| order(key, upto).is_le())
             });
             entries.sort_by(|(one, _), (other, _)| order(one, other));
 
@@ -126,11 +127,11 @@ impl Database {
     ) -> BoxFuture<'a, Result<HistoryPage, Error>> {
         Box::pin(async move {
             let table = self.map_without(partition, context).await?;
-            let (span, successors) = table.map().successors(partition).unwrap_or_default();
+            let successors = table.map().successors(partition).unwrap_or_default();
             let pages =
                 try_join_all(successors.into_iter().map(|id| self.history_page(id, scan, context))).await?;
             let mut page = HistoryPage::merge(pages, scan);
-            page.versions.retain(|version| span.contains(&version.key));
+            page.versions.retain(|version| table.map().has_held(partition, &version.key));
             Ok(page)
         })
     }

@@ -191,9 +191,8 @@ impl Database {
         }
 
         // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
-        let is_removable = |anchor: &PartitionId| {
-            map.shared().all(|shared| shared != *anchor) && !is_planted(Planted::DropIgnoresIntents)
-        };
+        let is_removable =
+            |anchor: &PartitionId| map.is_owned(*anchor) && !is_planted(Planted::DropIgnoresIntents);
         let may_decide = |anchor: PartitionId| !(core.writes_several_keyspaces() && is_removable(&anchor));
 
         // An anchor on the oracle's node saves a round trip. Every run of a named batch must choose the same anchor wherever the leaders

@@ -6,6 +6,7 @@ use trandb_backend::Endpoint;
 use trandb_cluster::PartitionId;
 use trandb_cluster::health::{Health, PartitionsHealth, names};
 use trandb_cluster::keyspace::is_hidden;
+use trandb_cluster::span::Span;
 use trandb_cluster::wire::{ClusterView, NodeView, PartitionView, Topology};
 
 impl Database {
@@ -13,6 +14,12 @@ impl Database {
     pub fn topology(&self) -> Topology {
         let routes = self.routes.borrow().clone();
         let state = self.context.system();
+        // Clients know no colocation groups. They send the keys of a split one to any node, which forwards them.
+        let small_groups = state.small_groups();
+        let colocated = state.layout.colocation.members.iter().filter_map(|(&keyspace, group)| {
+            let id = *small_groups.get(group)?;
+            Some((Span::whole(keyspace).start, id, routes.leader(id)))
+        });
         Topology {
             epoch: state.epoch,
             nodes: state
@@ -27,8 +34,9 @@ impl Database {
                 .collect(),
             own_partitions: state
                 .active_partitions()
-                .filter(|(_, info)| info.territory.keyspace.is_some())
+                .filter(|(_, info)| info.territory.owner().is_some())
                 .map(|(id, info)| (info.territory.clone(), id, routes.leader(id)))
+                .chain(colocated)
                 .collect(),
             keyspaces: state
                 .keyspaces

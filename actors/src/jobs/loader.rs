@@ -10,13 +10,14 @@ use super::run::{PATIENCE, PAUSE, Run, is_transient, request};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::{Instant, sleep};
-use trandb_cluster::access::Access;
+use trandb_cluster::access::{Access, is_sql_keyspace};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Following, JobStep, Publication, staged_prefix};
-use trandb_cluster::keyspace::NewKeyspace;
+use trandb_cluster::keyspace::{NewKeyspace, STAGED_TABLE_SUFFIX};
 use trandb_cluster::settings::Settings;
 use trandb_cluster::times::Lifetime;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 
@@ -87,9 +88,18 @@ impl<'a> Loader<'a> {
         let keyspaces: Vec<_> = keyspaces.into_iter().collect();
         for chunk in keyspaces.chunks(STAGED_AT_ONCE) {
             chunk.iter().try_for_each(|(_, new)| run.database.can_audit(&new.settings))?;
-            let hidden = |(source, new): &(KeyspaceId, NewKeyspace)| NewKeyspace {
-                name: format!("{prefix}{}", source.0),
-                ..new.clone()
+            let before = run.context.system();
+            let hidden = |(source, new): &(KeyspaceId, NewKeyspace)| {
+                let mut name = format!("{prefix}{}", source.0);
+                // An attempt from before cluster version 9 has used the plain name.
+                if new.placement.is_ordered()
+                    && is_sql_keyspace(&new.name)
+                    && before.version() >= ClusterVersion::V9
+                    && !before.keyspaces.contains_key(&name)
+                {
+                    name.push_str(STAGED_TABLE_SUFFIX);
+                }
+                NewKeyspace { name, ..new.clone() }
             };
             let state = run.step(JobStep::Stage(chunk.iter().map(hidden).collect())).await?;
             for entry @ (source, new) in chunk {

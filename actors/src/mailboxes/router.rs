@@ -17,6 +17,8 @@ pub(crate) enum RouterMessage {
     Heard(Arc<BTreeMap<NodeId, Bytes>>),
     /// Put what this node leads on the next heartbeats.
     Publish,
+    /// This node's verdict on its processors has changed.
+    Cpu(trandb_cluster::placement::CpuReport),
     /// Peer addresses of members, as another node knows them whose map is of this epoch or a later one.
     Members(Epoch, BTreeMap<NodeId, String>),
     /// A member says that it is at another peer address.

@@ -10,7 +10,7 @@ use crate::alarms::Alarms;
 use crate::context::{
     ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
     Routes, SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads,
-    watch_clocks, watch_memory, watch_storage,
+    watch_clocks, watch_cpu, watch_memory, watch_storage,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
@@ -184,6 +184,7 @@ impl Beginning {
             tokio::spawn(readiness::watch(context.clone())),
             tokio::spawn(monitor::watch(context.clone())),
             tokio::spawn(tell_loads(context.clone())),
+            tokio::spawn(watch_cpu(context.clone())),
             tokio::spawn(members::catch_up(context.clone())),
             tokio::spawn(watch_memory(context.clone(), self.meter)),
             tokio::spawn(watch_storage(context.clone(), storage.directory().map(Into::into))),

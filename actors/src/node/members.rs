@@ -111,17 +111,18 @@ pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, Nod
     let random = || u128::from(context.random.next_u64());
     let join = &settings.join;
     let cluster_id = ClusterId(random() << 64 | random());
-    let command = || SystemCommand::Found {
-        cluster_id,
-        partitions: settings.partitions_among(nodes.len()),
-        nodes: nodes.clone(),
+    let command = || {
         // Founders of two releases begin like a cluster in the middle of an upgrade.
-        version: match context.hub.all_support(ClusterVersion::CURRENT) {
-            true => ClusterVersion::CURRENT,
-            false => ClusterVersion::V1,
-        },
-        replication: settings.replication,
-        token: (!join.is_empty()).then(|| Token::new(join.expose()).digest()),
+        let is_current = context.hub.all_support(ClusterVersion::CURRENT);
+        SystemCommand::Found {
+            cluster_id,
+            partitions: settings.partitions_among(nodes.len()),
+            nodes: nodes.clone(),
+            version: if is_current { ClusterVersion::CURRENT } else { ClusterVersion::V1 },
+            replication: settings.replication,
+            token: (!join.is_empty()).then(|| Token::new(join.expose()).digest()),
+            colocates: is_current.then_some(settings.partitions == 0),
+        }
     };
     while context.system().cluster_id.is_none() {
         if context.leader(PartitionId::SYSTEM) == Some(context.node) {

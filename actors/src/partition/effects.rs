@@ -85,6 +85,7 @@ impl Partition {
                 None => break then,
             }
         };
+        self.replica.load().add_turn_time(self.context.now().saturating_sub(now.time));
         self.wake_at(due, now.time);
         self.notice(lead, is_cut_off);
         if self.seat.end_turn(patience) {

@@ -277,6 +277,7 @@ mod tests {
             replication: 1,
             token: None,
             version: Default::default(),
+            colocates: None,
         };
         let found = Bytes::from(wire::encode(&found));
         let log = [(log_id(1, 1), None), (log_id(2, 2), Some(found)), (log_id(2, 3), None)];

@@ -3,9 +3,10 @@
 use crate::request::RequestContext;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use trandb_cluster::colocation::TableHome;
 use trandb_cluster::extension::Extension;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
-use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, NewKeyspace};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::wire::{CheckpointReport, VerifyReport};
 use trandb_cluster::{Error, NodeId};
@@ -31,6 +32,16 @@ pub trait Administration {
         request: KeyspaceRequest,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<KeyspaceResponse, Error>>;
+
+    /// Creates the keyspace of an SQL table or index, and places it with the rest of its database.
+    fn create_table_keyspace(
+        &self,
+        new: NewKeyspace,
+        _home: TableHome,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<KeyspaceResponse, Error>> {
+        self.keyspaces(KeyspaceRequest::Make(new), context)
+    }
 
     /// Removes a dead member.
     fn remove_node(&self, node: NodeId, context: RequestContext) -> BoxFuture<'static, Result<(), Error>>;

@@ -1,5 +1,6 @@
 //! The state that nodes exchange with their heartbeats.
 
+use crate::placement::CpuReport;
 use crate::{Epoch, KeyspaceId, NodeId, PartitionId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,4 +45,7 @@ pub struct Gossip {
     /// Its replicas have not caught up since it started.
     #[serde(default)]
     pub catching_up: bool,
+    /// The load of its processors. Sent from cluster version 9 on.
+    #[serde(default, skip_serializing_if = "CpuReport::is_empty")]
+    pub cpu: CpuReport,
 }

@@ -6,7 +6,10 @@ pub use request::{
     FollowerRead, LayoutReport, LayoutRequest, MoveReport, NodeReport, PartitionReport, ReshapeReport,
 };
 
+use crate::colocation::{Colocation, Relocation};
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
+use crate::key::EncodedKey;
+use crate::placement::Spread;
 use crate::settings::Settings;
 use crate::span::{Span, Territory};
 use crate::timestamp::Timestamp;
@@ -38,9 +41,12 @@ pub struct Layout {
     pub is_rebalancing: bool,
     /// The cluster settings.
     pub settings: Settings,
+    /// From cluster version 9 on.
+    #[serde(skip_serializing_if = "Colocation::is_empty")]
+    pub colocation: Colocation,
 }
 
-/// A split or merge: its targets replace its sources.
+/// A split, merge or relocation: its targets replace its sources.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reshape {
     /// In key order.
@@ -49,6 +55,9 @@ pub struct Reshape {
     pub targets: Vec<(PartitionId, Span)>,
     /// The targets are in the partition map, and the sources have yet to delete their data.
     pub is_published: bool,
+    /// The keyspaces that change their ring. Needs cluster version 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relocation: Option<Relocation>,
 }
 
 /// Why a node gives up its replicas.
@@ -68,7 +77,7 @@ pub enum LayoutCommand {
     Split {
         /// The source.
         partition: PartitionId,
-        /// The start of the second target.
+        /// The start of the second target. From cluster version 9 on, that of an ordered member takes it out of the source's group.
         at: Territory,
         /// No operator asked for it.
         is_automatic: bool,
@@ -100,9 +109,30 @@ pub enum LayoutCommand {
     Set(String, Option<u64>),
     /// Sets or removes a node's gRPC address.
     SetGrpc(NodeId, Option<String>),
+    /// Sets [`Colocation::by_default`], unless it is set. Needs cluster version 9.
+    DefaultColocation(bool),
+    /// Starts to move the keyspaces of the database with this OID into one partition. Needs cluster version 9.
+    Gather(u32, BTreeSet<KeyspaceId>),
+    /// Sets [`Colocation::spread`]. Needs cluster version 9.
+    SpreadLeaders(Spread),
 }
 
 impl Reshape {
+    /// Whether it moves a keyspace to another ring.
+    pub fn relocates(&self, keyspace: KeyspaceId) -> bool {
+        self.relocation.as_ref().is_some_and(|relocation| relocation.keyspaces.contains(&keyspace))
+    }
+
+    /// The target that receives a key of a source.
+    pub fn target_of(&self, source: PartitionId, key: &EncodedKey) -> Option<PartitionId> {
+        let ring = match &self.relocation {
+            Some(relocation) if self.relocates(key.keyspace()) => Some(relocation.to),
+            _ => self.sources.iter().find(|(id, _)| *id == source)?.1.start.keyspace,
+        };
+        let target = self.targets.iter().find(|(_, span)| span.start.keyspace == ring && span.contains(key));
+        target.map(|(id, _)| *id)
+    }
+
     /// Whether a partition is a source or a target.
     pub fn involves(&self, partition: PartitionId) -> bool {
         self.sources.iter().chain(&self.targets).any(|(id, _)| *id == partition)

@@ -4,6 +4,8 @@
 //! the [`ResizePolicy`] splits and merges partitions.
 
 mod balance;
+mod cpu;
+mod gathering;
 mod handover;
 mod leaders;
 mod planner;
@@ -13,6 +15,8 @@ mod resize;
 mod ring;
 mod shape;
 
+pub use cpu::{CpuMeter, CpuReport, CpuUse};
+pub use gathering::{ClusterLoad, Gathering, Spread};
 pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
 pub use leaders::relieve_busiest;
 pub use planner::{Move, NodeState, Placed, Planner, Reason, Status};

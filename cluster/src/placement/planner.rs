@@ -1,4 +1,4 @@
-//! Plans the moves of replicas: repairs first, then drains and dead nodes, then zones, then the balance of bytes.
+//! Plans the moves of replicas: repairs first, then drains and dead nodes, then zones, then homes, then the balance of bytes.
 //!
 //! The stored map is the starting point, so a cluster without a reason to move moves nothing.
 
@@ -58,6 +58,8 @@ pub struct Placed {
     pub is_weightless: bool,
     /// Neither zones nor balance move it.
     pub is_pinned: bool,
+    /// A node that should have a replica, because it should lead the partition.
+    pub home: Option<NodeId>,
     /// Only a repair changes it now, for example because it is already moving.
     pub is_busy: bool,
 }
@@ -74,7 +76,7 @@ pub enum Reason {
     Drain,
     /// Another zone has fewer of the partition's replicas.
     Zone,
-    /// Another node has less data.
+    /// Another node has less data, or should lead the partition.
     Balance,
 }
 
@@ -133,7 +135,8 @@ impl Planner {
     pub fn plan(&mut self, limit: usize, may_balance: bool) -> Vec<Move> {
         (0..self.partitions.len()).for_each(|nth| self.repair(nth));
         self.incoming_max = limit;
-        for find in [Self::evacuation, Self::zone_move] {
+        let finders = [Self::evacuation, Self::zone_move, Self::home_move];
+        for find in &finders[..if may_balance { 3 } else { 2 }] {
             for nth in 0..self.partitions.len() {
                 if !self.partitions[nth].is_busy
                     && let Some((from, to, reason)) = find(self, &self.partitions[nth])
@@ -285,6 +288,22 @@ impl Planner {
         (self.in_zone(partition, to, Some(from)) < crowd).then_some((from, to, Reason::Zone))
     }
 
+    /// A move to the partition's home that does not put more replicas into one zone.
+    fn home_move(&self, partition: &Placed) -> Option<(NodeId, NodeId, Reason)> {
+        let to = partition.home.filter(|to| {
+            self.is_movable(partition)
+                && !partition.replicas.contains(to)
+                && partition.allows(*to)
+                && self.up().any(|node| node == *to)
+        })?;
+        let keeps_zones = |from: &NodeId| {
+            self.in_zone(partition, to, Some(*from)) <= self.in_zone(partition, *from, Some(*from))
+        };
+        let from =
+            partition.replicas.iter().copied().filter(keeps_zones).max_by_key(|node| self.weights[node])?;
+        Some((from, to, Reason::Balance))
+    }
+
     /// A move from the heaviest node that has one to the lightest. It must narrow their difference by a clear margin, so that growing
     /// data does not move it back.
     fn balancing_move(&self) -> Option<(usize, NodeId, NodeId)> {
@@ -302,7 +321,9 @@ impl Planner {
                     return None;
                 }
                 let is_held = |(_, partition): &(usize, &Placed)| {
-                    partition.replicas.contains(&from) && self.is_movable(partition)
+                    partition.replicas.contains(&from)
+                        && partition.home != Some(from)
+                        && self.is_movable(partition)
                 };
                 let held = held.get_or_insert_with(|| {
                     self.partitions.iter().enumerate().filter(is_held).collect::<Vec<_>>()

@@ -139,6 +139,49 @@ fn splits_make_any_number_of_nodes_even_and_no_merge_undoes_them() {
 }
 
 #[test]
+fn a_small_database_moves_to_its_home_and_stays() {
+    for (home, zones) in (1..=6).flat_map(|home| [(NodeId(home), 1), (NodeId(home), 3)]) {
+        let mut model = Model::new(6, zones, &[20 * MIB; 12]);
+        model.partitions[..4].iter_mut().for_each(|placed| placed.home = Some(home));
+        model.settle();
+        for placed in &model.partitions[..4] {
+            assert!(placed.replicas.contains(&home) && model.zones(placed) == zones as usize, "{placed:?}");
+        }
+
+        model.nodes.entry(home).and_modify(|node| node.status = Status::Draining);
+        model.settle();
+        assert_eq!(model.bytes(home), 0);
+    }
+}
+
+#[test]
+fn a_colocated_database_splits_by_size_or_saturation_but_not_by_rate_or_for_balance() {
+    let (settings, id) = (Settings::default(), PartitionId(4));
+    let policy = ResizePolicy { settings: &settings, nodes: 5, mean_bytes: 40 * MIB, is_stuck: true };
+    let busy = Measured {
+        id,
+        span: Span::whole(crate::ids::KeyspaceId::of_group(id)),
+        bytes: 75 * MIB,
+        rate: 50_000,
+        observed_ms: u64::MAX,
+        replicas: 3,
+        is_ready: true,
+        ignores_rate: true,
+        ..Measured::default()
+    };
+    assert_eq!(policy.next(&[Measured { bytes: 600 * MIB, ..busy.clone() }]), Some(Resize::SplitBySize(id)));
+    assert_eq!(
+        policy.next(&[Measured { is_saturated: true, ..busy.clone() }]),
+        Some(Resize::SplitByLoad(id))
+    );
+    assert_eq!(
+        policy.next(&[Measured { ignores_rate: false, ..busy.clone() }]),
+        Some(Resize::SplitByLoad(id))
+    );
+    assert_eq!(policy.next(&[busy]), None);
+}
+
+#[test]
 fn each_node_receives_a_limited_number_of_copies() {
     let mut model = Model::new(3, 1, &[MIB; 30]);
     (0..2).for_each(|_| model.add_node(1));

@@ -29,6 +29,10 @@ pub struct Measured {
     pub is_automatic: bool,
     /// All its replicas vote and are up, and no recent attempt has failed.
     pub is_ready: bool,
+    /// Its request rate alone is no reason to split it.
+    pub ignores_rate: bool,
+    /// It is limited by its one core, and its leader has another.
+    pub is_saturated: bool,
 }
 
 /// The next change.
@@ -66,6 +70,7 @@ impl ResizePolicy<'_> {
         let ready = || partitions.iter().filter(|partition| partition.is_ready);
         let is_large = |partition: &&Measured| {
             let is_coarse = partition.replicas < self.nodes
+                && !partition.span.start.is_in_group()
                 && partition.bytes > BALANCE_BYTES_MIN.max(self.mean_bytes / 8);
             partition.bytes > self.settings.get(SPLIT_BYTES) || self.is_stuck && is_coarse
         };
@@ -74,9 +79,12 @@ impl ResizePolicy<'_> {
         // A partition is hot if it alone gives its leader half as much again as a node's share.
         let total: u64 = partitions.iter().map(|partition| partition.rate).sum();
         let is_hot = |partition: &&Measured| {
-            partition.observed_ms >= OBSERVED_MS_MIN
-                && partition.rate > self.settings.get(SPLIT_RATE)
-                && partition.rate * self.nodes as u64 * 2 > total * 3
+            let (rate, rate_max) = (partition.rate, self.settings.get(SPLIT_RATE));
+            let is_busy =
+                !partition.ignores_rate && rate > rate_max && rate * self.nodes as u64 * 2 > total * 3;
+            // At a lower rate, the halves would be merged again.
+            let is_saturated = partition.is_saturated && rate > rate_max / 2;
+            partition.observed_ms >= OBSERVED_MS_MIN && (is_busy || is_saturated)
         };
         let hottest = ready().filter(is_hot).max_by_key(|partition| partition.rate);
         largest
@@ -90,8 +98,9 @@ impl ResizePolicy<'_> {
         };
         partitions.array_windows().find_map(|[first, second]| {
             let bytes = first.bytes + second.bytes;
-            let keeps_balance =
-                first.replicas >= self.nodes || bytes < (BALANCE_BYTES_MIN / 2).max(self.mean_bytes / 16);
+            let keeps_balance = first.replicas >= self.nodes
+                || first.span.start.is_in_group()
+                || bytes < (BALANCE_BYTES_MIN / 2).max(self.mean_bytes / 16);
             let is_small = bytes < self.settings.get(SPLIT_BYTES) / 4 && keeps_balance;
             let is_cold = first.rate + second.rate < self.settings.get(SPLIT_RATE) / 4;
             let is_adjacent = first.span.end.is_some() && second.is_automatic;

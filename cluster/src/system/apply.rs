@@ -26,10 +26,19 @@ impl SystemState {
         }
         let epoch = Epoch(index);
         let applied = match command {
-            SystemCommand::Found { cluster_id, nodes, partitions, replication, token, version } => {
+            SystemCommand::Found {
+                cluster_id,
+                nodes,
+                partitions,
+                replication,
+                token,
+                version,
+                colocates,
+            } => {
                 let founded = self.found(epoch, cluster_id, nodes, partitions, replication, token);
                 if self.epoch == epoch {
                     self.active_version = version;
+                    self.layout.colocation.by_default = colocates;
                 }
                 founded.map(SystemApplied::Founded)
             }
@@ -63,6 +72,9 @@ impl SystemState {
                 self.recover(epoch, cluster_id, survivor, &lost).map(SystemApplied::Founded)
             }
             SystemCommand::MakeKeyspace(new) => self.make_keyspace(epoch, new).map(SystemApplied::KeyspaceIs),
+            SystemCommand::MakeTableKeyspace { new, home, nodes } => {
+                self.make_table_keyspace(epoch, new, &home, &nodes).map(SystemApplied::KeyspaceIs)
+            }
             SystemCommand::AlterKeyspace { name, settings } => {
                 self.alter_keyspace(epoch, &name, settings).map(SystemApplied::KeyspaceIs)
             }

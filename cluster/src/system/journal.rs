@@ -112,6 +112,7 @@ impl SystemState {
         let dropped = match command {
             SystemCommand::DropKeyspace { name } => self.keyspaces.get(name).copied(),
             SystemCommand::MakeKeyspace(_)
+            | SystemCommand::MakeTableKeyspace { .. }
             | SystemCommand::AlterKeyspace { .. }
             | SystemCommand::Access(_) => None,
             _ => return false,

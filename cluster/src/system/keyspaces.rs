@@ -6,7 +6,9 @@
 //! ```
 
 use super::apply::Refusal;
+use super::colocation::GroupChoice;
 use super::{DEFAULT_KEYSPACE, PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
+use crate::colocation::TableHome;
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::{Token, after_prefix};
 use crate::keyspace::{
@@ -39,6 +41,7 @@ impl SystemState {
         let retired = self.layout.retired.iter().map(|(&id, (span, _))| (id, span.clone())).collect();
         PartitionMap::new(self.active_partitions().map(|(id, info)| (info.territory.clone(), id)))
             .with_retired(retired)
+            .with_colocation(&self.layout.colocation)
     }
 
     /// Where partitions stand on the ring of nodes, and how many replicas each should have.
@@ -80,16 +83,29 @@ impl SystemState {
     }
 
     pub(super) fn make_keyspace(&mut self, epoch: Epoch, new: NewKeyspace) -> Result<KeyspaceId, Refusal> {
+        self.make_table_keyspace(epoch, new, &TableHome::default(), &[])
+    }
+
+    /// `home` and `nodes` matter only for the keyspace of an SQL table or index.
+    pub(super) fn make_table_keyspace(
+        &mut self,
+        epoch: Epoch,
+        new: NewKeyspace,
+        home: &TableHome,
+        nodes: &[NodeId],
+    ) -> Result<KeyspaceId, Refusal> {
         if self.cluster_id.is_none() {
             return Err("the cluster is not bootstrapped yet".to_owned());
         }
         check_name(&new.name)?;
-        self.add_keyspace(epoch, new, Origin::Request)
+        let group = self.choose_group(&new, home, nodes);
+        self.add_keyspace(epoch, new, Origin::Request, group)
     }
 
     /// Creates a keyspace that another cluster has accepted, under any name. While a node group has no member, any node holds its prefixes.
     pub(super) fn adopt_keyspace(&mut self, epoch: Epoch, new: NewKeyspace) -> Result<KeyspaceId, Refusal> {
-        self.add_keyspace(epoch, new, self.copy_origin())
+        let group = self.choose_group(&new, &TableHome::default(), &[]);
+        self.add_keyspace(epoch, new, self.copy_origin(), group)
     }
 
     /// Applies settings that another cluster has accepted.
@@ -112,6 +128,7 @@ impl SystemState {
         epoch: Epoch,
         new: NewKeyspace,
         origin: Origin,
+        group: Option<GroupChoice>,
     ) -> Result<KeyspaceId, Refusal> {
         let NewKeyspace { name, placement, keys, compression, bounds, settings } = new;
         settings.check()?;
@@ -144,6 +161,7 @@ impl SystemState {
         }
         let id = KeyspaceId::new(number, placement, keys).with_compression(compression);
         let territories = match origin {
+            _ if group.is_some() => Vec::new(),
             Origin::Request => {
                 self.check_directory(id, &settings)?;
                 check_bounds(id, &bounds)?;
@@ -172,6 +190,9 @@ impl SystemState {
             self.keyspace_settings.insert(id, settings);
         }
         self.add_partitions(territories);
+        if let Some(group) = group {
+            self.join_group(id, group);
+        }
         self.last_keyspace = number;
         if let Some(from) = self.dropped_names.used_before(&name).filter(|_| may_be_reused(&name)) {
             self.readable_from.insert(id, from);
@@ -228,7 +249,7 @@ impl SystemState {
         self.partitions.keys().next_back().copied().unwrap_or_default().max(self.last_partition)
     }
 
-    fn add_partitions(&mut self, territories: Vec<Territory>) {
+    pub(super) fn add_partitions(&mut self, territories: Vec<Territory>) {
         if territories.is_empty() {
             return;
         }
@@ -367,7 +388,12 @@ impl SystemState {
     }
 
     pub(super) fn forget_keyspace(&mut self, epoch: Epoch, keyspace: KeyspaceId) {
+        // Its partitions may be sources or targets of the relocation. The controller asks again.
+        if self.layout.reshapes.values().any(|reshape| reshape.relocates(keyspace)) {
+            return;
+        }
         if self.dropped_keyspaces.remove(&keyspace) {
+            self.leave_group(keyspace);
             let partitions = self.partitions.len();
             self.partitions.retain(|_, info| info.territory.keyspace != Some(keyspace));
             if self.partitions.len() < partitions && self.version() >= ClusterVersion::V2 {

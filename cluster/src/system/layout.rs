@@ -85,6 +85,11 @@ impl SystemState {
             LayoutCommand::SetGrpc(node, Some(addr)) => drop(self.layout.grpc.insert(node, addr)),
             LayoutCommand::SetGrpc(node, None) => drop(self.layout.grpc.remove(&node)),
             LayoutCommand::Set(name, value) => self.set_setting(name, value),
+            LayoutCommand::DefaultColocation(colocates) => {
+                self.layout.colocation.by_default.get_or_insert(colocates);
+            }
+            LayoutCommand::Gather(database, keyspaces) => self.gather(epoch, database, keyspaces)?,
+            LayoutCommand::SpreadLeaders(spread) => self.layout.colocation.spread = spread,
         }
         self.prune_layout();
         self.epoch = epoch;
@@ -148,6 +153,8 @@ impl SystemState {
             .reshapes
             .retain(|_, reshape| reshape.sources.iter().all(|(id, _)| partitions.contains_key(id)));
         layout.retired.retain(|id, _| partitions.contains_key(id));
+        let oldest_retired = layout.retired.keys().next();
+        layout.colocation.past.retain(|relocation| oldest_retired.is_some_and(|id| *id < relocation.before));
         layout.automatic.retain(|id| partitions.contains_key(id));
         layout.pinned.retain(|id| partitions.contains_key(id));
         layout.resized.retain(|id| self.keyspaces.values().any(|known| known == id));
@@ -169,6 +176,9 @@ impl SystemState {
         is_automatic: bool,
     ) -> Result<(), Refusal> {
         let span = self.span(partition)?;
+        if let Some(keyspace) = at.owner().filter(|_| span.start.is_in_group()) {
+            return self.extract(epoch, (partition, span), keyspace);
+        }
         if !span.can_split_at(&at) {
             return Err(format!("the split point is not inside {partition}"));
         }
@@ -202,8 +212,8 @@ impl SystemState {
         Ok(())
     }
 
-    /// Creates the targets on the nodes of the first source, and returns them.
-    fn start_reshape(
+    /// Creates the targets, and returns them. Each is placed like the source that starts where it does, or else like the first source.
+    pub(super) fn start_reshape(
         &mut self,
         epoch: Epoch,
         sources: Vec<(PartitionId, Span)>,
@@ -229,32 +239,35 @@ impl SystemState {
                 "a cluster has at most {PARTITIONS_MAX} partitions at a time, and {PARTITION_NUMBER_MAX} in its life"
             ));
         }
-        let source = sources[0].0;
-        let replicas = self.partitions[&source].replicas.clone();
-        replicas.iter().try_for_each(|node| self.check_member(*node))?;
+        let predecessor =
+            |span: &Span| sources.iter().find(|(_, it)| it.start == span.start).map(|(id, _)| *id);
+        let model = |span: &Span| predecessor(span).unwrap_or(sources[0].0);
+        for span in &spans {
+            self.partitions[&model(span)].replicas.iter().try_for_each(|node| self.check_member(*node))?;
+        }
 
         let targets: Vec<_> = (first..).map(PartitionId).zip(spans).collect();
         for (id, span) in &targets {
-            let info = PartitionInfo {
-                territory: span.start.clone(),
-                founders: replicas.clone(),
-                replicas: replicas.clone(),
-            };
+            let replicas = self.partitions[&model(span)].replicas.clone();
+            let info = PartitionInfo { territory: span.start.clone(), founders: replicas.clone(), replicas };
             self.partitions.insert(*id, info);
             self.last_partition = *id;
-            if self.layout.pinned.contains(&source) {
+            if self.layout.pinned.contains(&model(span)) {
                 self.layout.pinned.insert(*id);
             }
-        }
-        if self.layout.automatic.contains(&source) {
-            self.layout.automatic.insert(PartitionId(first));
+            if predecessor(span).is_some_and(|source| self.layout.automatic.contains(&source)) {
+                self.layout.automatic.insert(*id);
+            }
         }
         let ids = targets.iter().map(|(id, _)| *id).collect();
-        self.layout.reshapes.insert(epoch.0, Reshape { sources, targets, is_published: false });
+        self.layout
+            .reshapes
+            .insert(epoch.0, Reshape { sources, targets, is_published: false, relocation: None });
         Ok(ids)
     }
 
     fn publish_reshape(&mut self, id: u64, at: Timestamp) -> Result<(), Refusal> {
+        self.publish_relocation(id);
         let reshape = self.layout.reshapes.get_mut(&id).ok_or("the split or merge has ended")?;
         reshape.is_published = true;
         for (source, span) in &reshape.sources {

@@ -2,6 +2,9 @@
 
 mod admission;
 mod apply;
+mod colocation;
+#[cfg(test)]
+mod colocation_tests;
 mod dropped_names;
 mod jobs;
 mod journal;
@@ -16,6 +19,7 @@ pub use admission::{Admission, Guest, Invitation, Shown, TokenDigest};
 pub use dropped_names::DroppedNames;
 
 use crate::access::{Access, AccessCommand};
+use crate::colocation::TableHome;
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 use crate::jobs::{JobCommand, Jobs};
 use crate::keyspace::{KeyspaceSettings, NewKeyspace};
@@ -170,6 +174,9 @@ pub enum SystemCommand {
         /// The version that it begins with.
         #[serde(default, skip_serializing_if = "ClusterVersion::is_first")]
         version: ClusterVersion,
+        /// See [`Colocation::by_default`](crate::colocation::Colocation::by_default). Needs cluster version 9.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        colocates: Option<bool>,
     },
     /// A member is there, or its addresses changed. In logs of earlier versions also: somebody wants to be one, and is
     /// taken in whoever it is.
@@ -275,6 +282,15 @@ pub enum SystemCommand {
     },
     /// The oracle starts a timeline with a tag of this side, unless it has one. Needs cluster version 8.
     SetTimelineSide(Side),
+    /// [`Self::MakeKeyspace`] for a table or index, which is placed with the rest of its database. Needs cluster version 9.
+    MakeTableKeyspace {
+        /// The keyspace.
+        new: NewKeyspace,
+        /// Its database.
+        home: TableHome,
+        /// The nodes for a new colocation group, best first.
+        nodes: Vec<NodeId>,
+    },
 }
 
 impl SystemCommand {
@@ -283,6 +299,7 @@ impl SystemCommand {
         matches!(
             self,
             Self::MakeKeyspace(_)
+                | Self::MakeTableKeyspace { .. }
                 | Self::AlterKeyspace { .. }
                 | Self::DropKeyspace { .. }
                 | Self::Access(_)

@@ -45,7 +45,8 @@ impl SystemState {
     pub(super) fn check_fence(&self, command: &SystemCommand) -> Result<(), Refusal> {
         let is_write = match command {
             SystemCommand::MakeKeyspace(new) => new.name != SQL_CATALOG,
-            SystemCommand::AlterKeyspace { .. }
+            SystemCommand::MakeTableKeyspace { .. }
+            | SystemCommand::AlterKeyspace { .. }
             | SystemCommand::DropKeyspace { .. }
             | SystemCommand::Access(_) => true,
             _ => false,

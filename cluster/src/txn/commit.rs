@@ -17,6 +17,7 @@ use super::step::{Conflict, Effects, Prepare, TxnApplied, TxnStep};
 use super::{Plan, TxnId};
 use crate::error::Error;
 use crate::ids::PartitionId;
+use crate::key::EncodedKey;
 use crate::partition_map::PartitionMap;
 use crate::timestamp::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
@@ -336,7 +337,10 @@ impl Commit {
     pub fn moved(&mut self, now: Duration, id: u32, map: &PartitionMap) -> Vec<Effect> {
         let partition = self.pending.get(&id).map(|pending| pending.call.partition);
         let is_open = self.failed.is_none() && self.committed.is_none();
-        let Some(((_, successors), pending)) = partition
+        if is_open && self.has_stray_keys(id, map) {
+            return self.answered(now, id, Ok(TxnApplied::Refused(Conflict::Dropped)));
+        }
+        let Some((successors, pending)) = partition
             .and_then(|partition| map.successors(partition))
             .filter(|_| is_open)
             .and_then(|found| Some((found, self.pending.remove(&id)?)))
@@ -372,6 +376,25 @@ impl Commit {
         }
         self.prepared(now, retired, Ok(TxnApplied::Prepared), &mut effects);
         effects
+    }
+
+    /// Whether the parts for a retired partition use a keyspace that none of its successors holds, because it was dropped.
+    fn has_stray_keys(&self, id: u32, map: &PartitionMap) -> bool {
+        let Some(Pending { call, .. }) = self.pending.get(&id) else { return false };
+        let (Some(successors), TxnStep::Commit { effects, .. } | TxnStep::Prepare(Prepare { effects, .. })) =
+            (map.successors(call.partition), &*call.step)
+        else {
+            return false;
+        };
+        let queued = self.parts.get(&call.partition).into_iter().flatten().map(|part| &part.effects);
+        let is_stray = |key: &EncodedKey| {
+            !map.partitions_of(key.keyspace()).any(|partition| successors.contains(&partition))
+        };
+        queued.chain([effects]).any(|part| {
+            part.reads.iter().any(|read| is_stray(&read.key))
+                || part.writes.iter().any(|write| is_stray(&write.key))
+                || part.ranges.iter().any(|range| is_stray(&range.start))
+        })
     }
 
     fn add_part(&mut self, partition: PartitionId, effects: Effects) {

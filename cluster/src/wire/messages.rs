@@ -1,6 +1,7 @@
 //! The public types that implement [`Message`](super::Message). `calls` and `stored` list those that need the `raft` feature.
 
 use super::{Hello, RequestFrame, Response, ServerFrame, Versioned};
+use crate::colocation::DatabasePlacement;
 use crate::command::Command;
 use crate::extension::{ExtensionFrame, SqlFrame};
 use crate::feed::WatchPage;
@@ -18,6 +19,7 @@ messages!(Hello, RequestFrame, ExtensionFrame, SqlFrame, UpgradeFrame, ServerFra
 
 // Responses to extension and upgrade frames.
 messages!(JobResponse, LayoutReport, Option<Versioned>, ReplicationResponse, UpgradeStatus, WatchPage);
+messages!(Vec<DatabasePlacement>);
 
 // Log entries. A job specification is encoded by itself to check its size.
 messages!(Command, SystemCommand, JobSpec);

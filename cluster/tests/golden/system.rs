@@ -88,6 +88,7 @@ impl Runner {
                     replication,
                     token,
                     version: Default::default(),
+                    colocates: None,
                 }
             }
             // join INSTANCE HOST [node=ID]

@@ -1,13 +1,14 @@
 //! What operators and their tools ask: health, metrics, the cluster.
 
 use super::problem::Failure;
-use super::query::Query;
+use super::query::{Query, percent_decode};
 use super::{Http, RequestInfo, json};
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::Extension;
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobView};
 use trandb_cluster::layout::{LayoutReport, LayoutRequest};
@@ -70,6 +71,23 @@ pub(super) async fn placement(State(http): State<Arc<Http>>, request: Request) -
     let (info, asked) = (RequestInfo::of(&request), Extension::Layout(LayoutRequest::Report));
     let report = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
     Ok(json(StatusCode::OK, &decode::<LayoutReport>(&report)?))
+}
+
+pub(super) async fn databases(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    no_parameters(&request)?;
+    let (info, asked) = (RequestInfo::of(&request), Extension::Databases(DatabaseRequest::List));
+    let list = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
+    Ok(json(StatusCode::OK, &decode::<Vec<DatabasePlacement>>(&list)?))
+}
+
+/// Starts to move the database that the path names into one partition.
+pub(super) async fn gather(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    no_parameters(&request)?;
+    let name = percent_decode(request.uri().path().rsplit('/').nth(1).unwrap_or_default())?;
+    let name = String::from_utf8(name).map_err(|_| Error::invalid("the database's name is not UTF-8"))?;
+    let (info, asked) = (RequestInfo::of(&request), Extension::Databases(DatabaseRequest::Gather(name)));
+    let list = info.run(&http, true, |context| http.backend.extension(asked, context)).await??;
+    Ok(json(StatusCode::ACCEPTED, &decode::<Vec<DatabasePlacement>>(&list)?.first()))
 }
 
 pub(super) async fn jobs(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {

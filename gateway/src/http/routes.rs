@@ -73,6 +73,8 @@ fn routes() -> Vec<Route> {
         route(&["/openapi.json"], get(admin::openapi)),
         route(&["/admin/cluster"], get(admin::cluster)),
         route(&["/admin/placement"], get(admin::placement)),
+        route(&["/admin/databases"], get(admin::databases)),
+        route(&["/admin/databases/{name}/gather"], post(admin::gather)),
         route(&["/admin/jobs"], get(admin::jobs)),
         route(&["/admin/verify"], get(admin::verify)),
         route(&["/admin/checkpoint"], post(admin::checkpoint)),

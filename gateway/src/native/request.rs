@@ -86,7 +86,7 @@ impl Call {
             Self::Extension(extension) => match **extension {
                 Extension::Watch(_) | Extension::Part(PartRequest::Watch(_)) => Kind::Watch,
                 Extension::Job(_) | Extension::Part(PartRequest::Job(_)) => Kind::Job,
-                Extension::Layout(_) => Kind::Cluster,
+                Extension::Layout(_) | Extension::Databases(_) => Kind::Cluster,
                 Extension::Read(_) => Kind::Get,
                 Extension::Replication(_) | Extension::Part(_) => Kind::Replication,
             },

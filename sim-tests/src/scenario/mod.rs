@@ -13,6 +13,7 @@ pub mod file;
 mod flapping_link;
 mod followers_crash;
 mod followers_restart_in_lease;
+mod gather;
 mod hot_rows;
 mod leader_disk_full;
 mod leadership_transfer;
@@ -102,6 +103,7 @@ pub const SCENARIOS: &[Scenario] = &[
     rollback::SCENARIO,
     elastic::SCENARIO,
     elastic::CALM,
+    gather::SCENARIO,
     scale::SCENARIO,
     models::SCENARIO,
     deadlocks::SCENARIO,

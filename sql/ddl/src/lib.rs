@@ -68,6 +68,7 @@ use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Amendment, Placement, temporary_keyspace};
@@ -220,9 +221,18 @@ impl Schema<'_> {
             return Ok(temporary_keyspace(id));
         }
         let name = format!("{}.{id}", keyspace_of_table(table.id));
-        self.database.create_keyspace(&name, placement).await?;
+        self.create_keyspace(&name, placement).await?;
         self.keyspaces.made.push(name.clone());
         Ok(name.into())
+    }
+
+    /// Creates a keyspace beside those of the other tables. An ordered table is no guide, because it may have its own partitions.
+    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>> {
+        let permanent = self.catalog.tables().filter(|table| table.schema != TEMPORARY);
+        let mut keyspaces = permanent.map(|table| &*table.rows.keyspace);
+        let neighbor =
+            keyspaces.find(|keyspace| matches!(self.database.placement(keyspace), Ok(Placement::Column)));
+        self.database.create_keyspace(name, placement, self.catalog.placement_id(), neighbor)
     }
 
     /// Permits bulk ingest into a new keyspace, which only this transaction fills.

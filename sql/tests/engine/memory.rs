@@ -404,7 +404,13 @@ impl Transactions for Memory {
 }
 
 impl Keyspaces for Memory {
-    fn create_keyspace(&self, _: &str, _: Placement) -> BoxFuture<'static, Result<()>> {
+    fn create_keyspace(
+        &self,
+        _: &str,
+        _: Placement,
+        _: u32,
+        _: Option<&str>,
+    ) -> BoxFuture<'static, Result<()>> {
         ready(Ok(()))
     }
 

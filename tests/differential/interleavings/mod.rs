@@ -21,7 +21,7 @@ use super::pair::{Outcome, execute};
 use super::reference::Postgres;
 use super::setting;
 use super::templates::Generator;
-use crate::harness::Cluster;
+use crate::harness::{Cluster, Placement};
 use crate::sql::row_locks::run;
 use crate::sql::statements::connect;
 use server::{Progress, STATEMENT_MAX, Server};
@@ -268,7 +268,12 @@ impl Round<'_> {
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
 fn interleavings_agree_with_postgresql() {
-    let (first, count) = (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_INTERLEAVINGS", 60));
+    let (first, count) = (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_INTERLEAVINGS", 30));
+    compare_interleavings(first, count, Placement::Spread);
+    compare_interleavings(first + count, count, Placement::Colocated);
+}
+
+fn compare_interleavings(first: u64, count: u64, placement: Placement) {
     let postgres = Postgres::start();
     let to_postgres = || {
         let mut client = postgres.connect("ada");
@@ -276,7 +281,7 @@ fn interleavings_agree_with_postgresql() {
         client
     };
     let mut reference = Server::new(to_postgres(), (0..SESSIONS_MAX).map(|_| to_postgres()));
-    let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, &[]);
+    let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, placement.flags());
     let clients = cluster.nodes.iter().cycle().take(SESSIONS_MAX).map(|node| connect(&node.ports.postgres));
     let mut tested = Server::new(connect(&cluster.nodes[0].ports.postgres), clients);
     reference.reset(CREATE);

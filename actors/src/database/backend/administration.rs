@@ -7,9 +7,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_backend::{Administration, RequestContext};
 use trandb_cluster::access::Need;
+use trandb_cluster::colocation::TableHome;
 use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
-use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, NewKeyspace};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{CheckpointReport, VerifyReport, encode};
@@ -69,6 +70,22 @@ impl Administration for Database {
         })
     }
 
+    fn create_table_keyspace(
+        &self,
+        new: NewKeyspace,
+        home: TableHome,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<KeyspaceResponse, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let request = KeyspaceRequest::Make(new.clone());
+            let allowed = database.allow_keyspaces(&context, &request);
+            let asked = Asked { action: "keyspaces", on: describe_keyspaces(&request), is_write: true };
+            let run = database.make_keyspace(new, Some(home), &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
     fn remove_node(&self, node: NodeId, context: RequestContext) -> BoxFuture<'static, Result<(), Error>> {
         let database = self.clone();
         Box::pin(async move {
@@ -116,6 +133,9 @@ impl Administration for Database {
                 Extension::Job(request) => encode(&Box::pin(database.job_allowed(request, &context)).await?),
                 Extension::Layout(request) => {
                     encode(&Box::pin(database.layout_allowed(request, &context)).await?)
+                }
+                Extension::Databases(request) => {
+                    encode(&Box::pin(database.databases_allowed(request, &context)).await?)
                 }
                 Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),
                 Extension::Part(request) => encode(&Box::pin(database.part(request, context)).await?),

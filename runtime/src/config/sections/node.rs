@@ -22,7 +22,8 @@ pub struct NodeConfig {
     pub join: Secret,
     /// File that holds the token, instead of `join`. A line end after it is cut off.
     pub join_file: PathBuf,
-    /// Data partitions that a new cluster starts with; zero: see [`NodeConfig::partitions_among`].
+    /// Data partitions that a new cluster starts with, and spreads SQL tables and leaders over. Zero: see
+    /// [`NodeConfig::partitions_among`]; databases and leaders are then colocated.
     pub partitions: u32,
     /// Replicas of each partition, or as many as there are nodes if those are fewer.
     pub replication: u32,

@@ -197,6 +197,13 @@ impl Catalog {
         public.filter_map(|schema| Some((schema.id, schema.database.clone()?))).collect()
     }
 
+    /// The number by which the cluster keeps the tables of this database together.
+    pub fn placement_id(&self) -> ObjectId {
+        let mut public = self.schema_records.values().filter(|schema| schema.name == "public");
+        let own = public.find(|schema| self.database.is_some() && schema.database == self.database);
+        own.map_or(PUBLIC, |schema| schema.id)
+    }
+
     /// Whether a schema belongs to the database whose objects are seen.
     fn is_own(&self, schema: ObjectId) -> bool {
         match self.schema_records.get(&schema) {

@@ -65,8 +65,15 @@ pub trait Transactions: Send + Sync {
 
 /// The keyspaces of tables and indexes.
 pub trait Keyspaces: Send + Sync {
-    /// Creates a keyspace for a table or an index, unless it exists.
-    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>>;
+    /// Creates a keyspace for a table or an index, unless it exists. It is placed with the other keyspaces of its `database`, of which
+    /// `neighbor` is one.
+    fn create_keyspace(
+        &self,
+        name: &str,
+        placement: Placement,
+        database: u32,
+        neighbor: Option<&str>,
+    ) -> BoxFuture<'static, Result<()>>;
     /// The placement of an existing keyspace.
     ///
     /// # Errors

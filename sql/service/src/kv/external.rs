@@ -56,6 +56,10 @@ impl CatalogSnapshot for Snapshot {
         self.0.has_database(name)
     }
 
+    fn database_keyspaces(&self) -> Vec<(String, u32, Vec<String>)> {
+        self.0.database_keyspaces()
+    }
+
     fn version_8_feature(&self, keys: &[Bytes]) -> Option<String> {
         self.0.version_8_feature(keys)
     }

@@ -10,7 +10,7 @@ use super::watch::Limits;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
@@ -256,6 +256,29 @@ impl Answers for Coming {
     }
 }
 
+/// Whether each of these partitions of a keyspace also holds the rows of `joined` that have the same first key column. They are not
+/// in the same ring while only a part of their database is gathered.
+fn is_colocated(
+    source: &Source,
+    keyspace: &str,
+    joined: &str,
+    placed: &[(PartitionId, Option<NodeId>)],
+) -> bool {
+    let is_by_column =
+        |name| source.backend.keyspace(Some(name)).is_ok_and(|id| id.placement() == Placement::Column);
+    let whole = ScanRequest { keyspace: Some(joined.to_owned()), limit: 1, ..ScanRequest::default() };
+    let holders: BTreeSet<PartitionId> = source
+        .backend
+        .placed(&whole)
+        .unwrap_or_default()
+        .into_iter()
+        .map(|(partition, _)| partition)
+        .collect();
+    is_by_column(keyspace)
+        && is_by_column(joined)
+        && placed.iter().all(|(partition, _)| holders.contains(partition))
+}
+
 /// Sends a fragment to all partitions that have keys of a range. None if it joins keyspaces that are not co-located.
 ///
 /// # Errors
@@ -267,14 +290,10 @@ pub(crate) fn send(
     at: Timestamp,
 ) -> Result<Option<Box<dyn Answers>>> {
     let Range { keyspace, start, end, .. } = range.clone();
-    if let Some(joined) = fragment.joined_keyspace() {
-        for name in [&*keyspace, joined] {
-            if !source.backend.keyspace(Some(name)).is_ok_and(|id| id.placement() == Placement::Column) {
-                return Ok(None);
-            }
-        }
-    }
     let placed = source.backend.placed(&scan_of(range).0).map_err(translated)?;
+    if fragment.joined_keyspace().is_some_and(|joined| !is_colocated(source, &keyspace, joined, &placed)) {
+        return Ok(None);
+    }
     let own = source.backend.node();
     let mut by_node: BTreeMap<Option<NodeId>, VecDeque<Rest>> = BTreeMap::new();
     for (partition, leader) in placed {

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::access::{READ_ONLY, SignedIn};
 use trandb_cluster::change::{Change, Increment};
+use trandb_cluster::colocation::TableHome;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
@@ -141,7 +142,7 @@ impl Source {
         self.ask(within, |context| self.backend.txn(request.clone(), context)).await
     }
 
-    async fn make(&self, name: &str, placement: KeyPlacement) -> Result<()> {
+    async fn make(&self, name: &str, placement: KeyPlacement, home: Option<TableHome>) -> Result<()> {
         let new = NewKeyspace {
             name: name.to_owned(),
             placement,
@@ -150,7 +151,10 @@ impl Source {
             bounds: Vec::new(),
             settings: trandb_cluster::keyspace::KeyspaceSettings::default(),
         };
-        let make = |context| self.backend.keyspaces(KeyspaceRequest::Make(new.clone()), context);
+        let make = |context| match &home {
+            Some(home) => self.backend.create_table_keyspace(new.clone(), home.clone(), context),
+            None => self.backend.keyspaces(KeyspaceRequest::Make(new.clone()), context),
+        };
         // Creating the same keyspace twice succeeds.
         repeat_if_unknown(|| async { self.ask(REQUEST_MAX, make).await.map(drop).map_err(translated) }).await
     }
@@ -162,7 +166,9 @@ impl Source {
             return Ok(());
         }
         match self.ask(REQUEST_MAX, |_| std::future::ready(look())).await {
-            Err(error) if error.code == ErrorCode::NotFound => self.make(CATALOG, KeyPlacement::Hash).await,
+            Err(error) if error.code == ErrorCode::NotFound => {
+                self.make(CATALOG, KeyPlacement::Hash, None).await
+            }
             found => found.map_err(translated),
         }
     }
@@ -240,13 +246,20 @@ impl Transactions for Source {
 }
 
 impl Keyspaces for Source {
-    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>> {
+    fn create_keyspace(
+        &self,
+        name: &str,
+        placement: Placement,
+        database: u32,
+        neighbor: Option<&str>,
+    ) -> BoxFuture<'static, Result<()>> {
         let (source, name) = (self.clone(), name.to_owned());
         let placement = match placement {
             Placement::Column => KeyPlacement::Column,
             Placement::Range => KeyPlacement::Range,
         };
-        Box::pin(async move { source.make(&name, placement).await })
+        let home = TableHome { database, neighbor: neighbor.map(str::to_owned) };
+        Box::pin(async move { source.make(&name, placement, Some(home)).await })
     }
 
     fn placement(&self, keyspace: &str) -> Result<Placement> {

@@ -47,6 +47,17 @@ impl CatalogSnapshot {
         self.database(name).is_some()
     }
 
+    /// The name and OID of each database, and the keyspaces of its tables and indexes.
+    pub fn database_keyspaces(&self) -> Vec<(String, u32, Vec<String>)> {
+        let (mut catalog, mut databases) = (self.0.clone(), Vec::new());
+        for name in std::iter::once(None).chain(self.0.databases().into_iter().map(|(_, name)| Some(name))) {
+            catalog.database = name;
+            let keyspaces = catalog.tables().flat_map(|table| table.keyspaces()).map(str::to_owned).collect();
+            databases.push((catalog.database_name().to_owned(), catalog.placement_id(), keyspaces));
+        }
+        databases
+    }
+
     fn database(&self, name: &str) -> Option<Catalog> {
         if name == trandb_sql_types::DATABASE || name == "postgres" {
             return Some(self.0.clone());

@@ -36,7 +36,13 @@ impl Transactions for Unavailable {
 }
 
 impl Keyspaces for Unavailable {
-    fn create_keyspace(&self, _: &str, _: Placement) -> BoxFuture<'static, Result<()>> {
+    fn create_keyspace(
+        &self,
+        _: &str,
+        _: Placement,
+        _: u32,
+        _: Option<&str>,
+    ) -> BoxFuture<'static, Result<()>> {
         refuse()
     }
 

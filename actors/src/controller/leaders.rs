@@ -1,0 +1,139 @@
+//! The controller's work on leaders: it gathers them on its own node, spreads them, and takes them off draining nodes.
+
+use super::reshape::request;
+use super::{Controller, ControllerMessage};
+use crate::database::Database;
+use crate::mailboxes::ControlCall;
+use crate::survey::Survey;
+use std::collections::BTreeMap;
+use trandb_cluster::layout::LayoutCommand;
+use trandb_cluster::placement::{Status, rebalance_leaders, relieve_busiest};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{NodeId, PartitionId};
+
+/// Above so many requests per second in the cluster, leaders are balanced by load instead of by number.
+const BUSY_RATE: u64 = 2000;
+
+/// Leadership transfers to this node at a time.
+const GATHERED_MAX: usize = 32;
+
+impl Controller {
+    /// Has the system group record whether leaders stay on this node.
+    pub(super) fn decide_spread(&mut self, survey: &Survey<'_>) {
+        let (state, colocation) = (&survey.state, &survey.state.layout.colocation);
+        if state.version() < ClusterVersion::V9 || self.placing {
+            return;
+        }
+        let matters = (state.colocates() || !colocation.groups.is_empty()) && survey.knows_sizes();
+        let (now_ms, settings) = (self.context.uptime_ms(), &state.layout.settings);
+        let spread = matters
+            .then(|| self.gathering.next(now_ms, colocation.spread, survey.cluster_load(), settings))
+            .flatten();
+        if spread.is_none() && colocation.by_default.is_some() {
+            return;
+        }
+
+        self.placing = true;
+        let (database, me) = (Database::new(self.context.clone()), self.me.clone());
+        tokio::spawn(async move {
+            let result = match spread {
+                Some(spread) => {
+                    tracing::info!(?spread, "changing the placement of leaders");
+                    database.change_layout(LayoutCommand::SpreadLeaders(spread), &request()).await.map(drop)
+                }
+                None => database.decide_colocation(&request()).await,
+            };
+            if let Err(error) = result {
+                tracing::debug!(%error, "the placement of leaders was not changed");
+            }
+            let _ = me.cast(ControllerMessage::Placed);
+        });
+    }
+
+    /// Transfers leadership to this node, which issues the timestamps, where its replica is ready for that.
+    pub(super) fn gather(&mut self, survey: &Survey<'_>) {
+        let me = self.context.node;
+        if !self.up_since.contains_key(&me) || survey.status(me) != Status::Up {
+            return;
+        }
+        for group in survey.gathered() {
+            let Some(lead) = survey.groups.routes.leads.get(&group) else { continue };
+            let Some(leader) = lead.leader.filter(|leader| *leader != me && survey.groups.is_up(*leader))
+            else {
+                continue;
+            };
+            // A partition takes no writes while its next leader fetches what it lacks.
+            let replica = self.context.replica(group).filter(|replica| !replica.is_suspect());
+            let applied = replica.and_then(|replica| replica.core(|core| core.applied().id.index));
+            if applied.is_some_and(|applied| applied >= lead.applied)
+                && lead.voters.contains(&me)
+                && survey.state.partitions[&group].replicas.contains(&me)
+                && !self.busy.contains(&group)
+                && self.busy.len() < self.changing.len() + GATHERED_MAX
+                && self.gathering.try_transfer(self.context.uptime_ms(), group)
+            {
+                self.ask(group, leader, ControlCall::Transfer { group, to: me });
+            }
+        }
+    }
+
+    /// Moves the leaders that do not belong on this node, until every node leads about as many groups as any other.
+    pub(super) fn spread(&mut self, survey: &Survey<'_>) {
+        let state = &survey.state;
+        if self.busy.iter().any(|group| !group.is_system()) {
+            return;
+        }
+        let routes = self.context.routes.borrow().clone();
+        let mut leaders = BTreeMap::new();
+        for (id, _) in state.live_partitions() {
+            // While a group has no leader, or is being changed, nobody is moved.
+            let Some(leader) = routes.leader(id) else { return };
+            leaders.insert(id, leader);
+        }
+        // Those of the replicas that can lead: others only follow as yet.
+        let voting = |id, replicas: &[NodeId]| -> Vec<NodeId> {
+            let voters = routes.voters(id).unwrap_or_default();
+            replicas.iter().copied().filter(|node| voters.contains(node)).collect()
+        };
+        let mut replicas: BTreeMap<_, _> =
+            state.live_partitions().map(|(id, info)| (id, voting(id, &info.replicas))).collect();
+        for id in survey.gathered() {
+            if replicas.get(&id).is_some_and(|voters| voters.contains(&self.context.node)) {
+                leaders.insert(id, self.context.node);
+                replicas.insert(id, vec![self.context.node]);
+            }
+        }
+        // The system group costs its leader, this node, as much as another group, and stays.
+        leaders.insert(PartitionId::SYSTEM, self.context.node);
+        replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
+        // A partition takes no writes while its next leader fetches what it lacks.
+        let is_fit =
+            |node: &NodeId| !routes.is_catching_up(*node) && !state.layout.leaving.contains_key(node);
+        let up = self.up_since.keys().copied().filter(is_fit).collect();
+        let rates: BTreeMap<_, _> =
+            state.live_partitions().map(|(id, _)| (id, survey.observed.rate(id).0)).collect();
+        let transfers = match rates.values().sum::<u64>() > BUSY_RATE {
+            true => relieve_busiest(&leaders, &replicas, &up, &rates).into_iter().collect(),
+            false => rebalance_leaders(&leaders, &replicas, &up),
+        };
+        for (group, from, to) in transfers {
+            self.ask(group, from, ControlCall::Transfer { group, to });
+        }
+    }
+
+    /// Transfers the leadership of groups away from nodes that are being drained.
+    pub(super) fn drain_leaders(&mut self, survey: &Survey<'_>) {
+        for &group in survey.state.partitions.keys().chain(&[PartitionId::SYSTEM]) {
+            let Some(lead) = survey.groups.routes.leads.get(&group) else { continue };
+            let Some(leader) = lead.leader.filter(|node| survey.state.layout.leaving.contains_key(node))
+            else {
+                continue;
+            };
+            let heirs: Vec<NodeId> =
+                lead.voters.iter().copied().filter(|node| survey.status(*node) == Status::Up).collect();
+            if let Some(&to) = heirs.get(self.context.random.next_u64() as usize % heirs.len().max(1)) {
+                self.ask(group, leader, ControlCall::Transfer { group, to });
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The placement of SQL databases: its report, and requests to gather one in a single partition.
+
+use super::access::Asked;
+use super::{Database, RequestContext};
+use std::collections::BTreeSet;
+use trandb_cluster::access::Need;
+use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
+use trandb_cluster::layout::LayoutCommand;
+use trandb_cluster::settings::{SPLIT, SPLIT_BYTES};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
+
+/// A database with the keyspaces of its tables and indexes.
+struct Tables {
+    name: String,
+    id: u32,
+    keyspaces: BTreeSet<KeyspaceId>,
+}
+
+impl Database {
+    pub(super) fn check_colocation_version(&self) -> Result<(), Error> {
+        if self.context.cluster_version() < ClusterVersion::V9 {
+            return Err(Error::invalid("colocation needs cluster version 9: finalize the upgrade first"));
+        }
+        Ok(())
+    }
+
+    /// Records whether an upgraded cluster colocates. It does unless this node is configured with a number of partitions.
+    pub(crate) async fn decide_colocation(&self, context: &RequestContext) -> Result<(), Error> {
+        if self.context.system().layout.colocation.by_default.is_none() {
+            let colocates = self.context.config.node.partitions == 0;
+            self.change_layout(LayoutCommand::DefaultColocation(colocates), context).await?;
+        }
+        Ok(())
+    }
+
+    /// The voters of the system group: its leader first, and those that are down last.
+    pub(super) fn nodes_for_group(&self) -> Vec<NodeId> {
+        let routes = self.routes.borrow().clone();
+        let (oracle, mut nodes) = (
+            routes.leader(PartitionId::SYSTEM),
+            routes.voters(PartitionId::SYSTEM).unwrap_or_default().to_vec(),
+        );
+        nodes.sort_by_key(|node| (!self.context.is_node_up(*node), Some(*node) != oracle));
+        nodes
+    }
+
+    pub(super) async fn databases_allowed(
+        &self,
+        request: DatabaseRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<DatabasePlacement>, Error> {
+        let asked = match &request {
+            DatabaseRequest::List => {
+                Asked { action: "placement", on: "databases".to_owned(), is_write: false }
+            }
+            DatabaseRequest::Gather(name) => {
+                Asked { action: "placement", on: format!("gather {name:.64}"), is_write: true }
+            }
+        };
+        self.operate(context, self.allow(context, &Need::Cluster), asked, self.databases(request, context))
+            .await
+    }
+
+    async fn databases(
+        &self,
+        request: DatabaseRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<DatabasePlacement>, Error> {
+        let mut databases = self.tables(context).await?;
+        if let DatabaseRequest::Gather(name) = request {
+            databases.retain(|database| database.name == name);
+            let missing = || Error::not_found(format!("there is no database called {name:.64}"));
+            self.gather_database(databases.first().ok_or_else(missing)?, context).await?;
+        }
+
+        let (state, routes) = (self.context.system(), self.routes.borrow().clone());
+        let map = state.partition_map();
+        let placement = |Tables { name, id, keyspaces }: Tables| {
+            let partitions: BTreeSet<PartitionId> =
+                keyspaces.iter().flat_map(|it| map.partitions_of(*it)).collect();
+            let mut relocations =
+                state.layout.reshapes.values().filter_map(|reshape| reshape.relocation.as_ref());
+            DatabasePlacement {
+                name,
+                is_colocated: partitions.len() <= 1,
+                is_gathering: relocations.any(|relocation| relocation.database == Some(id)),
+                leaders: partitions.iter().filter_map(|partition| routes.leader(*partition)).collect(),
+                partitions,
+            }
+        };
+        Ok(databases.into_iter().map(placement).collect())
+    }
+
+    async fn tables(&self, context: &RequestContext) -> Result<Vec<Tables>, Error> {
+        // This node may not know the newest keyspaces yet, among them the catalog's.
+        let at = self.timestamp(context).await?;
+        let state = self.current_state(context).await?;
+        let databases = self.catalog_at(at, context).await?.database_keyspaces();
+        let tables = |(name, id, names): (String, u32, Vec<String>)| {
+            let keyspaces = names.iter().filter_map(|name| state.keyspaces.get(name).copied()).collect();
+            Tables { name, id, keyspaces }
+        };
+        Ok(databases.into_iter().map(tables).collect())
+    }
+
+    async fn gather_database(&self, database: &Tables, context: &RequestContext) -> Result<(), Error> {
+        self.check_colocation_version()?;
+        let survey = self.survey_with_leaders(context).await;
+        let (map, settings) = (survey.state.partition_map(), &survey.state.layout.settings);
+        let holders: BTreeSet<PartitionId> =
+            database.keyspaces.iter().flat_map(|id| map.partitions_of(*id)).collect();
+        if holders.len() <= 1 {
+            return Ok(());
+        }
+        let rings: BTreeSet<_> = database.keyspaces.iter().map(|id| map.ring_of(*id)).collect();
+        for (source, _) in map.spans().filter(|(_, span)| rings.contains(&span.start.keyspace)) {
+            survey.check_settled(source)?;
+        }
+
+        // A lower bound, because this node may lack replicas of some of the partitions.
+        let mut bytes = 0;
+        for replica in holders.iter().filter_map(|id| self.context.replica(*id)) {
+            let usage = replica.load().usage();
+            bytes += database.keyspaces.iter().filter_map(|id| usage.get(id)).map(|it| it.bytes).sum::<u64>();
+        }
+        if settings.is_on(SPLIT) && bytes > settings.get(SPLIT_BYTES) {
+            return Err(Error::condition_failed(format!(
+                "{} has at least {bytes} bytes, so it would be split again: raise split.size first",
+                database.name
+            )));
+        }
+
+        let command = LayoutCommand::Gather(database.id, database.keyspaces.clone());
+        let state = self.change_layout(command, context).await?;
+        self.until_heard(state.epoch, context).await;
+        Ok(())
+    }
+}

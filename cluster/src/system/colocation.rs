@@ -1,0 +1,245 @@
+//! Assigns SQL keyspaces to [colocation groups](crate::colocation), and relocates them.
+
+use super::apply::Refusal;
+use super::{PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
+use crate::access::is_sql_keyspace;
+use crate::colocation::{PastRelocation, Relocation, TableHome};
+use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
+use crate::keyspace::{NewKeyspace, Placement, STAGED_TABLE_SUFFIX, is_hidden};
+use crate::limits::PARTITIONS_MAX;
+use crate::settings::{PLACEMENT, PLACEMENT_AUTO, PLACEMENT_COLOCATE};
+use crate::span::Span;
+use crate::version::ClusterVersion;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Groups that consist of one partition. Further new databases share them, because even an idle partition costs heartbeats.
+pub(super) const SMALL_GROUPS_MAX: usize = 8;
+
+/// The group for a new keyspace.
+pub(super) enum GroupChoice {
+    /// A group that is in use.
+    Join(KeyspaceId),
+    /// A group without members, for this database.
+    Reuse(KeyspaceId, u32),
+    /// A new group for this database, on these nodes. Without any, the ring of nodes places it.
+    Create(u32, Vec<NodeId>),
+}
+
+/// Whether a keyspace is that of an SQL table or index, and asks for no partitions of its own.
+fn can_be_colocated(new: &NewKeyspace) -> bool {
+    let is_table = match (new.placement, is_hidden(&new.name)) {
+        (Placement::Column, true) => true,
+        (Placement::Range, true) => new.name.ends_with(STAGED_TABLE_SUFFIX),
+        (Placement::Column | Placement::Range, false) => is_sql_keyspace(&new.name),
+        _ => false,
+    };
+    is_table
+        && new.bounds.is_empty()
+        && new.settings.directory.is_empty()
+        && !new.settings.want_own_partitions()
+}
+
+impl SystemState {
+    /// Whether new SQL databases start in one partition, and leaders stay on the oracle's node.
+    pub fn colocates(&self) -> bool {
+        self.version() >= ClusterVersion::V9
+            && match self.layout.settings.get(PLACEMENT) {
+                PLACEMENT_AUTO => self.layout.colocation.by_default == Some(true),
+                mode => mode == PLACEMENT_COLOCATE,
+            }
+    }
+
+    /// The partition of each group that has only one, by group.
+    pub fn small_groups(&self) -> BTreeMap<KeyspaceId, PartitionId> {
+        let mut groups: BTreeMap<KeyspaceId, Option<PartitionId>> = BTreeMap::new();
+        for (id, info) in self.active_partitions() {
+            if let Some(group) = info.territory.keyspace.filter(|ring| ring.is_group()) {
+                groups.entry(group).and_modify(|only| *only = None).or_insert(Some(id));
+            }
+        }
+        groups.into_iter().filter_map(|(group, only)| Some((group, only?))).collect()
+    }
+
+    /// The colocated keyspaces that are not dropped, each with its group.
+    fn live_members(&self) -> impl Iterator<Item = (KeyspaceId, KeyspaceId)> {
+        let members = self.layout.colocation.members.iter().map(|(keyspace, group)| (*keyspace, *group));
+        members.filter(|(keyspace, _)| !self.dropped_keyspaces.contains(keyspace))
+    }
+
+    /// None if the keyspace is spread, like the rest of its database or like all new databases.
+    pub(super) fn choose_group(
+        &self,
+        new: &NewKeyspace,
+        home: &TableHome,
+        nodes: &[NodeId],
+    ) -> Option<GroupChoice> {
+        if !can_be_colocated(new) {
+            return None;
+        }
+        let (colocation, small) = (&self.layout.colocation, self.small_groups());
+        let used: BTreeSet<KeyspaceId> = self.live_members().map(|(_, group)| group).collect();
+
+        // Copies may be of another database than the earlier ones, which have outgrown their partition.
+        let is_own = |group: &&KeyspaceId| {
+            colocation.groups.get(*group) == Some(&home.database)
+                && (home.database != 0 || small.contains_key(*group))
+        };
+        if let Some(group) = used.iter().rev().find(is_own) {
+            return Some(GroupChoice::Join(*group));
+        }
+        if let Some(neighbor) = home.neighbor.as_ref().and_then(|name| self.keyspaces.get(name)) {
+            return colocation.members.get(neighbor).map(|group| GroupChoice::Join(*group));
+        }
+        if !self.colocates() {
+            return None;
+        }
+
+        let is_free = |(group, partition): &(&KeyspaceId, &PartitionId)| {
+            !used.contains(*group) && !self.layout.is_reshaping(**partition)
+        };
+        if let Some((group, _)) = small.iter().find(is_free) {
+            return Some(GroupChoice::Reuse(*group, home.database));
+        }
+        let has_room = self.partitions.len() < PARTITIONS_MAX as usize
+            && self.highest_partition().0 < PARTITION_NUMBER_MAX;
+        if has_room && small.len() < SMALL_GROUPS_MAX {
+            return Some(GroupChoice::Create(home.database, self.founders_among(nodes)));
+        }
+        let nth = (home.database as usize).checked_rem(small.len())?;
+        small.keys().nth(nth).map(|group| GroupChoice::Join(*group))
+    }
+
+    /// The first of the candidates, and then those in the zones with the fewest replicas.
+    fn founders_among(&self, candidates: &[NodeId]) -> Vec<NodeId> {
+        let mut candidates = candidates.to_vec();
+        candidates.retain(|node| self.members().any(|(member, _)| member == *node));
+        let mut founders: Vec<NodeId> = Vec::new();
+        while founders.len() < self.replication as usize {
+            let rank = |node: &&NodeId| {
+                let zone = self.layout.zone(**node);
+                let crowd = founders.iter().filter(|other| self.layout.zone(**other) == zone).count();
+                (self.layout.leaving.contains_key(*node), crowd)
+            };
+            let Some(&next) = candidates.iter().min_by_key(rank) else { break };
+            candidates.retain(|node| *node != next);
+            founders.push(next);
+        }
+        founders
+    }
+
+    pub(super) fn join_group(&mut self, keyspace: KeyspaceId, choice: GroupChoice) {
+        let (group, database) = match choice {
+            GroupChoice::Join(group) => (group, None),
+            GroupChoice::Reuse(group, database) => (group, Some(database)),
+            GroupChoice::Create(database, founders) => (self.create_group(founders), Some(database)),
+        };
+        self.layout.colocation.groups.extend(database.map(|database| (group, database)));
+        self.layout.colocation.members.insert(keyspace, group);
+    }
+
+    fn create_group(&mut self, founders: Vec<NodeId>) -> KeyspaceId {
+        let id = PartitionId(self.highest_partition().0 + 1);
+        let group = KeyspaceId::of_group(id);
+        let territory = Span::whole(group).start;
+        if founders.is_empty() {
+            self.add_partitions(vec![territory]);
+        } else {
+            self.partitions.insert(id, PartitionInfo { territory, replicas: founders.clone(), founders });
+            self.last_partition = id;
+        }
+        group
+    }
+
+    pub(super) fn leave_group(&mut self, keyspace: KeyspaceId) {
+        self.layout.colocation.members.remove(&keyspace);
+        for relocation in &mut self.layout.colocation.past {
+            relocation.from.remove(&keyspace);
+        }
+    }
+
+    /// Starts a relocation into one partition. It replaces all partitions of the rings that the keyspaces are in.
+    pub(super) fn gather(
+        &mut self,
+        epoch: Epoch,
+        database: u32,
+        mut keyspaces: BTreeSet<KeyspaceId>,
+    ) -> Result<(), Refusal> {
+        let named: BTreeSet<KeyspaceId> = self.keyspaces.values().copied().collect();
+        keyspaces.retain(|keyspace| named.contains(keyspace));
+        let map = self.partition_map();
+        let holders: BTreeSet<PartitionId> = keyspaces.iter().flat_map(|id| map.partitions_of(*id)).collect();
+        let mut running = self.layout.reshapes.values().filter_map(|reshape| reshape.relocation.as_ref());
+        if holders.len() <= 1 || running.any(|relocation| relocation.database == Some(database)) {
+            return Ok(());
+        }
+        if keyspaces.iter().any(|id| self.settings_of(*id).want_own_partitions()) {
+            return Err(
+                "a table of the database has its own replication factor or history retention".to_owned()
+            );
+        }
+
+        let rings: BTreeSet<Option<KeyspaceId>> = keyspaces.iter().map(|id| map.ring_of(*id)).collect();
+        let others = self.live_members().filter(|(keyspace, _)| !keyspaces.contains(keyspace));
+        let shared_groups: BTreeSet<KeyspaceId> = others.map(|(_, group)| group).collect();
+        let own =
+            rings.iter().flatten().copied().find(|ring| ring.is_group() && !shared_groups.contains(ring));
+        let to = own.unwrap_or_else(|| KeyspaceId::of_group(PartitionId(self.highest_partition().0 + 1)));
+
+        let sources: Vec<_> = map.spans().filter(|(_, span)| rings.contains(&span.start.keyspace)).collect();
+        self.relocate(epoch, sources, Relocation { keyspaces, to, database: Some(database) })
+    }
+
+    /// Starts a relocation that gives an ordered member of a group a partition of its own, which can then be split by key.
+    pub(super) fn extract(
+        &mut self,
+        epoch: Epoch,
+        source: (PartitionId, Span),
+        keyspace: KeyspaceId,
+    ) -> Result<(), Refusal> {
+        if !keyspace.placement().is_ordered()
+            || self.partition_map().only_partition_of(keyspace) != Some(source.0)
+        {
+            return Err(format!("{keyspace} is not an ordered keyspace in {}", source.0));
+        }
+        self.relocate(
+            epoch,
+            vec![source],
+            Relocation { keyspaces: [keyspace].into(), to: keyspace, database: None },
+        )
+    }
+
+    /// The first target is the destination. Each source that keeps other keyspaces is replaced by a partition with the same bounds.
+    fn relocate(
+        &mut self,
+        epoch: Epoch,
+        sources: Vec<(PartitionId, Span)>,
+        relocation: Relocation,
+    ) -> Result<(), Refusal> {
+        let stays = |span: &Span| span.start.owner().is_none() && span.start.keyspace != Some(relocation.to);
+        let kept = sources.iter().map(|(_, span)| span.clone()).filter(stays);
+        let spans = std::iter::once(Span::whole(relocation.to)).chain(kept).collect();
+        self.start_reshape(epoch, sources, spans)?;
+        if let Some(reshape) = self.layout.reshapes.get_mut(&epoch.0) {
+            reshape.relocation = Some(relocation);
+        }
+        Ok(())
+    }
+
+    /// Routes the keyspaces of a reshape that is about to be published to their new ring.
+    pub(super) fn publish_relocation(&mut self, reshape: u64) {
+        let Some(reshape) = self.layout.reshapes.get(&reshape).filter(|reshape| !reshape.is_published) else {
+            return;
+        };
+        let Some(Relocation { keyspaces, to, database }) = reshape.relocation.clone() else { return };
+        let (before, map) = (reshape.targets[0].0, self.partition_map());
+        let from = keyspaces.iter().map(|keyspace| (*keyspace, map.ring_of(*keyspace))).collect();
+
+        let colocation = &mut self.layout.colocation;
+        colocation.past.push(PastRelocation { before, from });
+        colocation.groups.extend(database.map(|database| (to, database)));
+        colocation.members.retain(|keyspace, _| !keyspaces.contains(keyspace));
+        if to.is_group() {
+            colocation.members.extend(keyspaces.into_iter().map(|keyspace| (keyspace, to)));
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The two placements of a new cluster, for tests whose results must not depend on it.
+
+/// Set to `colocated` or `spread`, it overrides the placement that such a test chooses.
+const FORCED: &str = "TRANDB_TEST_PLACEMENT";
+
+/// Where SQL tables and leaders are.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Placement {
+    /// The default: a database has one partition, and one node leads.
+    Colocated,
+    /// Tables and leaders are spread over four partitions, so most commits take two phases.
+    Spread,
+}
+
+impl Placement {
+    /// The arguments for the nodes.
+    pub(crate) fn flags(self) -> &'static [&'static str] {
+        let placement = match std::env::var(FORCED).as_deref() {
+            Err(_) | Ok("") => self,
+            Ok("colocated") => Self::Colocated,
+            Ok("spread") => Self::Spread,
+            Ok(other) => panic!("{FORCED} is {other:?}, it can be colocated or spread"),
+        };
+        match placement {
+            Self::Colocated => &[],
+            Self::Spread => &["--partitions", "4"],
+        }
+    }
+}
