@@ -126,6 +126,11 @@ impl HeldLocks {
         self.held.remove(&txn).unwrap_or_default().into_keys().collect()
     }
 
+    /// Whether no transaction holds a lock or has asked for one.
+    pub fn is_empty(&self) -> bool {
+        self.held.is_empty()
+    }
+
     /// Each transaction with each partition that it has asked.
     pub fn leases(&self) -> Vec<(TxnId, PartitionId)> {
         self.held.iter().flat_map(|(&txn, all)| all.keys().map(move |&partition| (txn, partition))).collect()

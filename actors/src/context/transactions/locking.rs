@@ -105,9 +105,12 @@ pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, 
 /// This node's locks in a partition. Those in its predecessors count once this node's map has the partition.
 pub(crate) async fn own_claims(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<Claim> {
     let mut routes = context.routes.subscribe();
-    let is_known = routes.wait_for(|routes| routes.table.map().contains(partition));
-    // After the timeout they are lost, like those of a node that does not answer.
-    let _ = tokio::time::timeout(GATHER_MAX / 2, is_known).await;
+    // A node that has just restarted has no map yet, and no locks that would be worth the wait.
+    if !context.transactions.locking().held.is_empty() {
+        let is_known = routes.wait_for(|routes| routes.table.map().contains(partition));
+        // After the timeout they are lost, like those of a node that does not answer.
+        let _ = tokio::time::timeout(GATHER_MAX / 2, is_known).await;
+    }
     let table = routes.borrow().table.clone();
     let mut locking = context.transactions.locking();
     locking.held.follow(table.map());
