@@ -3,6 +3,9 @@
 use futures_util::future::BoxFuture;
 use trandb_cluster::Timestamp;
 
+/// How long a node uses its copy of the catalog, from the start of the request that verified it. Earlier releases rely on this value.
+pub const COPY_AGE_MS_MAX: u64 = 500;
+
 /// A commit must be decided within this time after its catalog was current. A schema change waits as long for a node that does not answer.
 pub const CATALOG_LEASE_MS: u64 = 1500;
 

@@ -12,7 +12,7 @@ mod startup;
 mod trace;
 mod traits;
 
-pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
+pub use catalog_lease::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX, CatalogLease};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
 pub use sql_catalog::{

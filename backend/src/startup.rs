@@ -311,8 +311,8 @@ impl CatalogLeases for Startup {
         Box::new(())
     }
 
-    fn catalog_epoch(&self) -> u64 {
-        0
+    fn catalog_epoch(&self) -> (u64, u64) {
+        (0, 0)
     }
 
     fn expire_catalogs(&self, _is_pending: bool) -> BoxFuture<'static, ()> {

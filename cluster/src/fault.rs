@@ -96,6 +96,8 @@ pub enum Planted {
     WallClockElapsed,
     /// An SQL schema change does not look for conflicts with those that commit before it.
     SchemaConflictsIgnored,
+    /// A renewal of a node's SQL catalog that is in flight overwrites an invalidation.
+    RenewalOverwritesInvalidation,
     /// An entry is applied without loading its evicted keys, which then count as absent.
     ApplyWithoutLoad,
     /// A merge discards tombstones, and keeps the versions that they hide.
@@ -188,6 +190,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("drop-ignores-intents", Planted::DropIgnoresIntents),
     ("wall-clock-elapsed", Planted::WallClockElapsed),
     ("schema-conflicts-ignored", Planted::SchemaConflictsIgnored),
+    ("renewal-overwrites-invalidation", Planted::RenewalOverwritesInvalidation),
     ("apply-without-load", Planted::ApplyWithoutLoad),
     ("merge-drops-tombstones", Planted::MergeDropsTombstones),
     ("feed-ignores-intents", Planted::FeedIgnoresIntents),

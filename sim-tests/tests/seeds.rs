@@ -355,6 +355,17 @@ fn a_resolution_above_the_applied_timestamp_is_found() {
     assert!(code == Some(1) && report.contains("a stale read of"), "{report}");
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn a_catalog_renewal_that_overwrites_an_invalidation_is_found() {
+    let flags = ["--scenario", "late_catalog_renewal", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "renewal-overwrites-invalidation"]].concat());
+    assert!(code == Some(1) && report.contains("a stale catalog was used"), "{report}");
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

@@ -16,6 +16,7 @@ pub(crate) mod recorded_scripts;
 mod resource_limits;
 pub(crate) mod row_locks;
 mod schema_changes;
+mod sequences;
 mod snapshots;
 pub(crate) mod statements;
 pub(crate) mod states;

@@ -394,7 +394,7 @@ fn no_node_keeps_values_from_before_a_sequence_was_set() {
         ("TRUNCATE numbered RESTART IDENTITY", "1"),
     ] {
         // Enough for its node to hold a block.
-        run(&mut b, "INSERT INTO numbered SELECT FROM generate_series(1, 12)");
+        run(&mut b, "SELECT nextval('numbered_k_seq') FROM generate_series(1, 12)");
         run(&mut a, change);
         assert_eq!(ask(&mut b, "INSERT INTO numbered DEFAULT VALUES RETURNING k"), next, "{change}");
     }

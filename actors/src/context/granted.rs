@@ -4,8 +4,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use trandb_cluster::Timestamp;
 
-/// How old it may be.
-const AGE_MS_MAX: u64 = 100;
+/// How old it may be to start a catalog lease, which it shortens by its age. An idle node's renewals use each one twice.
+const AGE_MS_MAX: u64 = 300;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -21,6 +21,16 @@ impl Granted {
         // Should two come at once, either is right, with either time.
         self.timestamp.fetch_max(timestamp.0, Ordering::Relaxed);
         self.at_ms.store(now_ms, Ordering::Relaxed);
+    }
+
+    /// Records a timestamp that is known to have been issued, however long ago.
+    pub(crate) fn note_past(&self, timestamp: Timestamp) {
+        self.timestamp.fetch_max(timestamp.0, Ordering::Relaxed);
+    }
+
+    /// Whether the oracle is known to have passed a timestamp. That never ends, because timestamps only grow.
+    pub(crate) fn is_past(&self, timestamp: Timestamp) -> bool {
+        timestamp.0 <= self.timestamp.load(Ordering::Relaxed)
     }
 
     /// The newest, if one came lately.
@@ -42,8 +52,17 @@ mod tests {
         granted.note(Timestamp(7), 1000);
         granted.note(Timestamp(5), 1000);
         assert_eq!(
-            [1000, 1100, 1101].map(|now| granted.recent(now)),
+            [1000, 1300, 1301].map(|now| granted.recent(now)),
             [Some(Timestamp(7)), Some(Timestamp(7)), None]
         );
+    }
+
+    #[test]
+    fn a_past_timestamp_stays_past_but_is_not_recent() {
+        let granted = Granted::default();
+        granted.note(Timestamp(7), 1000);
+        granted.note_past(Timestamp(9));
+        assert_eq!([7, 9, 10].map(|at| granted.is_past(Timestamp(at))), [true, true, false]);
+        assert_eq!(granted.recent(5000), None);
     }
 }

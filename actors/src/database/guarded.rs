@@ -99,6 +99,28 @@ impl Database {
             .collect()
     }
 
+    /// [`Self::get_here`], if the caller may read the key.
+    pub(super) fn get_now_allowed(
+        &self,
+        get: &KeyOp,
+        context: &RequestContext,
+    ) -> Option<Option<trandb_cluster::wire::Versioned>> {
+        let rules = self.current_rules().ok()?;
+        if rules.are_silent() {
+            self.allow_op(&rules, None, get).ok()?;
+            return self.get_here(get, context);
+        }
+        let (user, asked) = (self.user(&rules, context), Asked::of(get));
+        self.allow_op(&rules, user, get).ok()?;
+        let found = self.get_here(get, context)?;
+        self.pay(&rules, user, from_ref(&asked)).ok()?;
+        if let Some(found) = &found {
+            self.pay_for_answer(&rules, user, asked.keyspace, found.value.len());
+        }
+        self.note_asked(&rules, context, &asked, None);
+        Some(found)
+    }
+
     /// Reads a page of a range, if whoever asks may.
     pub(super) async fn scan_allowed(
         &self,

@@ -1,22 +1,42 @@
 //! Reads by this node's own replica, without a message to anybody: of the past by any replica that has it, and of any time
 //! by a leader that holds a lease.
 
-use crate::database::{Call, Database, RequestContext};
+use crate::database::{Call, Database, RequestContext, restore};
 use crate::mailboxes::{Answer, Asker, PartitionMessage};
 use crate::partition::step;
-use std::sync::Arc;
+use std::slice::from_ref;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::replica::Replica;
-use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext};
+use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext, Versioned};
 use trandb_cluster::{Error, PartitionId, Timestamp};
 use trandb_runtime::rpc::Reply;
 
 impl Database {
+    /// The result of one get, if this node can answer it at once and without the oracle.
+    pub(super) fn get_here(&self, get: &KeyOp, context: &RequestContext) -> Option<Option<Versioned>> {
+        let KeyOp::Get { key, at } = get else { return None };
+        if let Some(at) = *at {
+            self.check_readable(key.keyspace(), at).ok().filter(|()| self.is_known_past(at))?;
+        }
+        let mut result =
+            self.keys_here(self.partition_of(key)?, from_ref(get), context.trace.as_ref())?.pop()?;
+        restore(key.keyspace(), &mut result);
+        match result {
+            // Only the oracle knows whether the latest value has expired.
+            Ok(KeyResult::Value(found))
+                if at.is_some() || found.as_ref().is_none_or(|found| found.ends.is_none()) =>
+            {
+                Some(found)
+            }
+            _ => None,
+        }
+    }
+
     /// Results of reads that this node can answer at once.
     pub(crate) fn keys_here(
         &self,
         partition: PartitionId,
-        ops: &Arc<Vec<KeyOp>>,
+        ops: &[KeyOp],
         trace: Option<&TraceContext>,
     ) -> Option<Vec<Result<KeyResult, Error>>> {
         let context = self.context();

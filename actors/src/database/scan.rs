@@ -82,9 +82,9 @@ impl Database {
         Some(page)
     }
 
-    /// Only one node issues timestamps. The others go by the last one that they received.
-    fn is_known_past(&self, at: Timestamp) -> bool {
-        self.context.granted.recent(self.context.uptime_ms()) >= Some(at)
+    /// Whether a snapshot is in the past, as far as this node knows without asking the oracle.
+    pub(super) fn is_known_past(&self, at: Timestamp) -> bool {
+        self.context.granted.is_past(at)
     }
 
     fn check_direction(&self, range: &Range) -> Result<(), Error> {
@@ -125,6 +125,7 @@ impl Database {
             keys_only,
             is_reverse: range.is_reverse,
         };
+        self.context.granted.note_past(scan.at);
         let (page, at) = self.scan_led(partition, &scan, context.trace.as_ref())?;
         self.context.gauges.scanned(1);
         merge(vec![page], limit, at, range.is_reverse).ok()
@@ -209,7 +210,7 @@ impl Database {
             _ => None,
         });
         let Some(latest) = latest.max() else { return Ok(()) };
-        let now = self.timestamp(context).await?;
+        let now = if self.is_known_past(latest) { latest } else { self.timestamp(context).await? };
         if latest > now {
             return Err(Error::invalid(format!("{latest} is in the future, the current timestamp is {now}")));
         }

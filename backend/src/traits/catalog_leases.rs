@@ -2,15 +2,20 @@
 
 use crate::catalog_lease::CatalogLease;
 use futures_util::future::BoxFuture;
-use trandb_cluster::TxnId;
+use trandb_cluster::{Timestamp, TxnId};
 
 /// Orders SQL commits and schema changes across nodes.
 pub trait CatalogLeases {
     /// An SQL commit begins. It runs until the answer is dropped.
     fn begin_commit(&self) -> Box<dyn Send>;
 
-    /// A number that grows whenever this node's copy of SQL's catalog expires.
-    fn catalog_epoch(&self) -> u64;
+    /// How often this node's copy of SQL's catalog has been invalidated, and the node's uptime in milliseconds.
+    fn catalog_epoch(&self) -> (u64, u64);
+
+    /// The last timestamp that this node received, if it is recent enough to start a catalog lease.
+    fn lease_timestamp(&self) -> Option<Timestamp> {
+        None
+    }
 
     /// Expires the catalog copies of all nodes. If a change `is_pending`, they trust no copy until the next call.
     fn expire_catalogs(&self, is_pending: bool) -> BoxFuture<'static, ()>;

@@ -4,8 +4,8 @@ use crate::request::RequestContext;
 use futures_util::future::BoxFuture;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::wire::{KeyOp, KeyResult, PackedPage, Page, ScanRequest};
-use trandb_cluster::{Error, KeyspaceId, TxnId};
+use trandb_cluster::wire::{KeyOp, KeyResult, PackedPage, Page, ScanRequest, Versioned};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
 
 /// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq)]
@@ -23,6 +23,19 @@ pub trait KeyValue {
 
     /// Executes operations in any order, and returns the results in the order of `ops`.
     fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>>;
+
+    /// Reads one key, if this node can do that at once. Otherwise [`Self::execute`] waits or reports the error.
+    fn get_now(
+        &self,
+        _key: EncodedKey,
+        _at: Option<Timestamp>,
+        _context: RequestContext,
+    ) -> Option<Option<Versioned>> {
+        None
+    }
+
+    /// Records a snapshot at which another node has read, so that reads at it need not ask the oracle whether it is in the past.
+    fn note_past(&self, _at: Timestamp) {}
 
     /// Reads a page of a range.
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>>;

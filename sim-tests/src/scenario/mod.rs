@@ -15,6 +15,7 @@ mod followers_crash;
 mod followers_restart_in_lease;
 mod gather;
 mod hot_rows;
+mod late_catalog_renewal;
 mod leader_disk_full;
 mod leadership_transfer;
 mod load;
@@ -97,6 +98,7 @@ pub const SCENARIOS: &[Scenario] = &[
     wrong_clock::SCENARIO,
     broken_link::SCENARIO,
     slow_links::SCENARIO,
+    late_catalog_renewal::SCENARIO,
     failover::SCENARIO,
     standby::SCENARIO,
     switchover::SCENARIO,

@@ -105,7 +105,9 @@ impl Schema<'_> {
         for (_, source) in new {
             values.push(match source {
                 Source::Expr(expr) => self.compute(expr, row, environment).await?,
-                Source::Sequence(sequence) => Value::Int(self.sequences.next(sequence, self.database).await?),
+                Source::Sequence(sequence) => {
+                    Value::Int(self.sequences.next(sequence, 1, self.database).await?)
+                }
             });
         }
         for ((place, _), value) in new.iter().zip(values) {

@@ -130,6 +130,8 @@ impl Schema<'_> {
 
     /// Stores a sequence that continues from where `before` stands.
     async fn change_sequence(&mut self, before: &Sequence, mut sequence: Sequence) -> Result<()> {
+        // Values that this node holds must not count against new bounds.
+        self.sequences.release(before, self.database).await?;
         let position = self.sequences.position(before, self.database).await?;
         check_range(&sequence, position.last_value)?;
 

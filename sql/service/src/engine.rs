@@ -59,6 +59,7 @@ impl SqlEngine {
 
     /// The database for a client's session.
     pub(crate) fn shared(&self, user: User) -> Arc<Shared> {
+        self.0.sessions.note_use();
         let create = || self.new_shared(user);
         // A user may have been dropped and created again, so only the anonymous state is cached.
         if user.signed.is_some() { create() } else { self.0.anonymous.get_or_init(create).clone() }

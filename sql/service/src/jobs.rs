@@ -3,6 +3,7 @@
 use crate::engine::SqlEngine;
 use crate::kv::roles::background_user;
 use crate::kv::watch::Limits;
+use crate::renewal;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use metrics::{Gauge, counter, gauge, histogram};
@@ -62,6 +63,8 @@ struct Scheduler {
     engine: SqlEngine,
     schedule: Arc<Mutex<Schedule>>,
     poll: Option<Task>,
+    /// Keeps the node's copy of the catalog current.
+    renewal: Task,
     running: BTreeMap<Bytes, Task>,
 }
 
@@ -76,7 +79,8 @@ impl Actor for SqlJobsActor {
         engine: SqlEngine,
     ) -> Result<Scheduler, ActorProcessingErr> {
         me.send_interval(TICK, || SqlJobsMessage::Tick);
-        Ok(Scheduler { engine, schedule: Arc::default(), poll: None, running: BTreeMap::new() })
+        let renewal = Task(tokio::spawn(renewal::run(engine.clone())));
+        Ok(Scheduler { engine, renewal, schedule: Arc::default(), poll: None, running: BTreeMap::new() })
     }
 
     async fn handle(
@@ -85,6 +89,9 @@ impl Actor for SqlJobsActor {
         message: SqlJobsMessage,
         scheduler: &mut Scheduler,
     ) -> Result<(), ActorProcessingErr> {
+        if scheduler.renewal.0.is_finished() {
+            return Err("the renewal of the SQL catalog has panicked".into());
+        }
         scheduler.running.retain(|_, task| !task.0.is_finished());
         match (message, scheduler.identity()) {
             (_, None) => {}

@@ -10,6 +10,7 @@ mod job_list;
 mod jobs;
 mod kv;
 mod options;
+mod renewal;
 mod service;
 pub mod session;
 

@@ -42,7 +42,7 @@ impl Session {
         match &self.open {
             Some(open) if open.has_new_catalog => open.catalog.clone(),
             _ => {
-                let committed = self.shared.copy().0.clone();
+                let committed = self.shared.copy().catalog.clone();
                 self.temporary.with(self.shared.of_database(committed, self.database.as_ref()))
             }
         }

@@ -13,6 +13,7 @@ mod authorize;
 mod begin;
 mod building;
 mod catalog_changes;
+mod catalog_copy;
 mod channels;
 mod constraints;
 mod continuous;

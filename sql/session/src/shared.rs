@@ -1,23 +1,12 @@
 //! What sessions of a node share.
 
+use super::catalog_copy::CatalogCopy;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::statistics::{Builds, Statements};
-use trandb_sql_catalog::store::{Begin, Once};
 use trandb_sql_exec::kv::Database;
-use trandb_sql_exec::kv::catalog::{load, read_version};
 use trandb_sql_exec::sequences::Sequences;
-use trandb_sql_types::error::Result;
-
-/// When a copy of the catalog was last found to be current.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Verified {
-    /// The copy may be used during this `CatalogInvalidation::catalog_epoch`.
-    epoch: u64,
-    /// The cluster's timestamp.
-    at: u64,
-}
 
 /// What all sessions of a node share.
 #[derive(Default)]
@@ -59,62 +48,6 @@ impl Shared {
 
     pub(super) fn copy(&self) -> MutexGuard<'_, CatalogCopy> {
         self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// All objects; with `now`, as of this moment.
-    ///
-    /// # Errors
-    /// Those of the database.
-    pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
-        Ok(self.verified_catalog(now).await?.0)
-    }
-
-    /// The same, with a timestamp of the cluster at which it was current.
-    pub(super) async fn verified_catalog(&self, now: bool) -> Result<(Arc<Catalog>, u64)> {
-        let epoch = self.database.catalog_epoch();
-        let CatalogCopy(known, verified) = self.copy().clone();
-        if let Some(verified) = verified.filter(|verified| !now && verified.epoch == epoch) {
-            return Ok((known, verified.at));
-        }
-
-        let mut store = self
-            .database
-            .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
-            .await?;
-        let found = match read_version(&mut *store).await {
-            Ok(version) if version == known.version => Ok(known),
-            Ok(_) => load(&mut *store, &known).await.map(Arc::new),
-            Err(error) => Err(error),
-        };
-        let at = store.read_at();
-        store.abort().await;
-        let found = found?;
-
-        let mut copy = self.copy();
-        // Somebody else may have brought a newer one meanwhile.
-        if found.version >= copy.0.version {
-            *copy = CatalogCopy(found.clone(), Some(Verified { epoch, at }));
-        }
-        Ok((found, at))
-    }
-
-    /// A session of this node has changed the catalog. Another node may have changed it since, so the next use checks the version.
-    pub fn changed(&self, catalog: Arc<Catalog>) {
-        let catalog = if catalog.database.is_some() { Arc::new(catalog.of_database(None)) } else { catalog };
-        let mut copy = self.copy();
-        if catalog.version > copy.0.version {
-            *copy = CatalogCopy(catalog, None);
-        }
-    }
-}
-
-/// The node's copy of the catalog, and when it was last known to be current.
-#[derive(Debug, Clone)]
-pub(super) struct CatalogCopy(pub(super) Arc<Catalog>, Option<Verified>);
-
-impl Default for CatalogCopy {
-    fn default() -> Self {
-        Self(Arc::new(trandb_sql_exec::system::empty_catalog()), None)
     }
 }
 

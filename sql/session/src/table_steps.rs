@@ -99,7 +99,7 @@ impl Session {
     /// `40001` if the lock on the version was lost.
     pub(super) async fn catalog_before_bump(&self, store: &mut dyn KvTransaction) -> Result<Arc<Catalog>> {
         let version = bump_version(store).await? - 1;
-        let mut catalog = self.shared.copy().0.clone();
+        let mut catalog = self.shared.copy().catalog.clone();
         if catalog.version != version {
             catalog = self.shared.catalog(true).await?;
         }

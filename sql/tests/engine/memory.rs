@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use trandb_sql::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, KvTransaction, Resources,
-    Runtime, Scratch, Transactions, VersionGates,
+    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
+    KvTransaction, Resources, Runtime, Scratch, Transactions, VersionGates,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
@@ -432,11 +432,25 @@ impl Counters for Memory {
         self.state().numbers.insert(key, to);
         ready(Ok(()))
     }
+
+    fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>> {
+        let numbers = &mut self.state().numbers;
+        let [counter, guard] = [&add.key, &add.guard.0].map(|key| numbers.get(key).copied().unwrap_or(0));
+        let sum = add.sum(counter, guard);
+        numbers.extend(sum.map(|sum| (add.key, sum)));
+        Box::pin(std::future::ready(sum))
+    }
 }
 
 impl CatalogInvalidation for Memory {
-    fn catalog_epoch(&self) -> u64 {
-        self.now().unsigned_abs() / 500_000
+    fn catalog_epoch(&self) -> CatalogEpoch {
+        let at_ms = self.now().unsigned_abs() / 1000;
+        // Each call invalidates the copies, since nodes of a test do not reach each other.
+        CatalogEpoch { invalidations: at_ms, at_ms, until_ms: at_ms + 500 }
+    }
+
+    fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>> {
+        ready(Ok(self.state().version))
     }
 
     fn announce_change(&self) -> BoxFuture<'static, ()> {

@@ -7,9 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_backend::CatalogLease;
 use trandb_cluster::{Timestamp, TxnId};
 
-/// How long a node uses its copy of the catalog without checking the version. Earlier releases rely on this value.
-pub(crate) const COPY_AGE_MS_MAX: u64 = 500;
-
 /// How long an announced schema change makes a node check the version on every use, if the node hears no more of it.
 const ANNOUNCED_MS_MAX: u64 = 10_000;
 
@@ -34,12 +31,12 @@ impl Commits {
         self.all().iter().map(|&began_ms| now_ms.saturating_sub(began_ms)).max()
     }
 
-    /// A number that grows whenever the copy of the catalog expires.
-    pub(crate) fn catalog_epoch(&self, now_ms: u64) -> u64 {
+    /// A number that grows whenever the copy of the catalog is invalidated.
+    pub(crate) fn invalidations(&self, now_ms: u64) -> u64 {
         if now_ms < self.announced_until_ms.load(Ordering::SeqCst) {
             self.expirations.fetch_add(1, Ordering::SeqCst);
         }
-        self.expirations.load(Ordering::SeqCst) + now_ms / COPY_AGE_MS_MAX
+        self.expirations.load(Ordering::SeqCst)
     }
 
     /// Expires the copy of the catalog. If a change `is_pending`, later copies expire at once too, until the next call.

@@ -6,7 +6,7 @@ mod idle;
 mod locking;
 mod snapshots;
 
-pub(crate) use commits::{COPY_AGE_MS_MAX, RunningCommit};
+pub(crate) use commits::RunningCommit;
 pub(crate) use exits::watch_exits;
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
 pub(crate) use locking::{find_deadlocks, gather_locks, own_claims};

@@ -4,7 +4,7 @@ use crate::context::RunningCommit;
 use crate::database::Database;
 use futures_util::future::BoxFuture;
 use trandb_backend::{CatalogLease, CatalogLeases};
-use trandb_cluster::TxnId;
+use trandb_cluster::{Timestamp, TxnId};
 
 impl CatalogLeases for Database {
     /// Needs no right: it only counts, and the commit itself is checked.
@@ -12,8 +12,15 @@ impl CatalogLeases for Database {
         Box::new(RunningCommit::new(self.context.clone()))
     }
 
-    fn catalog_epoch(&self) -> u64 {
-        self.context.transactions.sql_commits.catalog_epoch(self.context.uptime_ms())
+    fn catalog_epoch(&self) -> (u64, u64) {
+        let now_ms = self.context.uptime_ms();
+        (self.context.transactions.sql_commits.invalidations(now_ms), now_ms)
+    }
+
+    fn lease_timestamp(&self) -> Option<Timestamp> {
+        // A single node's commits have no lease. If a node joins, one from this timestamp has expired, and is renewed.
+        let recent = self.context.granted.recent(self.context.uptime_ms());
+        recent.or_else(|| (!self.has_other_nodes()).then_some(Timestamp::ZERO))
     }
 
     /// Needs no right: it only makes nodes read the catalog again.

@@ -5,8 +5,8 @@ use futures_util::future::BoxFuture;
 use trandb_backend::{KeyValue, OpReply, RequestContext};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::wire::{KeyOp, PackedPage, Page, ScanRequest};
-use trandb_cluster::{Error, KeyspaceId, TxnId};
+use trandb_cluster::wire::{KeyOp, PackedPage, Page, ScanRequest, Versioned};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
 
 impl KeyValue for Database {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
@@ -17,6 +17,20 @@ impl KeyValue for Database {
     fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>> {
         let database = self.clone();
         Box::pin(async move { database.execute_allowed(ops, &context).await })
+    }
+
+    fn get_now(
+        &self,
+        key: EncodedKey,
+        at: Option<Timestamp>,
+        context: RequestContext,
+    ) -> Option<Option<Versioned>> {
+        self.get_now_allowed(&KeyOp::Get { key, at }, &context)
+    }
+
+    /// Needs no right: it comes from another node, never from a client.
+    fn note_past(&self, at: Timestamp) {
+        self.context.granted.note_past(at);
     }
 
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>> {

@@ -11,14 +11,13 @@
 //! **Caveat:** below cluster version 2, nodes may not understand the message and may commit without a lease. A schema change then waits for
 //! every copy to expire, and gives a silent node as long as a commit is pursued.
 
-use crate::context::COPY_AGE_MS_MAX;
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
 use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
-use trandb_backend::CATALOG_LEASE_MS;
+use trandb_backend::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX};
 use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::version::ClusterVersion;

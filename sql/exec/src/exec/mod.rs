@@ -104,6 +104,8 @@ pub struct Exec<'a> {
     /// If it fetches from a cursor: the forwarding records as of when that found its rows. It skips the rows that its transaction has
     /// changed since.
     cursor_records: Option<Arc<dml::Slots>>,
+    /// While an `INSERT` computes the defaults of a row: the rows of its batch that still need theirs.
+    defaults_left: usize,
     memory: usize,
     /// Rows since others last had their turn.
     worked: usize,
@@ -151,6 +153,7 @@ impl<'a> Exec<'a> {
             memory_max,
             written: None,
             cursor_records: None,
+            defaults_left: 0,
             memory: 0,
             worked: 0,
             turn: Allowance::of(TURN),

@@ -210,7 +210,7 @@ impl Exec<'_> {
         self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
         match function {
             SequenceFunction::Next | SequenceFunction::Default => {
-                let number = self.sequences.next(&sequence, &*self.database).await?;
+                let number = self.sequences.next(&sequence, self.defaults_left, &*self.database).await?;
                 self.given().gave(id, number);
                 Ok(Value::Int(number))
             }

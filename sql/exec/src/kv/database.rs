@@ -1,6 +1,6 @@
 //! The services of the cluster that SQL needs, with one trait for each concern.
 
-use super::{Fault, KvTransaction};
+use super::{CatalogEpoch, Fault, KvTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -103,12 +103,50 @@ pub trait Counters: Send + Sync {
     fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
         Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
     }
+    /// Whether `setval` on every node changes the guard first, as [`Self::add_guarded`] requires.
+    fn can_add_guarded(&self) -> bool {
+        true
+    }
+    /// Starts an addition in the background. The future returns the sum, or None if the addition was refused or its outcome is unknown.
+    fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>>;
+}
+
+/// An addition to a counter that cannot take effect once its guard has been changed and the counter then set.
+#[derive(Debug)]
+pub struct GuardedAdd {
+    pub key: Bytes,
+    pub by: i64,
+    /// The value that the counter must have, if any.
+    pub from: Option<i64>,
+    /// Another counter, and the value that it must have.
+    pub guard: (Bytes, i64),
+}
+
+impl GuardedAdd {
+    /// The new value of the counter, if these values permit the addition.
+    pub fn sum(&self, counter: i64, guard: i64) -> Option<i64> {
+        counter
+            .checked_add(self.by)
+            .filter(|_| guard == self.guard.1 && self.from.is_none_or(|from| from == counter))
+    }
+}
+
+/// Decodes a stored counter.
+///
+/// # Errors
+/// `XX001` if it is not a number.
+pub fn counter_value(stored: Option<&[u8]>) -> Result<i64> {
+    let Some(stored) = stored else { return Ok(0) };
+    let number = std::str::from_utf8(stored).ok().and_then(|text| text.parse().ok());
+    number.ok_or_else(|| SqlError::new(state::DATA_CORRUPTED, "a counter of the catalog is not a number"))
 }
 
 /// Keeps the nodes' cached catalogs consistent with schema changes.
 pub trait CatalogInvalidation: Send + Sync {
-    /// Changes when the node's copies of the catalog and of sequence values expire: twice a second, and with [`Self::wait_for_nodes`].
-    fn catalog_epoch(&self) -> u64;
+    /// The current epoch. The node's copies expire after half a second, and with [`Self::wait_for_nodes`].
+    fn catalog_epoch(&self) -> CatalogEpoch;
+    /// A timestamp that the cluster issued a moment ago, for the lease of commits. It is no snapshot: acknowledged writes can be newer.
+    fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>>;
     /// Makes the reachable nodes check the catalog's version on every use, until [`Self::wait_for_nodes`] or for a short time.
     fn announce_change(&self) -> BoxFuture<'static, ()>;
     /// Expires the catalog copies of all nodes.

@@ -23,6 +23,8 @@ pub enum Fault {
     JobsRunUnclaimed,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
+    /// A renewal of the catalog copy that is in flight overwrites an invalidation.
+    RenewalOverwritesInvalidation,
 }
 
 impl Fault {

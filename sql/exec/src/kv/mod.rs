@@ -2,14 +2,17 @@
 
 pub mod catalog;
 mod database;
+mod epoch;
 mod fault;
 pub mod jobs;
 pub mod rows;
 mod transaction;
 
 pub use database::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Keyspaces, Resources, Runtime,
-    Scratch, TableKeyspaces, Transactions, VersionGates, Waits, repeat_if_unknown,
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, GuardedAdd, Keyspaces,
+    Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, counter_value,
+    repeat_if_unknown,
 };
+pub use epoch::CatalogEpoch;
 pub use fault::Fault;
 pub use transaction::{KvTransaction, scan_each};

@@ -9,7 +9,7 @@
 //! **Caveat:** a session does not notice that another one took its expired lock and has released it again.
 
 use super::advisory_keys::{Numbers, Scope};
-use crate::kv::{Database, KvTransaction};
+use crate::kv::{CatalogEpoch, Database, KvTransaction};
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
@@ -80,8 +80,8 @@ fn lowered(numbers: &[i64], scope: Scope, to: Option<AdvisoryMode>) -> Lowered {
 struct State {
     holder: Option<Box<dyn KvTransaction>>,
     held: BTreeMap<Numbers, Held>,
-    /// The `CatalogInvalidation::catalog_epoch` in which all locks were last known to be held.
-    verified: u64,
+    /// The epoch in which all locks were last known to be held.
+    verified: CatalogEpoch,
     /// The open transaction has lost one of its locks.
     has_lost_transaction_lock: bool,
 }
@@ -312,7 +312,7 @@ impl Locks {
     /// Fails once if locks turn out to be lost.
     pub async fn verify(&self, database: &dyn Database) -> Result<()> {
         let (epoch, mut all) = (database.catalog_epoch(), self.state.lock().await);
-        if all.verified != epoch {
+        if !all.verified.covers(epoch) {
             all.verify().await?;
             all.verified = epoch;
         }

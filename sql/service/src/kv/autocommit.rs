@@ -5,11 +5,12 @@ use super::transaction::{page_of, reverse_page_of, scan_of};
 use super::{batch_scan, pushdown};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
-use trandb_cluster::{EncodedKey, Error, Timestamp};
+use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest, Versioned};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
 use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
@@ -57,6 +58,41 @@ impl Autocommit {
     }
 }
 
+/// Reads one key at a timestamp, or its latest version.
+pub(super) async fn read_key(
+    source: &Source,
+    keyspace: &str,
+    key: &Bytes,
+    at: Option<Timestamp>,
+) -> Result<Option<Versioned>> {
+    let keyspace = source.backend.keyspace(Some(keyspace)).map_err(translated)?;
+    match source.backend.get_now(EncodedKey::from_parts(keyspace, key), at, source.user.context(REQUEST_MAX))
+    {
+        Some(found) => Ok(found),
+        None => Ok(Box::pin(read_keys(source, keyspace, from_ref(key), at)).await?.pop().flatten()),
+    }
+}
+
+async fn read_keys(
+    source: &Source,
+    keyspace: KeyspaceId,
+    keys: &[Bytes],
+    at: Option<Timestamp>,
+) -> Result<Vec<Option<Versioned>>> {
+    let get = |key: &Bytes| KeyOp::Get { key: EncodedKey::from_parts(keyspace, key), at };
+    let read = |context| {
+        let replies = source.backend.execute(keys.iter().map(get).collect(), context);
+        async move { replies.await.into_iter().map(|reply| reply.result).collect::<Result<Vec<_>, Error>>() }
+    };
+    let found = source.ask(REQUEST_MAX, read).await.map_err(translated)?.into_iter();
+    found
+        .map(|result| match result {
+            KeyResult::Value(found) => Ok(found),
+            other => Err(SqlError::internal(format!("unexpected response to a get: {other:?}"))),
+        })
+        .collect()
+}
+
 fn only_reads<T>() -> Result<T> {
     Err(SqlError::internal("a read-only query attempted an operation other than a read"))
 }
@@ -80,7 +116,13 @@ impl KvTransaction for Autocommit {
         key: Bytes,
         how: Reading,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move { Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten()) })
+        Box::pin(async move {
+            if how != Reading::Snapshot {
+                return only_reads();
+            }
+            let at = self.moment().await?;
+            Ok(read_key(&self.source, keyspace, &key, at).await?.map(|found| found.value))
+        })
     }
 
     fn get_all<'a>(
@@ -94,21 +136,12 @@ impl KvTransaction for Autocommit {
                 return only_reads();
             }
             let at = self.moment().await?;
-            let backend = &self.source.backend;
-            let keyspace = backend.keyspace(Some(keyspace)).map_err(translated)?;
-            let get = |key: Bytes| KeyOp::Get { key: EncodedKey::from_parts(keyspace, &key), at };
-            let ops: Vec<KeyOp> = keys.into_iter().map(get).collect();
-            let read = async |context| {
-                let replies = backend.execute(ops.clone(), context).await.into_iter();
-                replies.map(|reply| reply.result).collect::<Result<Vec<_>, _>>()
-            };
-            let found = self.source.ask(REQUEST_MAX, read).await.map_err(translated)?.into_iter();
-            found
-                .map(|result| match result {
-                    KeyResult::Value(found) => Ok(found.map(|found| found.value)),
-                    other => Err(SqlError::internal(format!("unexpected response to a get: {other:?}"))),
-                })
-                .collect()
+            if let [key] = &keys[..] {
+                return Ok(vec![read_key(&self.source, keyspace, key, at).await?.map(|found| found.value)]);
+            }
+            let keyspace = self.source.backend.keyspace(Some(keyspace)).map_err(translated)?;
+            let found = read_keys(&self.source, keyspace, &keys, at).await?;
+            Ok(found.into_iter().map(|found| found.map(|found| found.value)).collect())
         })
     }
 

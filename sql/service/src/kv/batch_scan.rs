@@ -144,6 +144,7 @@ pub(super) async fn serve(
     context: RequestContext,
 ) -> Result<Bytes, Error> {
     let Request { at, ranges } = wire::generic::decode(request)?;
+    backend.note_past(at);
     let range = |(keyspace, start, end, limit): (String, _, _, _)| Range {
         keyspace: keyspace.into(),
         start,

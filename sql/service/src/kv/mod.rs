@@ -2,6 +2,7 @@
 
 mod autocommit;
 mod batch_scan;
+mod counters;
 pub(crate) mod external;
 mod ingest;
 pub(crate) mod pushdown;

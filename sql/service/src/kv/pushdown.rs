@@ -135,6 +135,7 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     }
     let failed = |error: SqlError| Error::invalid(error.to_string());
     let Request { fragment, mut rest } = wire::generic::decode(request)?;
+    backend.note_past(rest.at);
     let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
     let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
     while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {

@@ -10,9 +10,10 @@ use futures_util::future::join_all;
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use trandb_backend::SessionRequest;
 use trandb_cluster::NodeId;
@@ -40,9 +41,23 @@ pub struct Sessions {
     counter: AtomicU32,
     /// The state that they share.
     pub(crate) of_node: Arc<OfNode>,
+    /// Wakes the renewal of the catalog copy.
+    pub(crate) opened: Notify,
+    was_opened: AtomicBool,
 }
 
 impl Sessions {
+    /// Records that a client's session begins.
+    pub(crate) fn note_use(&self) {
+        self.was_opened.store(true, Ordering::Relaxed);
+        self.opened.notify_one();
+    }
+
+    /// Whether a session is open, or has been since the last call.
+    pub(crate) fn take_use(&self) -> bool {
+        self.was_opened.swap(false, Ordering::Relaxed) || !lock(&self.entries).is_empty()
+    }
+
     /// Passes a request from this node or another one to the sessions concerned. A session that ends meanwhile is left out.
     pub(crate) async fn serve(&self, request: SessionRequest) -> Vec<Activity> {
         let (actors, signal): (Vec<_>, _) = match request {

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{Backend, RequestContext};
+use trandb_backend::{Backend, COPY_AGE_MS_MAX, RequestContext};
 use trandb_cluster::access::{READ_ONLY, SignedIn};
-use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::colocation::TableHome;
+use trandb_cluster::change::Change;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
@@ -26,13 +26,12 @@ use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Fault, Keyspaces, KvTransaction,
+    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Keyspaces, KvTransaction,
     Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, repeat_if_unknown,
 };
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, Notification, Once, Placement, Put, ReadAt, Reading, Signal, Snapshot,
-    TransactionSize,
+    Activity, Begin, CATALOG, Notification, Placement, Put, ReadAt, Signal, Snapshot, TransactionSize,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -174,7 +173,12 @@ impl Source {
     }
 
     /// Does one operation on a key of the catalog's keyspace.
-    async fn write(&self, key: Bytes, value: Option<Bytes>, change: Option<Change>) -> Result<i64> {
+    pub(super) async fn write(
+        &self,
+        key: Bytes,
+        value: Option<Bytes>,
+        change: Option<Change>,
+    ) -> Result<i64> {
         self.catalog().await?;
         let write = Write { change, ..self.one(CATALOG, key, value, Condition::Any)? };
         match self.write_autocommit(write).await? {
@@ -283,32 +287,19 @@ impl Keyspaces for Source {
     }
 }
 
-impl Counters for Source {
-    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
-        let source = self.clone();
-        Box::pin(async move { source.write(key, None, Some(Change::Increment(Increment { by }))).await })
-    }
-
-    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>> {
-        let source = self.clone();
-        Box::pin(async move { source.write(key, Some(to.to_string().into()), None).await.map(drop) })
-    }
-
-    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
-        let mut store = Autocommit::new(self.clone(), Once::Key, None);
-        Box::pin(async move {
-            let Some(value) = store.get(&CATALOG.into(), key, Reading::Snapshot).await? else { return Ok(0) };
-            let number = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
-            number.ok_or_else(|| {
-                SqlError::new(state::DATA_CORRUPTED, "a counter of the catalog is not a number")
-            })
-        })
-    }
-}
-
 impl CatalogInvalidation for Source {
-    fn catalog_epoch(&self) -> u64 {
-        self.backend.catalog_epoch()
+    fn catalog_epoch(&self) -> CatalogEpoch {
+        let (invalidations, at_ms) = self.backend.catalog_epoch();
+        CatalogEpoch { invalidations, at_ms, until_ms: at_ms + COPY_AGE_MS_MAX }
+    }
+
+    fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            match self.backend.lease_timestamp() {
+                Some(at) => Ok(at.0),
+                None => Ok(self.fresh_timestamp().await?.0),
+            }
+        })
     }
 
     fn announce_change(&self) -> BoxFuture<'static, ()> {
@@ -465,6 +456,7 @@ impl Runtime for Source {
             Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
             Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
             Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
+            Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
         })
     }
 

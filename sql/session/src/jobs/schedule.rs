@@ -47,7 +47,7 @@ impl Schedule {
             if now.abs_diff(self.catalog_checked_at) >= CATALOG_CHECK_MICROS {
                 shared.catalog(false).await?;
                 (self.catalog_checked_at, self.clock_offset) = (now, None);
-                shared.of_node.modified_rows.prune(|| shared.copy().0.clone());
+                shared.of_node.modified_rows.prune(|| shared.copy().catalog.clone());
             }
 
             let (mut jobs, policies) = list(shared, user);

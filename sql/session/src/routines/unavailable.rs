@@ -8,8 +8,8 @@ use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{Amendment, Begin, Lock, Page, Placement, Put, Range, Reading, Values};
 use trandb_sql_exec::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, KvTransaction, Resources,
-    Runtime, Transactions, VersionGates,
+    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
+    KvTransaction, Resources, Runtime, Transactions, VersionGates,
 };
 use trandb_sql_expr::functions::environment::Clock;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -59,11 +59,19 @@ impl Counters for Unavailable {
     fn set(&self, _: Bytes, _: i64) -> BoxFuture<'static, Result<()>> {
         refuse()
     }
+
+    fn add_guarded(&self, _: GuardedAdd) -> BoxFuture<'static, Option<i64>> {
+        Box::pin(ready(None))
+    }
 }
 
 impl CatalogInvalidation for Unavailable {
-    fn catalog_epoch(&self) -> u64 {
-        self.now().unsigned_abs() / 500_000
+    fn catalog_epoch(&self) -> CatalogEpoch {
+        CatalogEpoch { invalidations: 0, at_ms: 0, until_ms: u64::MAX }
+    }
+
+    fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>> {
+        refuse()
     }
 
     fn announce_change(&self) -> BoxFuture<'static, ()> {

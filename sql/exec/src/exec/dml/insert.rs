@@ -77,11 +77,13 @@ async fn insert_all(
         if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
             Box::pin(append::append(part, std::mem::take(&mut rows), places, exec)).await?;
         }
+        let count = rows.len();
         for (number, given) in (1..).zip(rows) {
             if number % BATCH == 0 {
                 exec.pause(BATCH).await?;
             }
             let row = whole_row(given, places, change.table.columns.len());
+            exec.defaults_left = count + 1 - number;
             insert_row(part, row, defaults, conflict, exec).await?;
         }
         next = running.next(exec).await?;
@@ -100,6 +102,7 @@ async fn insert_row(
     for (place, expr) in defaults {
         row[*place] = exec.of_row(expr, &[]).await?;
     }
+    exec.defaults_left = 0;
     if let Some(conflict) = conflict {
         Box::pin(upsert(part, conflict, row, exec)).await?;
     } else if exec.is_met(part.filter, &row).await? {

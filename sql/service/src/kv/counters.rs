@@ -1,0 +1,68 @@
+//! The counters of sequences and OIDs.
+
+use super::autocommit::{Autocommit, read_key};
+use super::store::Source;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::time::Duration;
+use tokio::time::timeout;
+use trandb_cluster::change::{Change, Increment};
+use trandb_cluster::command::{Condition, WriteOutcome};
+use trandb_cluster::version::ClusterVersion;
+use trandb_sql::Result;
+use trandb_sql::kv::{Counters, GuardedAdd, KvTransaction, counter_value};
+use trandb_sql::store::{CATALOG, Once, Reading};
+
+/// How often a guarded addition is tried while other nodes change the counter.
+const ATTEMPTS_MAX: usize = 4;
+
+/// After this time it counts as failed. If it still takes effect, it leaves a gap.
+const GUARDED_ADD_MAX: Duration = Duration::from_secs(5);
+
+impl Source {
+    /// The guard is read between the counter's read and its conditional write. So the addition cannot follow a write to the counter that
+    /// follows a change of the guard.
+    async fn compare_and_add(&self, add: GuardedAdd) -> Result<Option<i64>> {
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(found) = read_key(self, CATALOG, &add.key, None).await? else { break };
+            let before = counter_value(Some(&found.value[..]))?;
+            let Some(sum) = add.sum(before, self.number(add.guard.0.clone()).await?) else { break };
+
+            let (value, condition) = (Some(sum.to_string().into()), Condition::Version(found.version));
+            let write = self.one(CATALOG, add.key.clone(), value, condition)?;
+            if let WriteOutcome::Done { .. } = self.write_autocommit(write).await? {
+                return Ok(Some(sum));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Counters for Source {
+    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
+        let source = self.clone();
+        Box::pin(async move { source.write(key, None, Some(Change::Increment(Increment { by }))).await })
+    }
+
+    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>> {
+        let source = self.clone();
+        Box::pin(async move { source.write(key, Some(to.to_string().into()), None).await.map(drop) })
+    }
+
+    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
+        let mut store = Autocommit::new(self.clone(), Once::Key, None);
+        Box::pin(async move {
+            counter_value(store.get(&CATALOG.into(), key, Reading::Snapshot).await?.as_deref())
+        })
+    }
+
+    fn can_add_guarded(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V9
+    }
+
+    fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>> {
+        let source = self.clone();
+        let task = tokio::spawn(async move { timeout(GUARDED_ADD_MAX, source.compare_and_add(add)).await });
+        Box::pin(async move { task.await.ok()?.ok()?.ok()? })
+    }
+}

@@ -1,0 +1,69 @@
+//! Renews the node's copies of the catalog and of sequence generations in the background, while clients use SQL.
+
+use crate::engine::SqlEngine;
+use crate::kv::roles::background_user;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use trandb_backend::COPY_AGE_MS_MAX;
+use trandb_sql::session::Shared;
+use trandb_sql::store::CATALOG;
+
+/// Half the lifetime of a copy. The other half is for the requests.
+const INTERVAL: Duration = Duration::from_millis(COPY_AGE_MS_MAX / 2);
+
+/// A renewal that takes longer is given up. Sessions check the catalog themselves meanwhile.
+const RENEWAL_MAX: Duration = Duration::from_secs(5);
+
+/// How long renewals go on without a session. It outlasts the pause after which a sequence's unused values are returned.
+const LINGER: Duration = Duration::from_secs(15);
+
+/// How often idle sequences are looked for.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until it is aborted. It sets no timer while the node has no SQL clients.
+pub(crate) async fn run(engine: SqlEngine) {
+    loop {
+        while !engine.sessions().take_use() {
+            engine.sessions().opened.notified().await;
+        }
+        tokio::select! {
+            biased;
+            () = renew_while_used(&engine) => {}
+            () = release_sequences(&engine) => {}
+        }
+    }
+}
+
+async fn renew_while_used(engine: &SqlEngine) {
+    let mut used_at = Instant::now();
+    while used_at.elapsed() < LINGER {
+        let began = Instant::now();
+        if engine.sessions().take_use() {
+            used_at = began;
+        }
+        if let Some(shared) = shared(engine)
+            && let Ok(Err(error)) = timeout(RENEWAL_MAX, shared.renew()).await
+        {
+            tracing::debug!(%error, "cannot renew the copy of the SQL catalog");
+        }
+        sleep_until(began + INTERVAL).await;
+    }
+}
+
+async fn release_sequences(engine: &SqlEngine) {
+    loop {
+        sleep(RELEASE_INTERVAL).await;
+        if let Some(shared) = shared(engine)
+            && let Err(error) = shared.release_idle_sequences().await
+        {
+            tracing::debug!(%error, "cannot return the unused values of a sequence");
+        }
+    }
+}
+
+/// None on a cluster that has never served SQL, or where no user can sign in.
+fn shared(engine: &SqlEngine) -> Option<Arc<Shared>> {
+    engine.backend().keyspace(Some(CATALOG)).ok()?;
+    Some(engine.shared_for_jobs(background_user(&**engine.backend())?.0))
+}
