@@ -80,6 +80,15 @@ impl SqlService for NoSql {
         Box::pin(async { Err(Error::invalid("this node has no SQL")) })
     }
 
+    fn filter_rows(
+        &self,
+        _backend: Arc<dyn Backend>,
+        _filter: Bytes,
+        _rows: Vec<(Bytes, Bytes)>,
+    ) -> BoxFuture<'static, Result<Vec<bool>, Error>> {
+        Box::pin(async { Err(Error::invalid("this node has no SQL")) })
+    }
+
     fn serve_sessions(&self, _request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(async { Vec::new() })
     }

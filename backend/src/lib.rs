@@ -6,6 +6,7 @@ mod catalog_lease;
 mod probed;
 mod request;
 pub mod rules;
+mod session_transaction;
 mod sql_catalog;
 mod sql_service;
 mod startup;
@@ -15,6 +16,9 @@ mod traits;
 pub use catalog_lease::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX, CatalogLease};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
+pub use session_transaction::{
+    BeginSession, KeyLocks, KeyReading, LockWait, SessionOp, SessionReply, SessionTransaction, SessionWrite,
+};
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };

@@ -26,6 +26,14 @@ pub trait SqlService: Send + Sync {
         context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>>;
 
+    /// For each of these keys and stored rows, whether it passes an encoded plan fragment.
+    fn filter_rows(
+        &self,
+        backend: Arc<dyn Backend>,
+        filter: Bytes,
+        rows: Vec<(Bytes, Bytes)>,
+    ) -> BoxFuture<'static, Result<Vec<bool>, Error>>;
+
     /// Lists or signals this node's sessions.
     fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>>;
 

@@ -2,6 +2,7 @@
 
 use crate::catalog_lease::CatalogLease;
 use crate::request::RequestContext;
+use crate::session_transaction::{BeginSession, SessionTransaction};
 use crate::traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
     FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod, SqlIdentity,
@@ -96,6 +97,18 @@ impl KeyValue for Startup {
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<TxnResponse, Error>> {
         self.refuse()
+    }
+
+    fn begin_session(
+        &self,
+        _begin: BeginSession,
+        _context: RequestContext,
+    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
+        self.refuse()
+    }
+
+    fn leads(&self, _keyspace: &str, _keys: &[Bytes]) -> bool {
+        false
     }
 
     fn leave(&self, _txns: Vec<TxnId>, _user: Option<SignedIn>) {}

@@ -136,6 +136,10 @@ pub enum Planted {
     AutomaticIndexRegresses,
     /// Deadlock detection does not know which transactions belong to the same SQL session.
     ProbesIgnoreSiblings,
+    /// A statement uses its transaction's ID, which was issued earlier, as its snapshot.
+    CachedSnapshot,
+    /// A lock comes with the applied value of its key, although an intent or a write in flight covers the key.
+    GrantIgnoresPendingWrites,
     /// Cursors and the positions of backups and standbys are accepted from any timeline.
     TimelinesIgnored,
     /// A standby becomes writable although its primary has not confirmed the demotion.
@@ -210,6 +214,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
+    ("cached-snapshot", Planted::CachedSnapshot),
+    ("grant-ignores-pending-writes", Planted::GrantIgnoresPendingWrites),
     ("timelines-ignored", Planted::TimelinesIgnored),
     ("switchover-assumes-demotion", Planted::SwitchoverAssumesDemotion),
     ("partitions-ignore-fence", Planted::PartitionsIgnoreFence),

@@ -54,7 +54,7 @@ pub(crate) use subscriptions::{Ticket, Wait};
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
-    Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions, find_deadlocks,
+    CoordinatorRef, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions, find_deadlocks,
     gather_locks, own_claims, watch_exits,
 };
 pub(crate) use version::VersionFence;

@@ -5,11 +5,13 @@ use crate::context::Whose;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
-use trandb_cluster::access::{Rules, UserId};
+use std::sync::Arc;
+use trandb_backend::{KeyLocks, SessionOp, SessionReply};
+use trandb_cluster::access::{Need, Rules, UserId};
 use trandb_cluster::feed::FeedChange;
 use trandb_cluster::limits::KEYSPACE_BYTES_MAX;
 use trandb_cluster::system::DEFAULT_KEYSPACE;
-use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{LockMode, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
 
@@ -33,6 +35,13 @@ impl Asked {
         let key = op.key();
         Self { keyspace: key.keyspace(), action, key: key.user_key(), bytes: op.weight() }
     }
+}
+
+/// An operation of an SQL session that was counted against limits, and may have to be audited.
+pub(super) struct Admitted {
+    rules: Arc<Rules>,
+    user: Option<UserId>,
+    asked: Vec<Asked>,
 }
 
 /// A keyspace as a request names it, cut to the length of a valid name.
@@ -230,6 +239,92 @@ impl Database {
             self.note_asked(&rules, context, asked, result.as_ref().err());
         }
         result
+    }
+
+    /// Checks that SQL begins or commits a session's transaction for a valid user.
+    pub(super) fn allow_session(&self, context: &RequestContext) -> Result<(), Error> {
+        if !self.is_sql {
+            return Err(Error::denied("only SQL begins the transaction of a session"));
+        }
+        let rules = self.current_rules()?;
+        let allowed = rules.check(self.user(&rules, context), &Need::SignedIn);
+        allowed.inspect_err(|error| _ = self.note_refusal(context, "transaction", Some(error), String::new))
+    }
+
+    /// The checks of [`Self::txn_allowed`] that precede an operation of an SQL session. None if no rule applies.
+    pub(super) fn admit_session_op(
+        &self,
+        op: &SessionOp<'_>,
+        context: &RequestContext,
+    ) -> Result<Option<Admitted>, Error> {
+        let rules = self.current_rules()?;
+        if rules.are_silent() {
+            return Ok(None);
+        }
+        let user = self.user(&rules, context);
+        let only_reads = matches!(op, SessionOp::Get { .. } | SessionOp::Snapshot | SessionOp::Other(_));
+        let allowed = rules
+            .check(user, &Need::SignedIn)
+            .and_then(|()| if only_reads { Ok(()) } else { rules.check_writable() });
+        allowed
+            .inspect_err(|error| _ = self.note_refusal(context, "transaction", Some(error), String::new))?;
+        let asked = self.asked_by_session(op)?;
+        self.pay(&rules, user, &asked)?;
+        Ok(Some(Admitted { rules, user, asked }))
+    }
+
+    /// Charges the result of such an operation, and audits it.
+    pub(super) fn note_session_op(
+        &self,
+        Admitted { rules, user, asked }: &Admitted,
+        result: &Result<SessionReply, Error>,
+        context: &RequestContext,
+    ) {
+        let bytes = match result {
+            Ok(SessionReply::Values(values)) => values.iter().flatten().map(Bytes::len).sum(),
+            Ok(SessionReply::Other(answer)) => answer_bytes(answer),
+            _ => 0,
+        };
+        if let Some(first) = asked.first() {
+            self.pay_for_answer(rules, *user, first.keyspace, bytes);
+        }
+        for asked in asked {
+            self.note_asked(rules, context, asked, result.as_ref().err());
+        }
+    }
+
+    /// Locks that are taken ahead count when the statement asks for them.
+    fn asked_by_session(&self, op: &SessionOp<'_>) -> Result<Vec<Asked>, Error> {
+        let one = |keyspace: &str, key: &Bytes, action, bytes| {
+            Ok(Asked {
+                keyspace: self.keyspace(Some(keyspace))?,
+                action,
+                key: key.clone(),
+                bytes: key.len() + bytes,
+            })
+        };
+        match *op {
+            SessionOp::Get { keyspace, keys, .. } => {
+                keys.iter().map(|key| one(keyspace, key, "get", 0)).collect()
+            }
+            SessionOp::Lock { locks, .. } | SessionOp::LockRows { locks, tries_latest: true, .. } => {
+                let KeyLocks { keyspace, keys, mode, .. } = locks;
+                let action = if mode > LockMode::KeyShare { "get for update" } else { "get" };
+                keys.iter().map(|key| one(keyspace, key, action, 0)).collect()
+            }
+            SessionOp::Write(writes) => {
+                let asked = writes.iter().map(|write| match &write.value {
+                    Some(value) => one(&write.keyspace, &write.key, "put", value.len()),
+                    None => one(&write.keyspace, &write.key, "delete", 0),
+                });
+                asked.collect()
+            }
+            SessionOp::Other(op) => self.asked_in_txn(op),
+            SessionOp::LockTogether(_)
+            | SessionOp::LockFirstFree(..)
+            | SessionOp::LockRows { .. }
+            | SessionOp::Snapshot => Ok(Vec::new()),
+        }
     }
 
     fn asked_scan(&self, scan: &ScanRequest) -> Result<Asked, Error> {

@@ -77,7 +77,7 @@ use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::wire::{KeyOp, KeyResult, Message};
+use trandb_cluster::wire::{KeyOp, KeyResult, Message, Versioned};
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::{Reply, RpcError};
@@ -112,15 +112,20 @@ fn refuse_all(ops: &[KeyOp], error: &Error) -> Vec<OpReply> {
     ops.iter().map(|_| OpReply { result: Err(error.clone()), forwarded: false }).collect()
 }
 
-/// Makes the value in an answer what it was when it was written.
+/// Decompresses a stored value.
+fn restore_value(keyspace: KeyspaceId, found: &mut Versioned) -> Result<(), Error> {
+    if keyspace.compression() != Compression::None {
+        found.value = compression::restored(keyspace, &found.value)?;
+    }
+    Ok(())
+}
+
+/// The same for the result of an operation.
 fn restore(keyspace: KeyspaceId, answer: &mut Result<KeyResult, Error>) {
-    if keyspace.compression() != Compression::None
-        && let Ok(KeyResult::Value(Some(found))) = answer
+    if let Ok(KeyResult::Value(Some(found))) = answer
+        && let Err(error) = restore_value(keyspace, found)
     {
-        match compression::restored(keyspace, &found.value) {
-            Ok(value) => found.value = value,
-            Err(error) => *answer = Err(error),
-        }
+        *answer = Err(error);
     }
 }
 
@@ -502,6 +507,13 @@ impl Database {
     /// A timestamp from now on: above every version that anyone was told of before this call.
     pub(crate) async fn timestamp(&self, context: &RequestContext) -> Result<Timestamp, Error> {
         self.timestamps(1, context).await
+    }
+
+    /// The same, if this node has the oracle and need not wait.
+    pub(crate) fn timestamp_now(&self) -> Option<Timestamp> {
+        self.context
+            .timestamps_now(1)
+            .inspect(|now| self.context.granted.note(*now, self.context.uptime_ms()))
     }
 
     /// The first of `count` timestamps in a row, which nobody else gets, each as of [`Self::timestamp`].

@@ -309,7 +309,7 @@ impl Range {
     }
 
     /// The partitions that can have its keys.
-    fn partitions(&self, table: &RoutingTable) -> Vec<PartitionId> {
+    pub(crate) fn partitions(&self, table: &RoutingTable) -> Vec<PartitionId> {
         // The caller chose that partition by another map.
         if let Some(only) = self.partition.filter(|only| !table.map().contains(*only)) {
             return vec![only];

@@ -6,7 +6,7 @@ use crate::context::{Known, NodeContext};
 use crate::database::coordinators::begin;
 use crate::mailboxes::{
     COORDINATORS, CoordinatorsMessage, LockAnswer, LockAsk, LockCall, PartitionMessage, SessionMessage,
-    TxnAsk, TxnCall,
+    SessionRequest, TxnAsk, TxnCall,
 };
 use ractor::rpc::CallResult;
 use std::cell::RefCell;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{LARGE_BYTES, rules};
+use trandb_backend::{BeginSession, LARGE_BYTES, rules};
 use trandb_cluster::txn::{
     Conflict, Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
 };
@@ -22,7 +22,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
-use trandb_runtime::telemetry::RoundTrips;
+use trandb_runtime::telemetry::{RoundTrips, WaitMeter};
 
 /// The least idle timeout of a job's transaction. A standby waits for its primary inside one.
 const JOB_IDLE_MS_MIN: u64 = 120_000;
@@ -78,16 +78,11 @@ impl Database {
         let txn = match request {
             TxnRequest::Begin { isolation, read_only, at, idle_timeout_ms, run } => {
                 count_run("transaction", *run);
-                let most = self.context.config.txn.idle_timeout_ms;
-                let idle = match u64::from(*idle_timeout_ms) {
-                    0 if self.is_job => most.max(JOB_IDLE_MS_MIN),
-                    0 => most,
-                    asked => asked.min(most),
-                };
-                let idle = Duration::from_millis(idle);
-                let (txn, read_at) =
-                    Box::pin(begin(self, *isolation, *read_only, *at, idle, context)).await?;
-                return Ok(TxnResponse::Begun { txn, read_at });
+                let options =
+                    BeginSession { id: None, isolation: *isolation, read_only: *read_only, at: *at };
+                let idle = self.idle_timeout(*idle_timeout_ms);
+                let begun = Box::pin(begin(self, options, false, idle, context)).await?;
+                return Ok(TxnResponse::Begun { txn: begun.txn, read_at: begun.read_at });
             }
             TxnRequest::Batch(batch) => {
                 count_run("batch", batch.run);
@@ -113,19 +108,26 @@ impl Database {
             Known::Nothing => return Box::pin(self.without_coordinator(request, txn, context)).await,
         };
         let timeout = Some(context.deadline.saturating_duration_since(Instant::now()));
-        let context = *context;
+        let (context, message) = (*context, |request| SessionMessage { txn, request });
         let called = match request {
             TxnRequest::Op { op, .. } => {
                 let op = Box::new(op.clone());
-                handle.actor.call(|reply| SessionMessage::Op(op, context, reply), timeout).await
+                handle.actor.call(|reply| message(SessionRequest::Op(op, context, reply)), timeout).await
             }
             TxnRequest::Commit { .. } => {
-                let called = handle.actor.call(|reply| SessionMessage::Commit(context, reply), timeout).await;
+                let called = handle
+                    .actor
+                    .call(
+                        |reply| message(SessionRequest::Commit(context, WaitMeter::nested(), reply)),
+                        timeout,
+                    )
+                    .await;
                 called.map(|called| called.map(|outcome| outcome.map(TxnResponse::Outcome)))
             }
             TxnRequest::Abort { .. } => {
                 handle.idle.aborted.notify_one();
-                let called = handle.actor.call(SessionMessage::Abort, timeout).await;
+                let called =
+                    handle.actor.call(|reply| message(SessionRequest::Abort(Some(reply))), timeout).await;
                 called.map(|called| called.map(|outcome| Ok(TxnResponse::Outcome(outcome))))
             }
             _ => return Ok(TxnResponse::Outcome(TxnOutcome::Open)),
@@ -146,6 +148,16 @@ impl Database {
                 _ => Box::pin(self.without_coordinator(request, txn, &context)).await,
             },
         }
+    }
+
+    /// The idle timeout of a transaction whose client asks for this one. Zero: the default.
+    pub(super) fn idle_timeout(&self, asked_ms: u32) -> Duration {
+        let most = self.context.config.txn.idle_timeout_ms;
+        Duration::from_millis(match u64::from(asked_ms) {
+            0 if self.is_job => most.max(JOB_IDLE_MS_MIN),
+            0 => most,
+            asked => asked.min(most),
+        })
     }
 
     /// Answers for a transaction whose coordinator is gone: the partitions know how it ended, or end it.

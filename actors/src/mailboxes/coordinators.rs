@@ -3,11 +3,12 @@
 use ractor::RpcReplyPort;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::UserId;
-use trandb_cluster::calls::{DeadlockCall, TxnAsk};
-use trandb_cluster::txn::{Claim, HeldLock, TxnOp, TxnOutcome, TxnResponse};
+use trandb_cluster::calls::{DeadlockCall, LockAndReadCall, SnapshotRead, SnapshotReadCall, TxnAsk};
+use trandb_cluster::txn::{Claim, HeldLock, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::rpc::Reply;
+use trandb_runtime::telemetry::WaitMeter;
 
 /// Under which name a node's coordinators are reached by others.
 pub(crate) const COORDINATORS: &str = "txn";
@@ -17,6 +18,10 @@ pub(crate) const COORDINATORS: &str = "txn";
 pub(crate) enum CoordinatorsMessage {
     /// A request about a transaction that began on this node.
     Ask(TxnAsk, Reply<Result<TxnResponse, Error>>),
+    /// Locks keys that this node leads, and reads them. Needs cluster version 9.
+    LockAndRead(LockAndReadCall, Reply<Result<LockReply, Error>>),
+    /// Takes a snapshot, and reads keys that this node leads. Needs cluster version 9.
+    SnapshotRead(SnapshotReadCall, Reply<Result<SnapshotRead, Error>>),
     /// The client of these transactions of this node is gone, as far as another node knows.
     Left((Vec<TxnId>, Option<UserId>), Reply<()>),
     /// What another node says about waits for locks.
@@ -40,6 +45,8 @@ pub(crate) enum CoordinatorsMessage {
 trandb_runtime::wire_message! {
     CoordinatorsMessage {
         call Ask(TxnAsk) as forwarded;
+        call LockAndRead(LockAndReadCall) as forwarded;
+        call SnapshotRead(SnapshotReadCall) as forwarded;
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
         call HeldLocks((PartitionId, u64));
@@ -51,15 +58,22 @@ trandb_runtime::wire_message! {
     }
 }
 
-/// What a coordinator is sent.
+/// What a coordinator is sent. It ignores a message for a transaction that it no longer has.
 #[derive(Debug)]
-pub(crate) enum SessionMessage {
+pub(crate) struct SessionMessage {
+    pub(crate) txn: TxnId,
+    pub(crate) request: SessionRequest,
+}
+
+/// See [`SessionMessage`].
+#[derive(Debug)]
+pub(crate) enum SessionRequest {
     /// Do an operation.
     Op(Box<TxnOp>, RequestContext, RpcReplyPort<Result<TxnResponse, Error>>),
-    /// Commit.
-    Commit(RequestContext, RpcReplyPort<Result<TxnOutcome, Error>>),
+    /// Commit, and count its round trips for the statement.
+    Commit(RequestContext, Option<WaitMeter>, RpcReplyPort<Result<TxnOutcome, Error>>),
     /// Abort.
-    Abort(RpcReplyPort<TxnOutcome>),
+    Abort(Option<RpcReplyPort<TxnOutcome>>),
     /// Abort if nothing was asked of it for too long.
     Idle,
 }

@@ -12,7 +12,7 @@ mod turns;
 
 pub(crate) use asker::{Asker, Port, ends_at};
 pub(crate) use control::ControlMessage;
-pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, SessionMessage};
+pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, SessionMessage, SessionRequest};
 pub(crate) use oracle::{GrantSink, LocalOracle, OracleMessage, Waiter};
 pub(crate) use partition::{Begun, CheckpointStep, Fetched, LocalPartition, PartitionMessage, Written};
 pub(crate) use root::RootMessage;

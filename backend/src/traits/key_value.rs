@@ -1,6 +1,8 @@
 //! Reads, writes and transactions.
 
 use crate::request::RequestContext;
+use crate::session_transaction::{BeginSession, SessionTransaction};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
@@ -49,6 +51,16 @@ pub trait KeyValue {
         request: TxnRequest,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<TxnResponse, Error>>;
+
+    /// Begins the transaction of an SQL session.
+    fn begin_session(
+        &self,
+        begin: BeginSession,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>>;
+
+    /// Whether this node leads the partitions of all these keys.
+    fn leads(&self, keyspace: &str, keys: &[Bytes]) -> bool;
 
     /// The connection from which this user used these has ended.
     fn leave(&self, txns: Vec<TxnId>, user: Option<SignedIn>);

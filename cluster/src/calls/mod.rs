@@ -5,12 +5,14 @@
 mod control;
 mod coordinators;
 mod gossip;
+mod leaders;
 mod oracle;
 mod partition;
 
 pub use control::{ControlAnswer, ControlCall, FragmentCall};
 pub use coordinators::{DeadlockCall, TxnAsk};
 pub use gossip::Gossip;
+pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
 pub use oracle::{GrantAnswer, GrantCall};
 pub use partition::{
     DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall,

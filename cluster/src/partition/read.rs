@@ -34,6 +34,11 @@ impl PartitionState {
         Ok(live.map(|live| Versioned { value: Bytes::new(), version: live.timestamp, ends: live.ends }))
     }
 
+    /// The timestamp of a key's newest version in memory, which may be a tombstone.
+    pub fn newest_timestamp(&self, key: &EncodedKey) -> Option<Timestamp> {
+        self.keys.get(key.as_bytes()).map(|chain| chain.newest().timestamp)
+    }
+
     /// The result of a read at `at` for which the runs returned this version.
     pub fn get_loaded(&self, version: Option<&Version>, at: Timestamp) -> Option<Versioned> {
         self.live(version?.view(), at)

@@ -97,7 +97,7 @@ pub enum LockAnswer {
         /// The transaction that holds it.
         holder: TxnId,
     },
-    /// Done.
+    /// Done. To a waiter: its transaction has given up the wait.
     Done,
 }
 

@@ -145,6 +145,13 @@ impl<C: Caller> Replica<C> {
                         continue;
                     }
                     self.resolve_rest(step.step.txn(), &answer, effects);
+                    if let (
+                        TxnStep::Commit { txn, .. } | TxnStep::Abort { txn, .. },
+                        TxnApplied::Committed(_),
+                    ) = (&step.step, &answer)
+                    {
+                        self.release_locks(*txn, effects);
+                    }
                     if let Some(caller) = step.caller {
                         effects.answer(caller, Reply::Step(Answer::Done(answer)));
                     }

@@ -16,7 +16,8 @@ use crate::command::Write;
 use crate::error::Error;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
-use crate::txn::{HeldLock, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId};
+use crate::timestamp::Timestamp;
+use crate::txn::{Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -73,6 +74,13 @@ impl<C> KeyLocks<C> {
 
     pub(super) fn held(&self) -> usize {
         self.core.held()
+    }
+}
+
+/// Tells a waiter that its own transaction has ended the wait. Without a response it would ask again.
+fn end_wait<C>(waiter: Option<C>, effects: &mut Effects<C>) {
+    if let Some(caller) = waiter {
+        effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Done)));
     }
 }
 
@@ -135,8 +143,7 @@ impl<C: Caller> Replica<C> {
                 match self.locks.core.ask(&key, txn, mode, now_ms, now_ms + within_ms) {
                     Ok(events) => {
                         self.locks.core.keep_place(&key, txn, keep_ms);
-                        // If it asked before, that question ends here.
-                        self.locks.waiting.insert((key, txn), caller);
+                        end_wait(self.locks.waiting.insert((key, txn), caller), effects);
                         return self.lock_events(events, effects);
                     }
                     Err(error) => answer = Answer::Failed(error),
@@ -149,21 +156,27 @@ impl<C: Caller> Replica<C> {
             LockAsk::Lower(keys) => {
                 for (key, mode) in keys {
                     events.extend(self.locks.core.lower(&key, txn, mode));
-                    self.locks.waiting.remove(&(key, txn));
+                    end_wait(self.locks.waiting.remove(&(key, txn)), effects);
                 }
             }
             LockAsk::GiveUp { key } => {
                 events = self.locks.core.give_up(&key, txn);
-                self.locks.waiting.remove(&(key, txn));
+                end_wait(self.locks.waiting.remove(&(key, txn)), effects);
             }
-            LockAsk::Release => {
-                events = self.locks.core.release(txn);
-                self.locks.waiting.retain(|(_, waiter), _| *waiter != txn);
-            }
+            LockAsk::Release => self.release_locks(txn, effects),
             LockAsk::Keep => self.locks.core.keep(txn, now_ms),
         }
         self.lock_events(events, effects);
         effects.answer(caller, Reply::Lock(answer));
+    }
+
+    /// Releases all locks of a transaction, and ends its waits.
+    pub(super) fn release_locks(&mut self, txn: TxnId, effects: &mut Effects<C>) {
+        let events = self.locks.core.release(txn);
+        for (_, caller) in self.locks.waiting.extract_if(.., |(_, waiter), _| *waiter == txn) {
+            end_wait(Some(caller), effects);
+        }
+        self.lock_events(events, effects);
     }
 
     /// Takes the locks of keys in order, up to the first one that it would have to wait for.
@@ -212,6 +225,33 @@ impl<C: Caller> Replica<C> {
         (self.knows_locks() && self.group.has_lease(now, lease)).then(|| self.take_free(txn, keys, mode, now))
     }
 
+    /// Locks and reads keys without a turn, up to the first one for which either would have to wait. See [`Self::read_locked`].
+    pub fn lock_and_read_at_once(
+        &mut self,
+        txn: TxnId,
+        keys: &[KeyLock],
+        floor: Timestamp,
+        now: Duration,
+        lease: Duration,
+    ) -> Vec<KeyOutcome> {
+        if !self.knows_locks() || !self.leads_with_lease(now, lease) {
+            return Vec::new();
+        }
+        self.locks.grants += 1;
+        let grant = (self.id, Grant { term: self.group.term(), serial: self.locks.grants });
+        let outcome = |lock: &KeyLock| {
+            let found = self.settled_value(&lock.key, floor)?;
+            let is_kept = lock.is_kept(&found);
+            // The holder of an unwanted key may be about to change that. Weakening one's own lock takes a turn.
+            let is_done = match is_kept {
+                true => self.locks.core.take_free(&lock.key, txn, lock.mode, now.as_millis() as u64),
+                false => !self.locks.core.is_locked(&lock.key),
+            };
+            is_done.then(|| KeyOutcome { grant: is_kept.then_some(grant), found: Some(found) })
+        };
+        keys.iter().map_while(outcome).collect()
+    }
+
     /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, in the same cases or if a waiter has to be answered.
     pub fn unlock_at_once(&mut self, txn: TxnId) -> bool {
         let may = self.knows_locks() && !self.locks.core.has_waiters(txn);
@@ -221,8 +261,8 @@ impl<C: Caller> Replica<C> {
         may
     }
 
-    /// Carries out [`Write::unless_locked`] for a batch that has its timestamps. A transaction that locks a key later reads at a later
-    /// timestamp, and so sees the write.
+    /// Carries out [`Write::unless_locked`] for a batch that has its timestamps. A transaction that locks a key later waits for the
+    /// write before it reads.
     pub(super) fn refuse_locked(&self, batch: &mut Batch<C>, effects: &mut Effects<C>) {
         let Batch::Writes(callers) = batch else { return };
         let gives_way = |write: &Write| {
@@ -287,7 +327,10 @@ impl<C: Caller> Replica<C> {
         effects: &mut Effects<C>,
     ) {
         self.forget_old_locks(effects);
-        self.locks.waiting.retain(|(key, txn), _| txn.node != node || Some(key.keyspace()) == kept);
+        let is_ended = |(key, txn): &(EncodedKey, TxnId)| txn.node == node && Some(key.keyspace()) != kept;
+        for (_, caller) in self.locks.waiting.extract_if(.., |waiter, _| is_ended(waiter)) {
+            end_wait(Some(caller), effects);
+        }
         let (count, events) = self.locks.core.release_node(node, kept);
         effects.orphans_unlocked += count;
         self.lock_events(events, effects);

@@ -24,6 +24,7 @@
 //! | `blocked.rs` | what to do about undecided transactions in the way |
 //! | `lazy_resolve.rs` | steps that are not urgent |
 //! | `key_locks.rs` | who waits for a key lock |
+//! | `locked_reads.rs` | which value comes with a lock |
 //! | `orphans.rs` | which transactions end early because their process has exited |
 
 mod answer;
@@ -36,6 +37,7 @@ mod history;
 mod key_locks;
 mod lazy_resolve;
 mod loads;
+mod locked_reads;
 mod orphans;
 mod propose;
 mod reads;
@@ -171,6 +173,7 @@ impl<C: Caller> Replica<C> {
                 break;
             }
             self.after_apply(now, &mut effects);
+            self.report_grants(now, &mut effects);
         }
         self.retry_reads(now, &mut effects);
         self.go_on_handing_over(now, &mut effects);
@@ -335,6 +338,9 @@ impl<C: Caller> Replica<C> {
         if let TxnStep::Resolve { txn, committed } = step {
             self.writes.lazy.decided.insert(txn, committed);
             self.wake_gets(txn, now, effects);
+            if committed.is_some() {
+                self.release_locks(txn, effects);
+            }
         }
         match &step {
             // The caller need not know when: this leader does it or, seen from the state, the next one.

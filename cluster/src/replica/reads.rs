@@ -278,7 +278,7 @@ impl<C: Caller> Replica<C> {
         ops.iter().map(|op| self.answer_key(op).ok()).collect()
     }
 
-    fn value(&self, key: &EncodedKey, at: Timestamp) -> Result<Option<Versioned>, NotInMemory> {
+    pub(super) fn value(&self, key: &EncodedKey, at: Timestamp) -> Result<Option<Versioned>, NotInMemory> {
         match self.committed_intent(key) {
             Some(committed) => self.state.get_decided(key, at, committed),
             None => self.state.get(key, at),
@@ -297,7 +297,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Whether this replica may answer as the leader without asking the others.
-    fn leads_with_lease(&self, now: Duration, lease: Duration) -> bool {
+    pub(super) fn leads_with_lease(&self, now: Duration, lease: Duration) -> bool {
         !self.writes.paused
             && self.leads().is_ok()
             && self.group.has_lease(now, lease)

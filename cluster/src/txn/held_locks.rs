@@ -12,7 +12,7 @@ use crate::partition_map::PartitionMap;
 use crate::reshape::moved;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Locks that are remembered per transaction and partition. Further ones end with their leader.
 const REMEMBERED_MAX: usize = 4096;
@@ -52,6 +52,8 @@ pub struct HeldLocks {
     held: BTreeMap<TxnId, BTreeMap<PartitionId, Modes>>,
     /// The newest term in which each partition's leader has asked.
     terms: BTreeMap<PartitionId, u64>,
+    /// Transactions whose locks a new leader may restore after it has applied their commit.
+    reported: BTreeSet<TxnId>,
 }
 
 impl HeldLocks {
@@ -123,12 +125,20 @@ impl HeldLocks {
 
     /// Forgets a transaction. Answers the partitions that it has asked.
     pub fn end(&mut self, txn: TxnId) -> Vec<PartitionId> {
+        self.reported.remove(&txn);
         self.held.remove(&txn).unwrap_or_default().into_keys().collect()
     }
 
     /// Whether no transaction holds a lock or has asked for one.
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
+    }
+
+    /// A transaction has committed in these partitions. Their leaders release its locks when they learn that, so [`Self::end`] omits them.
+    pub fn committed(&mut self, txn: TxnId, partitions: &[PartitionId]) {
+        if let Some(held) = self.held.get_mut(&txn).filter(|_| !self.reported.contains(&txn)) {
+            held.retain(|partition, _| !partitions.contains(partition));
+        }
     }
 
     /// Each transaction with each partition that it has asked.
@@ -143,6 +153,7 @@ impl HeldLocks {
         let mut all: Vec<_> =
             self.held.iter().filter_map(|(&txn, all)| Some((txn, all.get(&partition)?))).collect();
         all.sort_by_key(|(_, modes)| modes.len());
+        self.reported.extend(all.iter().map(|(txn, _)| *txn));
         let locks = all.into_iter().flat_map(|(txn, modes)| {
             modes.iter().map(move |(key, &(mode, grant))| ((txn, key.clone(), mode), grant))
         });
@@ -199,6 +210,20 @@ mod tests {
         assert_eq!(held.report(HERE, 4), [((txn(1), key(2), LockMode::Share), grant(3, 0))]);
         held.granted(txn(1), HERE, grant(3, 0), &[key(3)], LockMode::Update).expect_err("is late");
         held.granted(txn(1), HERE, grant(4, 0), &[key(3)], LockMode::Update).expect("is the new leader's");
+    }
+
+    #[test]
+    fn a_commit_replaces_the_release_unless_a_new_leader_has_gathered_the_locks() {
+        let (mut held, other) = (HeldLocks::default(), PartitionId(2));
+        held.granted(txn(1), HERE, grant(3, 0), &[key(1)], LockMode::Update).expect("is in time");
+        held.report(HERE, 4);
+        held.granted(txn(2), HERE, grant(4, 1), &[key(2)], LockMode::Update).expect("is in time");
+        held.asks(txn(2), other);
+        let released = [1, 2].map(|number| {
+            held.committed(txn(number), &[HERE]);
+            held.end(txn(number))
+        });
+        assert_eq!(released, [[HERE], [other]]);
     }
 
     #[test]

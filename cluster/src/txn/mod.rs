@@ -3,6 +3,7 @@
 pub mod commit;
 mod coordinator;
 mod held_locks;
+mod lock_request;
 mod locks;
 mod names;
 mod range_delete;
@@ -12,8 +13,11 @@ mod step;
 mod waits;
 
 pub use commit::Commit;
-pub use coordinator::{Bounds, Coordinator, Plan};
+pub use coordinator::{Bounds, Coordinator, KNOWN_VALUES_MAX, Plan};
 pub use held_locks::{Claim, Grant, HeldLock, HeldLocks, by_precedence};
+pub use lock_request::{
+    KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, WhenBusy,
+};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks};
 pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};

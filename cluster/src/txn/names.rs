@@ -15,6 +15,9 @@ pub const NAMES_PER_GRANT: u64 = 256;
 /// How old a name may be, in milliseconds of this node's time.
 pub const NAMES_MS_MAX: u64 = 1_000;
 
+/// How long a node goes on renewing them after an SQL session has needed one.
+const KEPT_FRESH_MS: u64 = 600_000;
+
 /// Timestamps that nobody else has, kept for transactions to come.
 #[derive(Debug, Default)]
 pub struct Names {
@@ -23,6 +26,8 @@ pub struct Names {
     /// When they came.
     since_ms: u64,
     asking: bool,
+    /// Until then they are renewed even if none is taken.
+    fresh_until_ms: u64,
 }
 
 impl Names {
@@ -53,9 +58,19 @@ impl Names {
         wants
     }
 
+    /// Keeps [`Self::wants_renewal`] in effect for a while.
+    pub fn keep_fresh(&mut self, now_ms: u64) {
+        self.fresh_until_ms = now_ms + KEPT_FRESH_MS;
+    }
+
+    /// As [`Self::wants_more`], for a caller that asks twice within [`NAMES_MS_MAX`] and takes none.
+    pub fn wants_renewal(&mut self, now_ms: u64) -> bool {
+        now_ms < self.fresh_until_ms && self.wants_more(now_ms + NAMES_MS_MAX / 4)
+    }
+
     /// They came: [`NAMES_PER_GRANT`] of them, asked for at `asked_ms`. Those that were left are forgotten.
     pub fn add(&mut self, first: Timestamp, asked_ms: u64) {
-        *self = Self { next: first, left: NAMES_PER_GRANT, since_ms: asked_ms, asking: false };
+        *self = Self { next: first, left: NAMES_PER_GRANT, since_ms: asked_ms, asking: false, ..*self };
     }
 
     /// They did not come.

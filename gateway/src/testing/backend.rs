@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::broadcast;
 use trandb_backend::{
-    Activity, Administration, Audit, Authentication, Authorization, Backend, CatalogLease, CatalogLeases,
-    ClusterStatus, Endpoint, FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql,
-    RequestContext, Resources, SessionRequest, SignInMethod, SqlIdentity,
+    Activity, Administration, Audit, Authentication, Authorization, Backend, BeginSession, CatalogLease,
+    CatalogLeases, ClusterStatus, Endpoint, FaultInjection, KeyValue, Notifications, OpReply, Place,
+    RemoteSql, RequestContext, Resources, SessionRequest, SessionTransaction, SignInMethod, SqlIdentity,
 };
 use trandb_cluster::access::{
     AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Grant, Hidden, Login, Proof, Rules,
@@ -84,6 +84,18 @@ impl KeyValue for FakeDatabase {
             }
             this.transactions.run(&this.map, request, context.deadline).await
         })
+    }
+
+    fn begin_session(
+        &self,
+        _begin: BeginSession,
+        _context: RequestContext,
+    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
+        Box::pin(std::future::ready(Err(Error::invalid("this database runs no SQL"))))
+    }
+
+    fn leads(&self, _keyspace: &str, _keys: &[Bytes]) -> bool {
+        true
     }
 
     fn leave(&self, txns: Vec<TxnId>, _user: Option<SignedIn>) {

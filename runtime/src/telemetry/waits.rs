@@ -160,6 +160,13 @@ impl LockWait {
         Some(Self { meter, began: Instant::now() })
     }
 
+    /// The same wait, if it began so much earlier.
+    #[must_use]
+    pub fn earlier_by(mut self, elapsed: Duration) -> Self {
+        self.began = self.began.checked_sub(elapsed).unwrap_or(self.began);
+        self
+    }
+
     /// Ends the wait with the lock.
     pub fn granted(self) {
         self.meter.state().awaited = None;

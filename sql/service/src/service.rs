@@ -37,6 +37,15 @@ impl SqlService for Service {
         Box::pin(async move { pushdown::run_fragment(backend, &fragment, context).await })
     }
 
+    fn filter_rows(
+        &self,
+        backend: Arc<dyn Backend>,
+        filter: Bytes,
+        rows: Vec<(Bytes, Bytes)>,
+    ) -> BoxFuture<'static, Result<Vec<bool>, Error>> {
+        Box::pin(pushdown::filter_rows(backend, filter, rows))
+    }
+
     fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(async move { self.sessions.serve(request).await.iter().map(activity::to_message).collect() })
     }

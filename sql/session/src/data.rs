@@ -7,6 +7,7 @@ use super::{Answer, Planned, Prepared, Receiver, Session};
 use crate::cursors::Unfetched;
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
+use trandb_sql_catalog::store::Once;
 use trandb_sql_exec::exec::dml::run;
 use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
 use trandb_sql_exec::kv::KvTransaction;
@@ -180,6 +181,14 @@ impl Session {
         };
         if environment.catalog.has_routines() || plans.calls_native {
             self.describe_statement(summary.targets.clone(), summary.reads_tables, plans.calls_stable);
+        }
+
+        if let Planned::Query(query) = &*plans.generic
+            && !self.nesting.is_read_only
+            && Arc::ptr_eq(&ready.planned, &plans.generic)
+            && *plans.once.get_or_init(|| query.plan.once()) == Some(Once::Key)
+        {
+            self.transaction().store.views.current.reads_one_key = true;
         }
 
         let executed = match &*ready.planned {

@@ -16,9 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Object, Table};
 use trandb_sql_catalog::store::{
-    Amendment, Begin, Lease, Lock, Once, Page, Put, Range, Reading, Snapshot, TransactionList, Values,
+    Amendment, Begin, Lease, Lock, LockAhead, LockedAhead, Once, Page, Put, Range, Reading, Snapshot,
+    TransactionList, Values,
 };
-use trandb_sql_exec::kv::{Database, KvTransaction, scan_each};
+use trandb_sql_exec::kv::{Database, KvTransaction, lock_latest, scan_each};
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -218,6 +219,13 @@ impl KvTransaction for Ingesting {
             return self.inner.try_lock(keyspace, keys, lock, wait);
         }
         Box::pin(async move { self.get_private(keyspace, keys.to_vec()).await.map(Some) })
+    }
+
+    fn lock_ahead<'a>(&'a mut self, ahead: LockAhead<'a>) -> BoxFuture<'a, Result<LockedAhead>> {
+        match ahead.involves(|keyspace| self.private.contains_key(keyspace)) {
+            true => Box::pin(lock_latest(self, ahead)),
+            false => self.inner.lock_ahead(ahead),
+        }
     }
 
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {

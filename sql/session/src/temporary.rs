@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId};
 use trandb_sql_catalog::store::{
-    Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, TransactionList, Values, is_temporary,
+    Amendment, Lease, Lock, LockAhead, LockedAhead, Page, Put, Range, Reading, Snapshot, TransactionList,
+    Values, is_temporary,
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::pushdown::{Answers, Fragment};
@@ -229,6 +230,13 @@ impl KvTransaction for WithRows {
             return self.inner.try_lock(keyspace, keys, lock, wait);
         }
         Box::pin(async move { self.get_all(keyspace, keys.to_vec(), Reading::Current).await.map(Some) })
+    }
+
+    fn lock_ahead<'a>(&'a mut self, ahead: LockAhead<'a>) -> BoxFuture<'a, Result<LockedAhead>> {
+        match ahead.involves(|keyspace| is_temporary(keyspace)) {
+            true => Box::pin(trandb_sql_exec::kv::lock_latest(self, ahead)),
+            false => self.inner.lock_ahead(ahead),
+        }
     }
 
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {

@@ -15,6 +15,8 @@ use trandb_sql_types::error::Result;
 pub(super) struct View {
     /// It reads no table, so it needs neither before-images nor its snapshot.
     pub(super) reads_nothing: bool,
+    /// It reads one key and nothing else.
+    pub(super) reads_one_key: bool,
     pub(super) hides_own_writes: bool,
     /// It has finished its scans.
     pub(super) shows_writes: bool,

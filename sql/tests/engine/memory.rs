@@ -186,7 +186,7 @@ impl KvTransaction for Txn {
         how: Reading,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         let key = (keyspace.clone(), key);
-        if how != Reading::Snapshot {
+        if matches!(how, Reading::Current | Reading::Checked) {
             self.checked.insert(key.clone());
         }
         ready(Ok(self.read(&key)))

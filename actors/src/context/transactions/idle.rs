@@ -5,7 +5,7 @@
 //! connection and node, the transaction is aborted. Over HTTP, where each request may come on a connection of its own, only
 //! the idle timeout tells.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -22,6 +22,7 @@ pub(crate) struct Idle {
     used_ms: AtomicU64,
     /// One more than when its client went; zero while it is there.
     left_ms: AtomicU64,
+    has_ended: AtomicBool,
     /// Notified when the client aborts the transaction, so that a running operation need not finish first.
     pub(crate) aborted: Notify,
 }
@@ -37,7 +38,13 @@ pub(crate) enum Over {
 
 impl Idle {
     pub(crate) fn new(timeout: Duration, now_ms: u64) -> Self {
-        Self { timeout, used_ms: AtomicU64::new(now_ms), left_ms: AtomicU64::new(0), aborted: Notify::new() }
+        Self {
+            timeout,
+            used_ms: AtomicU64::new(now_ms),
+            left_ms: AtomicU64::new(0),
+            has_ended: AtomicBool::new(false),
+            aborted: Notify::new(),
+        }
     }
 
     /// Something is asked of it: there is a client.
@@ -49,6 +56,15 @@ impl Idle {
     /// What was asked is done. Its client may have gone meanwhile.
     pub(crate) fn answered(&self, now_ms: u64) {
         self.used_ms.store(now_ms, Ordering::Relaxed);
+    }
+
+    /// The transaction has ended, and its coordinator may have another one.
+    pub(crate) fn end(&self) {
+        self.has_ended.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.has_ended.load(Ordering::Acquire)
     }
 
     pub(crate) fn leave(&self, now_ms: u64) {

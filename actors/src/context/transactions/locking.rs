@@ -35,11 +35,9 @@ impl Transactions {
         self.locking.lock().expect("no holder of the lock panics")
     }
 
-    pub(crate) fn begin_wait(&self, txn: TxnId, partition: PartitionId) -> oneshot::Receiver<String> {
+    pub(crate) fn begin_wait(&self, txn: TxnId) -> oneshot::Receiver<String> {
         let (sender, receiver) = oneshot::channel();
-        let mut locking = self.locking();
-        locking.victims.insert(txn, sender);
-        locking.held.asks(txn, partition);
+        self.locking().victims.insert(txn, sender);
         receiver
     }
 

@@ -14,14 +14,29 @@ pub(crate) use snapshots::OpenSnapshot;
 
 use crate::mailboxes::SessionMessage;
 use ractor::{ActorRef, ActorStatus};
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use trandb_cluster::access::UserId;
 use trandb_cluster::txn::{Names, TxnOutcome};
 use trandb_cluster::{Error, Timestamp, TxnId};
 
 /// Ended transactions that a node remembers, about 100 bytes each; the oldest go first.
 const ENDED_MAX: usize = 65_536;
+
+/// Idle coordinators that a node keeps for its next transactions. Further ones stop.
+const SPARE_MAX: usize = 256;
+
+/// A coordinator actor, and the state that it owns.
+#[derive(Debug)]
+pub(crate) struct CoordinatorRef {
+    pub(crate) actor: ActorRef<SessionMessage>,
+    pub(crate) state: Weak<dyn Any + Send + Sync>,
+}
+
+fn is_dead(actor: &ActorRef<SessionMessage>) -> bool {
+    actor.get_status() >= ActorStatus::Stopping
+}
 
 /// A transaction that is open here.
 #[derive(Debug, Clone)]
@@ -35,6 +50,11 @@ pub(crate) struct Handle {
 }
 
 impl Handle {
+    /// Whether its actor has failed or was stopped.
+    pub(crate) fn is_dead(&self) -> bool {
+        is_dead(&self.actor)
+    }
+
     /// Whether somebody may ask anything of it.
     pub(crate) fn is_of(&self, user: Option<UserId>) -> bool {
         self.owner.is_none() || self.owner == user
@@ -58,6 +78,7 @@ struct State {
     open: BTreeMap<TxnId, Handle>,
     /// The catalog leases of open transactions of SQL.
     leases: BTreeMap<TxnId, Arc<commits::HeldLease>>,
+    spare: Vec<CoordinatorRef>,
     /// Begun, and not in `open` yet.
     beginning: usize,
     /// Named batches that run. Their requests are bounded where they come in.
@@ -99,6 +120,26 @@ impl Transactions {
             return Known::Batch;
         }
         state.ended.get(&txn).map_or(Known::Nothing, |outcome| Known::Ended(outcome.clone()))
+    }
+
+    /// Whether a transaction is open here or has ended lately.
+    pub(crate) fn is_known(&self, txn: TxnId) -> bool {
+        !matches!(self.find(txn), Known::Nothing)
+    }
+
+    /// The coordinator that became idle last, if one lives.
+    pub(crate) fn take_spare(&self) -> Option<CoordinatorRef> {
+        let mut state = self.lock();
+        std::iter::from_fn(|| state.spare.pop()).find(|spare| !is_dead(&spare.actor))
+    }
+
+    /// A coordinator has ended its transaction.
+    pub(crate) fn put_spare(&self, coordinator: CoordinatorRef) {
+        let mut state = self.lock();
+        match state.spare.len() {
+            ..SPARE_MAX => state.spare.push(coordinator),
+            _ => coordinator.actor.stop(None),
+        }
     }
 
     /// Puts a named batch on the list of what runs; unless it has ended, then answers how.
@@ -175,9 +216,10 @@ impl Transactions {
         self.lock().open.iter().filter(|(_, handle)| is_dead(handle)).map(|(&txn, _)| txn).collect()
     }
 
-    pub(crate) fn idle(&self, now_ms: u64) -> Vec<Handle> {
+    pub(crate) fn idle(&self, now_ms: u64) -> Vec<(TxnId, Handle)> {
         let state = self.lock();
-        state.open.values().filter(|handle| handle.idle.over(now_ms).is_some()).cloned().collect()
+        let idle = state.open.iter().filter(|(_, handle)| handle.idle.over(now_ms).is_some());
+        idle.map(|(txn, handle)| (*txn, handle.clone())).collect()
     }
 
     /// The clients of these are gone, unless more is heard of them.

@@ -1,8 +1,9 @@
 //! Reads, writes and transactions.
 
 use crate::database::Database;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use trandb_backend::{KeyValue, OpReply, RequestContext};
+use trandb_backend::{BeginSession, KeyValue, OpReply, RequestContext, SessionTransaction};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{KeyOp, PackedPage, Page, ScanRequest, Versioned};
@@ -49,6 +50,24 @@ impl KeyValue for Database {
     ) -> BoxFuture<'static, Result<TxnResponse, Error>> {
         let database = self.clone();
         Box::pin(async move { database.txn_allowed(request, &context).await })
+    }
+
+    fn begin_session(
+        &self,
+        begin: BeginSession,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
+        Box::pin(async move { self.begin_for_session(begin, &context).await })
+    }
+
+    /// Needs no right: it reads no data.
+    fn leads(&self, keyspace: &str, keys: &[Bytes]) -> bool {
+        let routes = self.routes.borrow();
+        let Ok(keyspace) = routes.table.keyspace(Some(keyspace)) else { return false };
+        keys.iter().all(|key| {
+            let partition = routes.table.map().partition_of(&EncodedKey::from_parts(keyspace, key));
+            partition.and_then(|partition| routes.leader(partition)) == Some(self.node())
+        })
     }
 
     fn leave(&self, txns: Vec<TxnId>, user: Option<SignedIn>) {

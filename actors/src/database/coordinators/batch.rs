@@ -90,6 +90,23 @@ impl Database {
         }
     }
 
+    /// The same without waiting, for the ID of a transaction that takes its snapshot later.
+    pub(crate) fn spare_timestamp(&self) -> Option<Timestamp> {
+        self.ask_names(|names, now_ms| {
+            names.keep_fresh(now_ms);
+            names.take(now_ms)
+        })
+    }
+
+    /// Renews these before they expire, so that a transaction after a pause need not wait for the oracle.
+    pub(super) fn keep_spare_timestamps(&self) {
+        let now_ms = self.context().uptime_ms();
+        if self.context().transactions.names().wants_renewal(now_ms) {
+            let database = self.clone();
+            tokio::spawn(async move { database.get_names(now_ms).await });
+        }
+    }
+
     /// About what the oracle would say, where nothing is read at it: not below what it does say.
     async fn about_now(&self, at_least: Timestamp, request: &RequestContext) -> Result<Timestamp, Error> {
         match self.ask_names(|names, now_ms| names.now(now_ms)).filter(|&now| now >= at_least) {

@@ -13,6 +13,7 @@ use tracing::Span;
 use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
 use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, TxnApplied, TxnStep};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, dies, is_planted, reach};
@@ -101,6 +102,7 @@ pub(super) async fn commit(
     if is_planted(Planted::SkipValidation) {
         skip_validation(&mut plan);
     }
+    let partitions = plan.partitions();
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
         None => (CommitKind::Read, Ok(core.read_at())),
         Some(mut commit) => {
@@ -114,6 +116,10 @@ pub(super) async fn commit(
         }
     };
     if result.is_ok() {
+        // A repeated batch may find its outcome recorded, and then reaches no other partition.
+        if !again && database.context.cluster_version() >= ClusterVersion::V9 {
+            database.context.transactions.locking().held.committed(core.txn(), &partitions);
+        }
         database.context.gauges.committed(kind, began.elapsed());
     }
     result

@@ -1,34 +1,33 @@
-//! Locks from a transaction's side: asked for at the key's partition, kept alive every second, given back at the end.
+//! Locks from the coordinator's side: requested from the nodes that lead their keys, kept alive every second, released at the end.
 
-use super::trace::phase;
+use super::grants::{MARGIN, no_map};
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
-use crate::mailboxes::{LockAnswer, LockAsk};
-use std::collections::BTreeMap;
+use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::txn::{Grant, LOCK_LEASE_MS, LockMode, SqlOp, TxnOp};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, TxnId};
+use trandb_cluster::txn::{KeyLock, KeyOutcome, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, WhenBusy};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
+use trandb_runtime::telemetry::LockWait;
 
 /// How long a message about locks may take; the lease makes up for what is lost.
 const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 
-/// How much earlier than its caller a waiter gives up, so that the answer still comes through.
-const MARGIN: Duration = Duration::from_millis(50);
-
-/// How long a transaction keeps its place in a lock's queue after a limited wait, so that it can ask again.
-const PLACE_KEPT: Duration = Duration::from_millis(100);
-
-/// The same after a client's request has timed out. It covers the pause that `Retry-After` asks for.
-pub(super) const REQUEUE_MAX: Duration = Duration::from_secs(3);
-
 /// How long an interrupted request may still be on its way to a leader. If it takes longer, its lock ends with its lease.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
 
-/// Keys whose locks are asked for at once.
-const FREE_MAX: usize = 1024;
+/// Keys of one request to a node. This bounds the size of the response, like that of a read.
+const KEYS_MAX: usize = 256;
+
+/// Keys whose locks are weakened at once.
+const LOWERED_MAX: usize = 1024;
 
 /// Keeps alive what the transactions of this node hold.
 pub(super) fn keep_locks(context: &Arc<NodeContext>) {
@@ -46,14 +45,6 @@ fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: Loc
     });
 }
 
-fn no_map() -> Error {
-    Error::unavailable("the partition map is not loaded yet")
-}
-
-fn strange() -> Error {
-    Error::internal("unexpected response to a lock request")
-}
-
 /// Removes a transaction from the graph of waits when its wait ends or is cancelled.
 struct Waiting<'a>(&'a NodeContext, TxnId);
 
@@ -64,182 +55,270 @@ impl Drop for Waiting<'_> {
 }
 
 /// Makes the siblings of a transaction wait with it, for the duration of a lock request.
-pub(super) struct Siblings<'a>(&'a NodeContext, Vec<TxnId>);
+pub(super) struct Siblings<'a>(&'a NodeContext, &'a [TxnId]);
 
 impl<'a> Siblings<'a> {
-    /// None unless the operation is a lock request that names siblings.
-    pub(super) fn of(context: &'a NodeContext, txn: TxnId, op: &TxnOp) -> Option<Self> {
-        match op {
-            TxnOp::Sql(SqlOp::Lock { siblings, .. }) if !siblings.is_empty() => {
-                context.transactions.locking().waits.set_requester(siblings, Some(txn));
-                Some(Self(context, siblings.clone()))
-            }
-            _ => None,
-        }
+    /// None if it has none.
+    pub(super) fn of(context: &'a NodeContext, txn: TxnId, siblings: &'a [TxnId]) -> Option<Self> {
+        (!siblings.is_empty()).then(|| {
+            context.transactions.locking().waits.set_requester(siblings, Some(txn));
+            Self(context, siblings)
+        })
     }
 }
 
 impl Drop for Siblings<'_> {
     fn drop(&mut self) {
-        self.0.transactions.locking().waits.set_requester(&self.1, None);
+        self.0.transactions.locking().waits.set_requester(self.1, None);
     }
 }
 
+/// The node that executes a request for a key. None: this one.
+type Executor = Option<NodeId>;
+
+/// Some keys of a request, by their positions in it.
+fn part_of(request: &LockRequest, positions: &[usize], when_busy: WhenBusy) -> LockRequest {
+    let keys = positions.iter().map(|&position| request.keys[position].clone()).collect();
+    LockRequest { txn: request.txn, floor: request.floor, keys, when_busy, condition: None }
+}
+
 impl Database {
-    /// Takes the locks of keys. Waits for those that others hold: until the deadline, or for as long as `wait` says. False if that wait was too
-    /// short; the locks that were taken until then stay.
+    /// Locks keys and reads them. The locks that an incomplete request has taken before the busy key stay.
     ///
     /// # Errors
-    /// As of [`Self::lock_key`].
+    /// Those of reads. `unavailable` if [`WhenBusy::Queue`] reaches the deadline, `conflict` if waiting has closed a cycle.
     pub(super) async fn lock_keys(
         &self,
-        txn: TxnId,
-        keys: &[EncodedKey],
-        mode: LockMode,
-        wait: Option<Duration>,
-        request: &RequestContext,
-    ) -> Result<bool, Error> {
-        if let ([key], None) = (keys, wait) {
-            return self.lock_key(txn, key, mode, None, request).await;
+        request: LockRequest,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        match self.lock_here(&request) {
+            Some(reply) => Ok(reply),
+            None => Box::pin(self.lock_at_leaders(request, context)).await,
         }
-        let until = wait.map(|wait| Instant::now() + wait);
-        let mut places = self.by_partition(keys.iter());
-        'places: while let Some((partition, all)) = places.pop_first() {
-            let partition = partition.ok_or_else(no_map)?;
-            for mut keys in all.chunks(FREE_MAX) {
-                while !keys.is_empty() {
-                    let free = match self.lock_free(txn, partition, keys, mode, request).await {
-                        Err(error) if is_moved(&error) => {
-                            self.map_without(partition, request).await?;
-                            places = self.by_partition(all.iter().chain(places.values().flatten()));
-                            continue 'places;
-                        }
-                        free => free?,
-                    };
-                    let Some([taken, rest @ ..]) = keys.get(free..) else { break };
-                    // A transaction waits for one lock at a time, so that deadlocks can be found.
-                    if wait == Some(Duration::ZERO)
-                        || !self.lock_key(txn, taken, mode, until, request).await?
-                    {
-                        return Ok(false);
-                    }
-                    keys = rest;
-                }
-            }
-        }
-        Ok(true)
     }
 
-    fn by_partition<'a>(
-        &self,
-        keys: impl Iterator<Item = &'a EncodedKey>,
-    ) -> BTreeMap<Option<PartitionId>, Vec<EncodedKey>> {
-        let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        keys.for_each(|key| places.entry(self.partition_of(key)).or_default().push(key.clone()));
-        places
-    }
-
-    /// Takes the locks of keys of one partition, up to the first one that somebody else has. How many.
-    async fn lock_free(
-        &self,
-        txn: TxnId,
-        partition: PartitionId,
-        keys: &[EncodedKey],
-        mode: LockMode,
-        request: &RequestContext,
-    ) -> Result<usize, Error> {
-        let context = self.context();
-        context.transactions.locking().held.asks(txn, partition);
-        let here = context.replica(partition);
-        let (now, lease) = (context.now(), context.granted_lease());
-        let answer = match here
-            .and_then(|here| here.change_now(|core| core.lock_at_once(txn, keys, mode, now, lease))?)
+    /// The usual case: this node leads the one partition of the keys, and none is busy.
+    fn lock_here(&self, request: &LockRequest) -> Option<LockReply> {
+        let LockRequest { txn, floor, keys, when_busy, condition } = request;
+        let keys = match when_busy {
+            WhenBusy::Skip(count) => keys.get(..*count)?,
+            _ => keys,
+        };
+        let partition = self.partition_of(&keys.first()?.key)?;
+        if keys.len() > KEYS_MAX
+            || condition.as_ref().is_some_and(|rows| !rows.tries_latest || rows.filter.is_some())
+            || keys[1..].iter().any(|lock| self.partition_of(&lock.key) != Some(partition))
         {
-            Some(answer) => answer,
-            None => {
-                self.lock_call(partition, txn, &LockAsk::Free { keys: keys.to_vec(), mode }, request).await?
-            }
-        };
-        let LockAnswer::Granted { count, term, serial } = answer else { return Err(strange()) };
-        let taken = keys.get(..count).ok_or_else(strange)?;
-        context.transactions.locking().held.granted(txn, partition, Grant { term, serial }, taken, mode)?;
-        Ok(count)
-    }
-
-    /// Waits for a key's lock until the deadline. False if `until` comes first. Without `until`, the transaction keeps its place for
-    /// [`REQUEUE_MAX`] after the deadline.
-    ///
-    /// # Errors
-    /// `unavailable` when it was not got in time, `conflict` when waiting for it closed a cycle.
-    pub(super) async fn lock_key(
-        &self,
-        txn: TxnId,
-        key: &EncodedKey,
-        mode: LockMode,
-        until: Option<Instant>,
-        request: &RequestContext,
-    ) -> Result<bool, Error> {
-        loop {
-            let partition = self.partition_of(key).ok_or_else(no_map)?;
-            match self.lock_key_at((txn, partition), key, mode, until, request).await {
-                Err(error) if is_moved(&error) => drop(self.map_without(partition, request).await?),
-                result => return result,
-            }
+            return None;
         }
+        let outcomes = self.grant_at_once(*txn, partition, keys, *floor).ok()?;
+        let reply = LockReply { keys: outcomes, ..LockReply::default() };
+        (reply.keys.len() == keys.len() && self.record_grants(*txn, keys, &reply).is_ok()).then_some(reply)
     }
 
-    async fn lock_key_at(
+    async fn lock_at_leaders(
         &self,
-        (txn, partition): (TxnId, PartitionId),
-        key: &EncodedKey,
-        mode: LockMode,
-        until: Option<Instant>,
-        request: &RequestContext,
-    ) -> Result<bool, Error> {
-        let context = self.context();
+        mut request: LockRequest,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        let routes = self.routes.borrow().clone();
+        let can_send = self.context.cluster_version() >= ClusterVersion::V9;
+        let locate = |lock: &KeyLock| {
+            let partition = routes.table.map().partition_of(&lock.key).ok_or_else(no_map)?;
+            Ok((partition, routes.leader(partition).filter(|leader| can_send && *leader != self.node())))
+        };
+        let places: Vec<(PartitionId, Executor)> =
+            request.keys.iter().map(locate).collect::<Result<_, Error>>()?;
+        let Some(&(first_partition, first)) = places.first() else { return Ok(LockReply::default()) };
+        let together = places.iter().take(KEYS_MAX).take_while(|(_, executor)| *executor == first).count();
+        let is_whole = together == places.len();
+
+        match request.when_busy {
+            WhenBusy::Skip(_) => request.keys.truncate(together),
+            _ if request.condition.is_some() && !is_whole => return Ok(LockReply::nothing(places.len())),
+            WhenBusy::Stop if is_whole => {}
+            _ if is_whole && places.iter().all(|(partition, _)| *partition == first_partition) => {}
+            _ if request.condition.is_some() => {}
+            _ => return self.lock_in_parts(&request, &places, context).await,
+        }
+        self.request_locks(first, request, context).await
+    }
+
+    /// Tries all keys in parallel. After a conflict it gives back the later ones and waits for one after the other, in the order of their
+    /// partitions, so that two statements on the same keys do not deadlock.
+    async fn lock_in_parts(
+        &self,
+        request: &LockRequest,
+        places: &[(PartitionId, Executor)],
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
         let began = Instant::now();
-        let within = request.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
-        let within =
-            until.map_or(within, |until| within.min(until.saturating_duration_since(began) + PLACE_KEPT));
-        let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
-        let ask = LockAsk::Lock { key: key.clone(), mode, within_ms: within.as_millis() as u64, keep_ms };
-        let (_span, request) = phase("txn lock wait", context.node, Some(txn), request);
-        let victim = context.transactions.begin_wait(txn, partition);
-        let waiting = Waiting(context, txn);
-        let answer = tokio::select! {
-            biased;
-            Ok(cycle) = victim => Err(Error::conflict(cycle)),
-            answer = self.lock_call(partition, txn, &ask, &request) => answer.map(Some),
-            () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => Ok(None),
-        };
-        drop(waiting);
-        metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed().as_secs_f64());
-        match answer {
-            Ok(Some(LockAnswer::Granted { term, serial, .. })) => {
-                context.transactions.locking().held.granted(
-                    txn,
-                    partition,
-                    Grant { term, serial },
-                    std::slice::from_ref(key),
-                    mode,
-                )?;
-                Ok(true)
-            }
-            Ok(None) => Ok(false),
-            Ok(Some(LockAnswer::TimedOut { .. })) if until.is_some() => Ok(false),
-            Ok(Some(LockAnswer::TimedOut { holder })) => {
-                tracing::debug!(%txn, %holder, "a key's lock was not had in time");
-                let key = key.user_key();
-                let key = key.escape_ascii();
-                Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
-            }
-            Ok(Some(LockAnswer::Done)) => Err(strange()),
-            Err(error) if until.is_none() && error.code == ErrorCode::Unavailable => Err(error),
-            Err(error) => {
-                tell(context, partition, txn, LockAsk::GiveUp { key: key.clone() });
-                Err(error)
+        let mut order: Vec<usize> = (0..places.len()).collect();
+        if request.when_busy != WhenBusy::Stop {
+            order.sort_by_key(|&position| places[position].0);
+        }
+        let mut reply = LockReply::nothing(places.len());
+        if !matches!(request.when_busy, WhenBusy::Wait { is_resumed: true, .. }) {
+            self.try_in_parallel(request, (&order, places), &mut reply.keys, context).await?;
+        }
+        if request.when_busy == WhenBusy::Stop {
+            return Ok(reply);
+        }
+
+        order.retain(|&position| reply.keys[position].found.is_none());
+        let runs = order.chunk_by(|&left, &right| places[left].1 == places[right].1);
+        for positions in runs.flat_map(|run| run.chunks(KEYS_MAX)) {
+            let when_busy = match request.when_busy {
+                WhenBusy::Wait { ms, is_resumed } => {
+                    WhenBusy::Wait { ms: ms.saturating_sub(began.elapsed().as_millis() as u64), is_resumed }
+                }
+                other => other,
+            };
+            let part = part_of(request, positions, when_busy);
+            let LockReply { keys, has_timed_out, .. } =
+                self.request_locks(places[positions[0]].1, part, context).await?;
+            positions.iter().zip(keys).for_each(|(&position, outcome)| reply.keys[position] = outcome);
+            if has_timed_out {
+                return Ok(LockReply { has_timed_out, ..reply });
             }
         }
+        Ok(reply)
+    }
+
+    /// Takes the free locks that precede the first busy one in `order`.
+    async fn try_in_parallel(
+        &self,
+        request: &LockRequest,
+        (order, places): (&[usize], &[(PartitionId, Executor)]),
+        outcomes: &mut [KeyOutcome],
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        let mut by_executor: BTreeMap<Executor, Vec<usize>> = BTreeMap::new();
+        order.iter().for_each(|&position| by_executor.entry(places[position].1).or_default().push(position));
+        let parts: Vec<&[usize]> = by_executor.values().flat_map(|all| all.chunks(KEYS_MAX)).collect();
+        let mut requests = Vec::with_capacity(parts.len());
+        for positions in &parts {
+            let part = part_of(request, positions, WhenBusy::Stop);
+            requests.push(self.request_locks(places[positions[0]].1, part, context));
+        }
+        for (positions, reply) in parts.into_iter().zip(join_all(requests).await) {
+            positions.iter().zip(reply?.keys).for_each(|(&position, outcome)| outcomes[position] = outcome);
+        }
+
+        let is_busy = |position: &usize| outcomes[*position] == KeyOutcome::default();
+        let Some(busy) = order.iter().position(is_busy) else { return Ok(()) };
+        let mut later = Vec::new();
+        for &position in &order[busy..] {
+            let KeyLock { key, held, .. } = &request.keys[position];
+            later.extend(std::mem::take(&mut outcomes[position]).grant.map(|_| (key.clone(), *held)));
+        }
+        self.lower_locks(request.txn, later, context).await;
+        Ok(())
+    }
+
+    /// Has one node execute a request, takes part in deadlock detection meanwhile, and records the grants.
+    async fn request_locks(
+        &self,
+        mut executor: Executor,
+        request: LockRequest,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        let (node, request) = (self.context(), Arc::new(request));
+        let (txn, is_queued) = (request.txn, request.when_busy == WhenBusy::Queue);
+        let may_wait = is_queued || matches!(request.when_busy, WhenBusy::Wait { .. });
+        loop {
+            let partitions: BTreeSet<PartitionId> =
+                request.keys.iter().filter_map(|lock| self.partition_of(&lock.key)).collect();
+            partitions.iter().for_each(|&partition| node.transactions.locking().held.asks(txn, partition));
+            let execution = self.execute_locks(executor, &request, context);
+            let result = if may_wait {
+                let victim = node.transactions.begin_wait(txn);
+                let _waiting = Waiting(node, txn);
+                tokio::select! {
+                    biased;
+                    Ok(cycle) = victim => Err(Error::conflict(cycle)),
+                    result = execution => result,
+                }
+            } else {
+                execution.await
+            };
+
+            let reply = result.inspect_err(|error| {
+                if may_wait && !(is_queued && error.code == ErrorCode::Unavailable) {
+                    self.give_up_waits(&request);
+                }
+            })?;
+            measure_waits(&reply);
+            match self.record_grants(txn, &request.keys, &reply) {
+                Err(error) if is_moved(&error) && Instant::now() < context.deadline => executor = None,
+                Err(error) => return Err(error),
+                // A late duplicate of an earlier request has taken this one's place as the waiter.
+                Ok(()) if is_queued && reply.has_timed_out => {}
+                Ok(()) => return Ok(reply),
+            }
+        }
+    }
+
+    async fn execute_locks(
+        &self,
+        executor: Executor,
+        request: &Arc<LockRequest>,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        if let Some(node) = executor {
+            let within = context.deadline.saturating_duration_since(Instant::now());
+            let within_ms = within.saturating_sub(MARGIN).as_millis() as u64;
+            let call = LockAndReadCall { request: request.clone(), within_ms, trace: context.trace };
+            let filter = request.condition.iter().flat_map(|rows| &rows.filter).map(|filter| filter.len());
+            let weight = request.keys.iter().map(|lock| lock.key.as_bytes().len() + 32).chain(filter).sum();
+            let make = |reply| CoordinatorsMessage::LockAndRead(call, reply);
+            match self.context.hub.call(node, COORDINATORS, within, weight, make).await {
+                Ok(Ok(reply)) => return Ok(reply),
+                Ok(Err(error))
+                    if error.code != ErrorCode::Unavailable || request.when_busy == WhenBusy::Queue =>
+                {
+                    return Err(error);
+                }
+                // Locks can be requested twice. From here, each step finds the partition's next leader.
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        Box::pin(self.grant_locks(request, context)).await
+    }
+
+    /// See [`HeldLocks::granted`](trandb_cluster::txn::HeldLocks::granted).
+    fn record_grants(&self, txn: TxnId, locks: &[KeyLock], reply: &LockReply) -> Result<(), Error> {
+        let mut locking = self.context.transactions.locking();
+        if !reply.has_timed_out {
+            locking.waits.forget_blockers(txn);
+        }
+        locks.iter().zip(&reply.keys).try_for_each(|(lock, outcome)| {
+            let Some((partition, grant)) = outcome.grant else { return Ok(()) };
+            locking.held.granted(txn, partition, grant, from_ref(&lock.key), lock.mode)
+        })
+    }
+
+    /// Leaves the queues that a failed request may be in. Its locks stay.
+    fn give_up_waits(&self, request: &LockRequest) {
+        self.forget_blockers(request.txn);
+        let keys = request.keys.iter().map(|lock| (lock.key.clone(), Some(LockMode::Exclusive)));
+        for (partition, keys) in self.by_partition(keys) {
+            tell(self.context(), partition, request.txn, LockAsk::Lower(keys));
+        }
+    }
+
+    fn by_partition<T>(
+        &self,
+        keys: impl IntoIterator<Item = (EncodedKey, T)>,
+    ) -> BTreeMap<PartitionId, Vec<(EncodedKey, T)>> {
+        let mut places: BTreeMap<PartitionId, Vec<_>> = BTreeMap::new();
+        for (key, detail) in keys {
+            if let Some(partition) = self.partition_of(&key) {
+                places.entry(partition).or_default().push((key, detail));
+            }
+        }
+        places
     }
 
     /// See [`Waits::forget_blockers`](trandb_cluster::txn::Waits::forget_blockers).
@@ -254,14 +333,8 @@ impl Database {
         keys: Vec<(EncodedKey, Option<LockMode>)>,
         request: &RequestContext,
     ) {
-        let mut places: BTreeMap<PartitionId, Vec<_>> = BTreeMap::new();
-        for (key, mode) in keys {
-            if let Some(partition) = self.partition_of(&key) {
-                places.entry(partition).or_default().push((key, mode));
-            }
-        }
-        for (partition, keys) in places {
-            for keys in keys.chunks(FREE_MAX) {
+        for (partition, keys) in self.by_partition(keys) {
+            for keys in keys.chunks(LOWERED_MAX) {
                 self.context().transactions.locking().held.lower(txn, partition, keys);
                 // It is awaited, so that the next request for one of these locks cannot overtake it.
                 let _ = self.lock_call(partition, txn, &LockAsk::Lower(keys.to_vec()), request).await;
@@ -296,6 +369,17 @@ impl Database {
             if here.and_then(|here| here.change_now(|core| core.unlock_at_once(txn))) != Some(true) {
                 tell(context, partition, txn, LockAsk::Release);
             }
+        }
+    }
+}
+
+/// Reports the waits of a request to `EXPLAIN ANALYZE` and traces.
+fn measure_waits(reply: &LockReply) {
+    for (number, (key, micros)) in (1..).zip(&reply.waits) {
+        let Some(wait) = LockWait::begin(key) else { return };
+        let wait = wait.earlier_by(Duration::from_micros(*micros));
+        if number < reply.waits.len() || !reply.has_timed_out {
+            wait.granted();
         }
     }
 }

@@ -1,38 +1,44 @@
-//! Coordinators: one actor per open transaction, on the node where it began, and the supervisor that other nodes reach
+//! Coordinators: an actor for each open transaction, on the node where it began, and the supervisor that other nodes reach
 //! them through.
 //!
 //! A coordinator is not replicated. What it holds are reads and buffered writes, which die with it; what counts once the
 //! commit has begun lies in the partitions' logs, where anyone can finish or abort it. A transaction that has ended is
 //! remembered for a while, so that its end can be asked for again; later the partitions know.
 
+mod actor;
 mod batch;
 mod batch_ops;
 mod catalog_leases;
 mod commit;
+mod grants;
 #[cfg(test)]
 mod isolation_tests;
 mod left;
+mod lock_ops;
 mod locks;
 mod ops;
 mod outcome;
 mod queued_lock;
+mod reads;
 mod scan;
 mod session;
+mod session_handle;
+mod session_ops;
 mod sql_ops;
 mod storage;
 mod trace;
 
 use crate::context::{IDLE_TICK, NodeContext, find_deadlocks};
 use crate::database::{Database, RequestContext};
-use crate::mailboxes::{CoordinatorsMessage, RouterMessage, SessionMessage, TxnAsk};
+use crate::mailboxes::{CoordinatorsMessage, RouterMessage, SessionMessage, SessionRequest};
+pub(crate) use actor::begin;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
-pub(crate) use session::begin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::Error;
-use trandb_cluster::txn::TxnResponse;
+use trandb_cluster::wire::{Message, TraceContext};
 use trandb_runtime::fault::pace;
 use trandb_runtime::rpc::Reply;
 
@@ -64,7 +70,26 @@ impl Actor for CoordinatorsActor {
     ) -> Result<(), ActorProcessingErr> {
         pace(context.node, "coordinators").await;
         match message {
-            CoordinatorsMessage::Ask(ask, reply) => answer_peer(context.clone(), ask, reply),
+            CoordinatorsMessage::Ask(ask, reply) => {
+                let request = RequestContext { user: ask.user, ..peer_request(ask.within_ms, ask.trace) };
+                answer_peer(context, reply, |database| async move {
+                    database.txn_here(&ask.request, &request).await
+                });
+            }
+            CoordinatorsMessage::LockAndRead(call, reply) => {
+                let request = peer_request(call.within_ms, call.trace);
+                answer_peer(context, reply, |database| async move {
+                    database.context.check_caught_up()?;
+                    database.grant_locks(&call.request, &request).await
+                });
+            }
+            CoordinatorsMessage::SnapshotRead(call, reply) => {
+                let request = peer_request(call.within_ms, call.trace);
+                answer_peer(context, reply, |database| async move {
+                    database.context.check_caught_up()?;
+                    database.serve_snapshot_read(call.target, &request).await
+                });
+            }
             CoordinatorsMessage::Left((txns, user), reply) => {
                 context.transactions.leave_alone(&txns, user, context.uptime_ms());
                 reply.send(());
@@ -105,9 +130,10 @@ impl Actor for CoordinatorsActor {
                 if context.transactions.has_snapshot_news() {
                     context.tell_router(RouterMessage::Publish);
                 }
-                for handle in context.transactions.idle(context.uptime_ms()) {
+                Database::new(context.clone()).keep_spare_timestamps();
+                for (txn, handle) in context.transactions.idle(context.uptime_ms()) {
                     // One that has just ended needs no more.
-                    let _ = handle.actor.cast(SessionMessage::Idle);
+                    let _ = handle.actor.cast(SessionMessage { txn, request: SessionRequest::Idle });
                 }
             }
         }
@@ -136,18 +162,27 @@ fn end_orphans(context: &Arc<NodeContext>) {
     }
 }
 
+fn peer_request(within_ms: u64, trace: Option<TraceContext>) -> RequestContext {
+    RequestContext { trace, ..RequestContext::until(Instant::now() + Duration::from_millis(within_ms)) }
+}
+
 /// Answers a request of another node beside the mailbox, which must not wait for it.
-fn answer_peer(context: Arc<NodeContext>, ask: TxnAsk, reply: Reply<Result<TxnResponse, Error>>) {
+fn answer_peer<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
+    context: &Arc<NodeContext>,
+    reply: Reply<Result<T, Error>>,
+    work: impl FnOnce(Database) -> F,
+) where
+    Result<T, Error>: Message,
+{
     let under_way = &context.transactions.from_peers;
     if under_way.fetch_add(1, Ordering::Relaxed) >= FROM_PEERS_MAX {
         under_way.fetch_sub(1, Ordering::Relaxed);
         reply.send(Err(Error::overloaded(format!("{FROM_PEERS_MAX} requests of peers, the limit"))));
         return;
     }
+    let (work, context) = (work(Database::new(context.clone())), context.clone());
     tokio::spawn(async move {
-        let deadline = Instant::now() + Duration::from_millis(ask.within_ms);
-        let request = RequestContext { trace: ask.trace, user: ask.user, ..RequestContext::until(deadline) };
-        let answer = Database::new(context.clone()).txn_here(&ask.request, &request).await;
+        let answer = work.await;
         context.transactions.from_peers.fetch_sub(1, Ordering::Relaxed);
         reply.send(answer);
     });

@@ -1,14 +1,20 @@
 //! Operations of an open transaction: reads with its own writes over them, locks, and buffered writes.
 
+use super::lock_ops;
 use super::scan::{Reading, page};
 use super::storage::Storage;
 use bytes::Bytes;
-use std::time::Duration;
-use trandb_backend::rules;
+use trandb_backend::{KeyReading, rules};
 use trandb_cluster::command::Condition;
-use trandb_cluster::txn::{Coordinator, LockMode, OWN_VERSION, TxnKey, TxnOp, TxnResponse, TxnWrite};
+use trandb_cluster::times::Lifetime;
+use trandb_cluster::txn::{
+    Coordinator, Keep, LockMode, OWN_VERSION, TxnKey, TxnOp, TxnResponse, TxnWrite, WhenBusy,
+};
 use trandb_cluster::wire::Versioned;
-use trandb_cluster::{EncodedKey, Error, Key, Timestamp};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
+
+/// A key, its new value, the condition of the write, and the value's lifetime.
+pub(super) type EncodedWrite = (EncodedKey, Option<Bytes>, Condition, Option<Lifetime>);
 
 fn written(value: Bytes) -> Versioned {
     Versioned { value, version: OWN_VERSION, ends: None }
@@ -38,30 +44,39 @@ pub(super) async fn run(
         TxnOp::Checked(op) => match *op {
             TxnOp::Get(key) => {
                 let keys = [encode(storage, &key)?];
-                Ok(TxnResponse::Value(get_checked(storage, core, &keys).await?.pop().flatten()))
+                Ok(TxnResponse::Value(
+                    get_all(storage, core, &keys, KeyReading::Checked).await?.pop().flatten(),
+                ))
             }
             TxnOp::GetAll(keys) => {
                 let keys = encode_all(storage, core, &keys)?;
-                get_checked(storage, core, &keys).await.map(TxnResponse::Values)
+                get_all(storage, core, &keys, KeyReading::Checked).await.map(TxnResponse::Values)
             }
             TxnOp::Scan(scan) => page(storage, core, scan, Reading::Checked).await.map(TxnResponse::Page),
             _ => Err(Error::invalid("only a get or a scan can be checked")),
         },
         TxnOp::Get(key) => {
             let keys = [encode(storage, &key)?];
-            Ok(TxnResponse::Value(get_all(storage, core, &keys, core.read_at()).await?.pop().flatten()))
+            Ok(TxnResponse::Value(get_all(storage, core, &keys, KeyReading::Snapshot).await?.pop().flatten()))
         }
         TxnOp::GetForUpdate(key) => for_update(storage, core, &key).await.map(TxnResponse::Value),
         TxnOp::Lock(key) => for_update(storage, core, &key).await.map(|_| TxnResponse::Done),
         TxnOp::GetAll(keys) => {
             let keys = encode_all(storage, core, &keys)?;
-            get_all(storage, core, &keys, core.read_at()).await.map(TxnResponse::Values)
+            get_all(storage, core, &keys, KeyReading::Snapshot).await.map(TxnResponse::Values)
         }
-        TxnOp::Write(write) => match put(storage, core, vec![write]).await? {
-            (1, _) => Ok(TxnResponse::Done),
-            (_, current) => Err(rules::condition_failed(current)),
-        },
-        TxnOp::Writes(writes) => Ok(TxnResponse::Upto(put(storage, core, writes).await?.0)),
+        TxnOp::Write(write) => {
+            let writes = vec![encode_write(storage, write)?];
+            match put(storage, core, writes).await? {
+                (1, _) => Ok(TxnResponse::Done),
+                (_, current) => Err(rules::condition_failed(current)),
+            }
+        }
+        TxnOp::Writes(writes) => {
+            let writes =
+                writes.into_iter().map(|write| encode_write(storage, write)).collect::<Result<_, _>>()?;
+            Ok(TxnResponse::Upto(put(storage, core, writes).await?.0))
+        }
         TxnOp::Scan(scan) => page(storage, core, scan, Reading::Snapshot).await.map(TxnResponse::Page),
         TxnOp::Close(keyspace) => {
             core.close(storage.keyspace(Some(&keyspace))?);
@@ -72,8 +87,15 @@ pub(super) async fn run(
 }
 
 pub(super) fn encode(storage: &mut impl Storage, key: &TxnKey) -> Result<EncodedKey, Error> {
-    let keyspace = storage.keyspace(key.keyspace.as_deref())?;
-    Ok(EncodedKey::new(keyspace, &Key::of(keyspace, key.key.clone())?))
+    encode_in(storage.keyspace(key.keyspace.as_deref())?, &key.key)
+}
+
+pub(super) fn encode_in(keyspace: KeyspaceId, key: &[u8]) -> Result<EncodedKey, Error> {
+    keyspace.keys().check(key).map(|()| EncodedKey::from_parts(keyspace, key))
+}
+
+fn encode_write(storage: &mut impl Storage, write: TxnWrite) -> Result<EncodedWrite, Error> {
+    Ok((encode(storage, &write.key)?, write.value, write.condition, write.lifetime))
 }
 
 /// Encodes several keys, each of which counts as an operation.
@@ -86,36 +108,86 @@ pub(super) fn encode_all(
     keys.iter().map(|key| encode(storage, key)).collect()
 }
 
-/// Reads keys as the transaction sees them in a statement at `at`.
+/// Fetches the snapshot, if one is due.
+pub(super) async fn take_due_snapshot(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+) -> Result<(), Error> {
+    if core.needs_snapshot() {
+        core.set_statement_snapshot(storage.timestamp().await?);
+    }
+    Ok(())
+}
+
+/// The same for the time at which constraints are read.
+pub(super) async fn take_due_check_time(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+) -> Result<(), Error> {
+    if core.needs_check_time() {
+        core.set_check_time(storage.timestamp().await?);
+    }
+    Ok(())
+}
+
+/// Reads keys as the transaction sees them.
 pub(super) async fn get_all(
     storage: &mut impl Storage,
     core: &mut Coordinator,
     keys: &[EncodedKey],
-    at: Timestamp,
+    reading: KeyReading,
 ) -> Result<Vec<Option<Versioned>>, Error> {
-    let others = keys.iter().filter(|key| core.own(key).is_none());
-    let others: Vec<_> = others.map(|key| (key.clone(), core.get_at(key, at))).collect();
-    let found = if others.is_empty() { Vec::new() } else { storage.read(others.clone()).await? };
-    others.iter().try_for_each(|(key, at)| core.saw(key, *at))?;
-
-    let mut found = found.into_iter();
-    let value = |key| match core.own(key) {
-        Some(own) => own.clone().map(written),
-        None => found.next().flatten(),
+    let is_constraint = matches!(reading, KeyReading::Current | KeyReading::Checked);
+    let time_of = |core: &Coordinator| if is_constraint { core.checks_at() } else { core.read_at() };
+    let is_due = if is_constraint { core.needs_check_time() } else { core.needs_snapshot() };
+    let others: Vec<EncodedKey> = keys.iter().filter(|key| core.own(key).is_none()).cloned().collect();
+    let found = if others.is_empty() {
+        if reading == KeyReading::Checked {
+            take_due_check_time(storage, core).await?;
+        }
+        Vec::new()
+    } else if !is_due {
+        read_at(storage, core, others, time_of(core)).await?
+    } else if reading == KeyReading::Latest && others.len() == 1 && !core.has_one_snapshot() {
+        storage.read_latest(others).await?
+    } else {
+        let (at, found) = Box::pin(storage.read_now(others)).await?;
+        core.set_check_time(at);
+        found
     };
-    Ok(keys.iter().map(value).collect())
+
+    let (at, mut found) = (time_of(core), found.into_iter());
+    let mut values = Vec::with_capacity(keys.len());
+    for key in keys {
+        let at = core.get_at(key, at);
+        values.push(match core.own(key) {
+            Some(own) => own.clone().map(written),
+            None => core.saw(key, at).map(|()| found.next().flatten())?,
+        });
+        if reading == KeyReading::Checked {
+            core.check(key, at)?;
+        }
+    }
+    Ok(values)
 }
 
-/// Reads keys that must not change before the commit, at any level.
-async fn get_checked(
+/// Reads committed values for a statement at `at`. Those that the transaction knows need no request.
+async fn read_at(
     storage: &mut impl Storage,
-    core: &mut Coordinator,
-    keys: &[EncodedKey],
+    core: &Coordinator,
+    keys: Vec<EncodedKey>,
+    at: Timestamp,
 ) -> Result<Vec<Option<Versioned>>, Error> {
-    let at = core.checks_at();
-    let values = get_all(storage, core, keys, at).await?;
-    keys.iter().try_for_each(|key| core.check(key, core.get_at(key, at)))?;
-    Ok(values)
+    match keys.iter().map(|key| core.known_at(key, core.get_at(key, at))).collect() {
+        Some(known) => Ok(known),
+        None => {
+            let with_time = |key: EncodedKey| {
+                let at = core.get_at(&key, at);
+                (key, at)
+            };
+            storage.read(keys.into_iter().map(with_time).collect()).await
+        }
+    }
 }
 
 /// Locks a key and returns its newest value, which must not change before the commit, at any level.
@@ -124,60 +196,30 @@ async fn for_update(
     core: &mut Coordinator,
     key: &TxnKey,
 ) -> Result<Option<Versioned>, Error> {
-    let keys = [encode(storage, key)?];
-    lock(storage, core, &keys, LockMode::Exclusive, None).await?;
-    let (at, mut values) = newest(storage, core, &keys).await?;
-    core.locked(&keys[0], LockMode::Exclusive, at)?;
-    Ok(values.pop().flatten())
-}
-
-/// Returns a new timestamp and the values of keys as of then, with the transaction's own writes over them.
-pub(super) async fn newest(
-    storage: &mut impl Storage,
-    core: &Coordinator,
-    keys: &[EncodedKey],
-) -> Result<(Timestamp, Vec<Option<Versioned>>), Error> {
-    let at = storage.timestamp().await?;
-    let found = storage.read(keys.iter().map(|key| (key.clone(), at)).collect()).await?;
-    let seen = |(key, found)| core.own(key).map_or(found, |own| own.clone().map(written));
-    Ok((at, keys.iter().zip(found).map(seen).collect()))
-}
-
-/// See [`Storage::lock`].
-pub(super) async fn lock(
-    storage: &mut impl Storage,
-    core: &mut Coordinator,
-    keys: &[EncodedKey],
-    mode: LockMode,
-    wait: Option<Duration>,
-) -> Result<bool, Error> {
-    if core.is_read_only() {
-        return Err(Error::invalid("the transaction is read only"));
-    }
-    keys.iter().try_for_each(|key| core.will_lock(key))?;
-    storage.lock(core.txn(), keys, mode, wait).await
+    let wanted = vec![(encode(storage, key)?, LockMode::Exclusive, Keep::All)];
+    let values = lock_ops::lock(storage, core, wanted, WhenBusy::Queue, false).await?;
+    values
+        .and_then(|mut values| values.pop())
+        .ok_or_else(|| Error::internal("a queued lock request returned no value"))
 }
 
 /// Buffers writes in order, up to the first one whose condition fails. Returns their number, and the version that failed the condition.
-async fn put(
+pub(super) async fn put(
     storage: &mut impl Storage,
     core: &mut Coordinator,
-    writes: Vec<TxnWrite>,
+    encoded: Vec<EncodedWrite>,
 ) -> Result<(usize, Option<Timestamp>), Error> {
-    let mut encoded = Vec::with_capacity(writes.len());
     let (mut write_bytes, mut read_bytes, mut conditional) = (0, 0, Vec::new());
-    for TxnWrite { key, value, condition, lifetime } in writes {
-        let key = encode(storage, &key)?;
-        Coordinator::check_size(&key, value.as_ref())?;
-        if let Some(value) = &value {
-            storage.admit(&key, value).await?;
+    for (key, value, condition, _) in &encoded {
+        Coordinator::check_size(key, value.as_ref())?;
+        if let Some(value) = value {
+            storage.admit(key, value).await?;
         }
         write_bytes += key.as_bytes().len() + value.as_ref().map_or(0, Bytes::len);
-        if condition != Condition::Any {
+        if *condition != Condition::Any {
             read_bytes += 2 * (key.as_bytes().len() + 32);
             conditional.push(key.clone());
         }
-        encoded.push((key, value, condition, lifetime));
     }
     if encoded.len() > 1 {
         // From here on nothing can be refused half-way.
@@ -189,6 +231,7 @@ async fn put(
         if core.wants_own_snapshots() {
             core.set_statement_snapshot(storage.timestamp().await?);
         }
+        take_due_check_time(storage, core).await?;
         let reads = conditional.iter().map(|key| (key.clone(), core.condition_at(key))).collect();
         found = storage.read(reads).await?.into_iter();
     }

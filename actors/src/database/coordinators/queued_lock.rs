@@ -3,12 +3,12 @@
 //! HTTP clients wait in steps of a second and pause between them. The wait continues here in the meantime, so the transaction keeps
 //! its turn and still takes part in deadlock detection.
 
-use super::locks::REQUEUE_MAX;
+use super::grants::REQUEUE_MAX;
 use crate::database::{Database, RequestContext};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use trandb_cluster::txn::{Coordinator, LockMode};
+use trandb_cluster::txn::{Coordinator, Keep, KeyLock, LockMode, LockRequest, WhenBusy};
 use trandb_cluster::{EncodedKey, Error, ErrorCode};
 
 /// See the [module](self).
@@ -24,11 +24,18 @@ impl QueuedLock {
         let (database, txn, held) = (database.clone(), core.txn(), core.lock_of(&key));
         let (stop, mut stopped) = oneshot::channel();
         let wanted = key.clone();
+        let locks = LockRequest {
+            txn,
+            floor: core.checks_at(),
+            keys: vec![KeyLock { key: key.clone(), mode: LockMode::Exclusive, keep: Keep::All, held }],
+            when_busy: WhenBusy::Wait { ms: REQUEUE_MAX.as_millis() as u64, is_resumed: true },
+            condition: None,
+        };
         let task = tokio::spawn(async move {
             let until = Instant::now() + REQUEUE_MAX;
             let wait = async {
                 let request = RequestContext::until(until + REQUEUE_MAX);
-                match database.lock_key(txn, &wanted, LockMode::Exclusive, Some(until), &request).await {
+                match database.lock_keys(locks, &request).await {
                     Err(deadlock) if deadlock.code == ErrorCode::Conflict => return Err(deadlock),
                     _ => tokio::time::sleep_until(until).await,
                 }

@@ -30,15 +30,19 @@ pub(super) async fn page(
 ) -> Result<Page, Error> {
     let keyspace = storage.keyspace(scan.keyspace.as_deref())?;
     let range = Range::of(&scan, keyspace)?;
-    let at = read_time(core, range.at, reading)?;
+    let mut known_at = read_time(core, range.at, reading)?;
     let limit = match scan.limit as usize {
         0 => SCAN_PAGE_ENTRIES_DEFAULT,
         limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
     };
 
     let (mut unread, mut fetch) = (range.clone(), limit);
-    let (entries, has_more) = loop {
-        let found = storage.scan(&unread, fetch, at, scan.keys_only).await?;
+    let (at, entries, has_more) = loop {
+        let found = storage.scan(&unread, fetch, known_at, scan.keys_only).await?;
+        let at = *known_at.get_or_insert_with(|| {
+            core.set_check_time(found.at);
+            found.at
+        });
         let last = found.entries.last().filter(|_| found.cursor.is_some());
         let (covered, rest) = last.map(|last| unread.split_after(&last.key)).unzip();
         let covered = covered.unwrap_or_else(|| unread.clone());
@@ -51,7 +55,7 @@ pub(super) async fn page(
                 unread = rest;
                 fetch = (4 * fetch).min(SCAN_PAGE_ENTRIES_MAX);
             }
-            rest => break (entries, is_full || rest.is_some()),
+            rest => break (at, entries, is_full || rest.is_some()),
         }
     };
 
@@ -68,12 +72,19 @@ pub(super) async fn page(
     Ok(Page { cursor, entries, at })
 }
 
-/// The time at which a page is read. A cursor carries that of its first page, which must have been a time of this transaction.
-fn read_time(core: &Coordinator, cursor: Option<Timestamp>, reading: Reading) -> Result<Timestamp, Error> {
+/// The time at which a page is read; none if a new timestamp is due. A cursor carries that of its first page, which must have been a time of
+/// this transaction.
+fn read_time(
+    core: &Coordinator,
+    cursor: Option<Timestamp>,
+    reading: Reading,
+) -> Result<Option<Timestamp>, Error> {
     match cursor {
-        None if reading == Reading::Snapshot => Ok(core.read_at()),
-        None => Ok(core.checks_at()),
-        Some(at) if at == core.read_at() || !core.has_one_snapshot() && at <= core.checks_at() => Ok(at),
+        None if reading == Reading::Snapshot => Ok((!core.needs_snapshot()).then(|| core.read_at())),
+        None => Ok((!core.needs_check_time()).then(|| core.checks_at())),
+        Some(at) if at == core.read_at() || !core.has_one_snapshot() && at <= core.checks_at() => {
+            Ok(Some(at))
+        }
         Some(_) => Err(Error::invalid("the cursor belongs to another snapshot")),
     }
 }

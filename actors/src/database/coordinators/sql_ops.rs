@@ -1,15 +1,17 @@
 //! Carries out the operations that only SQL needs. [`SqlOp`] says what each one does.
 
-use super::ops::{encode, encode_all, get_all, lock, newest};
+use super::lock_ops::{lock, waiting};
+use super::ops::{encode, encode_all, get_all, take_due_check_time};
 use super::scan::{Reading, page};
 use super::storage::Storage;
 use crate::database::Range;
 use bytes::Bytes;
 use std::time::Duration;
+use trandb_backend::KeyReading;
+use trandb_cluster::Error;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
-use trandb_cluster::txn::{Coordinator, Keep, LockMode, OWN_VERSION, SqlOp, TxnResponse};
+use trandb_cluster::txn::{Coordinator, OWN_VERSION, SqlOp, TxnResponse};
 use trandb_cluster::wire::{Entry, Page, ScanRequest};
-use trandb_cluster::{EncodedKey, Error};
 
 pub(super) async fn run(
     storage: &mut impl Storage,
@@ -20,13 +22,22 @@ pub(super) async fn run(
     let done = |()| TxnResponse::Done;
     match op {
         SqlOp::Lock { mode, keep, wait_ms, .. } => {
-            try_lock(storage, core, &keys, (mode, keep), Duration::from_millis(wait_ms.into())).await
+            let (count, when_busy) = (keys.len(), waiting(core, Duration::from_millis(wait_ms.into())));
+            let wanted = keys.into_iter().map(|key| (key, mode, keep)).collect();
+            let Some(values) = lock(storage, core, wanted, when_busy, false).await? else {
+                core.uncount_ops(count.saturating_sub(1));
+                return Ok(TxnResponse::Done);
+            };
+            Ok(TxnResponse::Values(values))
         }
         SqlOp::GetCurrent(_) => {
-            get_all(storage, core, &keys, core.checks_at()).await.map(TxnResponse::Values)
+            get_all(storage, core, &keys, KeyReading::Current).await.map(TxnResponse::Values)
         }
         SqlOp::ScanCurrent(scan) => page(storage, core, scan, Reading::Current).await.map(TxnResponse::Page),
-        SqlOp::ForbidReferences(_) => keys.iter().try_for_each(|key| core.forbid_references(key)).map(done),
+        SqlOp::ForbidReferences(_) => {
+            take_due_check_time(storage, core).await?;
+            keys.iter().try_for_each(|key| core.forbid_references(key)).map(done)
+        }
         SqlOp::Savepoints(count) => core.set_savepoints(count).map(done),
         SqlOp::RollBack => {
             storage.lower_locks(core.txn(), core.roll_back()?).await;
@@ -53,29 +64,6 @@ pub(super) async fn run(
             core.check_range(all.start, all.end, since).map(done)
         }
     }
-}
-
-async fn try_lock(
-    storage: &mut impl Storage,
-    core: &mut Coordinator,
-    keys: &[EncodedKey],
-    how @ (mode, _): (LockMode, Keep),
-    wait: Duration,
-) -> Result<TxnResponse, Error> {
-    if !lock(storage, core, keys, mode, Some(wait)).await? {
-        core.uncount_ops(keys.len().saturating_sub(1));
-        return Ok(TxnResponse::Done);
-    }
-    let (at, values) = newest(storage, core, keys).await?;
-    core.statement_locked(at);
-    let mut unwanted = Vec::new();
-    for (key, value) in keys.iter().zip(&values) {
-        if !core.keep_lock(key, how, value.as_ref().map(|found| found.version), at)? {
-            unwanted.push((key.clone(), core.lock_of(key)));
-        }
-    }
-    storage.lower_locks(core.txn(), unwanted).await;
-    Ok(TxnResponse::Values(values))
 }
 
 fn written(storage: &mut impl Storage, core: &Coordinator, scan: &ScanRequest) -> Result<Page, Error> {

@@ -4,11 +4,10 @@ use crate::database::{Database, Range, RequestContext};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Coordinator, LockMode};
-use trandb_cluster::wire::{KeyOp, KeyResult, Page, Versioned};
+use trandb_cluster::txn::{Coordinator, DEADLOCK, LockMode, LockReply, LockRequest};
+use trandb_cluster::wire::{Page, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
 
 /// Committed data, timestamps and locks.
@@ -28,23 +27,24 @@ pub(super) trait Storage {
     /// Reads each key at its own timestamp.
     async fn read(&mut self, keys: Vec<(EncodedKey, Timestamp)>) -> Result<Vec<Option<Versioned>>, Error>;
 
-    /// Reads the first page of a range.
+    /// Reads the latest version of each key.
+    async fn read_latest(&mut self, keys: Vec<EncodedKey>) -> Result<Vec<Option<Versioned>>, Error>;
+
+    /// Reads keys at a new timestamp, and returns that too.
+    async fn read_now(&mut self, keys: Vec<EncodedKey>)
+    -> Result<(Timestamp, Vec<Option<Versioned>>), Error>;
+
+    /// Reads the first page of a range. Without a timestamp, it takes a new one.
     async fn scan(
         &mut self,
         range: &Range,
         limit: usize,
-        at: Timestamp,
+        at: Option<Timestamp>,
         keys_only: bool,
     ) -> Result<Page, Error>;
 
     /// See [`Database::lock_keys`].
-    async fn lock(
-        &mut self,
-        txn: TxnId,
-        keys: &[EncodedKey],
-        mode: LockMode,
-        wait: Option<Duration>,
-    ) -> Result<bool, Error>;
+    async fn lock(&mut self, request: LockRequest) -> Result<LockReply, Error>;
 
     /// See [`Database::lower_locks`].
     async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>);
@@ -125,38 +125,44 @@ impl Storage for ClusterStorage<'_> {
     }
 
     async fn read(&mut self, keys: Vec<(EncodedKey, Timestamp)>) -> Result<Vec<Option<Versioned>>, Error> {
-        let gets = keys.into_iter().map(|(key, at)| KeyOp::Get { key, at: Some(at) }).collect();
-        let replies = self.database.execute_settled(gets, self.request).await.into_iter();
-        let values = replies.map(|reply| match reply.result? {
-            KeyResult::Value(value) => Ok(value),
-            other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
-        });
-        values.collect::<Result<_, _>>().inspect_err(|error| count_conflict("too_old", error))
+        let values =
+            self.database.read_values(keys.into_iter().map(|(key, at)| (key, Some(at))), self.request);
+        values.await.inspect_err(|error| count_conflict("too_old", error))
+    }
+
+    async fn read_latest(&mut self, keys: Vec<EncodedKey>) -> Result<Vec<Option<Versioned>>, Error> {
+        self.database.read_values(keys.into_iter().map(|key| (key, None)), self.request).await
+    }
+
+    async fn read_now(
+        &mut self,
+        keys: Vec<EncodedKey>,
+    ) -> Result<(Timestamp, Vec<Option<Versioned>>), Error> {
+        self.database.read_at_new_snapshot(keys, self.request).await
     }
 
     async fn scan(
         &mut self,
         range: &Range,
         limit: usize,
-        at: Timestamp,
+        at: Option<Timestamp>,
         keys_only: bool,
     ) -> Result<Page, Error> {
-        let page = self.database.scan_range(range, limit, at, keys_only, self.request).await;
+        let page = match at {
+            Some(at) => self.database.scan_range(range, limit, at, keys_only, self.request).await,
+            None => self.database.scan_at_new_snapshot(range, limit, keys_only, self.request).await,
+        };
         page.inspect_err(|error| count_conflict("too_old", error))
     }
 
-    async fn lock(
-        &mut self,
-        txn: TxnId,
-        keys: &[EncodedKey],
-        mode: LockMode,
-        wait: Option<Duration>,
-    ) -> Result<bool, Error> {
-        let locked = self.database.lock_keys(txn, keys, mode, wait, self.request).await;
-        if !matches!(locked, Ok(false)) {
-            self.database.forget_blockers(txn);
-        }
-        locked.inspect_err(|error| count_conflict("deadlock", error))
+    async fn lock(&mut self, mut request: LockRequest) -> Result<LockReply, Error> {
+        // In an idle partition, a long transaction would otherwise be validated from its start.
+        let context = self.database.context();
+        request.floor = request.floor.max(context.granted.recent(context.uptime_ms()).unwrap_or_default());
+        let reply = self.database.lock_keys(request, self.request).await;
+        reply.inspect_err(|error| {
+            count_conflict(if error.message.starts_with(DEADLOCK) { "deadlock" } else { "too_old" }, error)
+        })
     }
 
     async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>) {

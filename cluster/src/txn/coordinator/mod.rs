@@ -12,12 +12,15 @@
 //! At every level, a locked key is checked from the time of its lock, and so is a key read by [`TxnOp::Checked`](super::TxnOp). Checks apply
 //! whether or not the transaction writes, unless all it has observed is its snapshot.
 
+mod known;
 mod observed;
 mod plan;
+mod read_times;
 mod savepoints;
 #[cfg(test)]
 mod tests;
 
+pub use known::KNOWN_VALUES_MAX;
 pub use plan::Plan;
 
 use super::{Isolation, Keep, LockMode, ReadRange, TxnId};
@@ -29,6 +32,7 @@ use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX, WRITE_BYTES_MAX};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
+use known::Known;
 use observed::Observed;
 use savepoints::Savepoint;
 use std::collections::BTreeMap;
@@ -77,7 +81,12 @@ pub struct Coordinator {
     read_only: bool,
     read_at: Timestamp,
     /// See [`Self::checks_at`].
-    locked_at: Timestamp,
+    check_time: Timestamp,
+    is_snapshot_due: bool,
+    is_check_time_due: bool,
+    known: Known,
+    /// Its last lock request timed out, so it may still have a place in a queue.
+    pub is_waiting: bool,
     checks: BTreeMap<EncodedKey, Check>,
     ranges: Vec<ReadRange>,
     /// At the level `snapshot`, the keys that were read at the snapshot. They are validated only if they are written.
@@ -118,7 +127,11 @@ impl Coordinator {
             isolation,
             read_only,
             read_at,
-            locked_at: Timestamp::ZERO,
+            check_time: Timestamp::ZERO,
+            is_snapshot_due: false,
+            is_check_time_due: false,
+            known: Known::default(),
+            is_waiting: false,
             checks: BTreeMap::new(),
             ranges: Vec::new(),
             observed: Observed::default(),
@@ -195,11 +208,6 @@ impl Coordinator {
     /// Whether all of its plain reads show one point in time.
     pub fn has_one_snapshot(&self) -> bool {
         self.read_only || !self.lets_others_write()
-    }
-
-    /// The next statement reads at `at`.
-    pub fn set_statement_snapshot(&mut self, at: Timestamp) {
-        self.read_at = self.read_at.max(at);
     }
 
     /// Counts an operation.
@@ -403,6 +411,7 @@ impl Coordinator {
 
     /// See [`SqlOp::Unlock`](super::SqlOp::Unlock). Only the remaining locks count against its [`Bounds`], so it can last as long as its session.
     pub fn unlock(&mut self, key: &EncodedKey, to: Option<LockMode>) {
+        self.known.forget(key);
         match to {
             Some(_) => self.checks.get_mut(key).into_iter().for_each(|check| check.lock = check.lock.min(to)),
             None => drop(self.uncheck(key)),
@@ -418,27 +427,6 @@ impl Coordinator {
         let at = self.checks_at();
         self.check_mut(key)?.unreferenced.get_or_insert(at);
         Ok(())
-    }
-
-    /// A statement has locked keys, and goes on from what they held at `at`.
-    pub fn statement_locked(&mut self, at: Timestamp) {
-        if self.lets_others_write() {
-            self.locked_at = at;
-        }
-    }
-
-    /// As of when constraints are read. They must see the commits that a statement has waited for, which its snapshot does not show.
-    pub fn checks_at(&self) -> Timestamp {
-        self.read_at.max(self.locked_at)
-    }
-
-    /// The same for the condition of a write. If its key is locked, the condition sees what the lock showed.
-    pub fn condition_at(&self, key: &EncodedKey) -> Timestamp {
-        let check = self.check_of(key);
-        match check.since {
-            Some(at) if check.holds_value() => at.max(self.read_at),
-            _ => self.checks_at(),
-        }
     }
 
     /// A write's condition held at `at`. The caller has reported the read to [`Self::saw`].
@@ -507,6 +495,7 @@ impl Coordinator {
         }
         Self::check_size(&key, value.as_ref())?;
         self.save(&key)?;
+        self.known.forget(&key);
         let place = self.writes.entry(key);
         let before = match &place {
             Entry::Occupied(written) => write_bytes(written.key(), written.get().as_ref()),
@@ -551,6 +540,7 @@ impl Coordinator {
     /// # Errors
     /// As of [`Self::saw`].
     pub fn discard(&mut self, keyspace: KeyspaceId) -> Result<(), Error> {
+        self.known.forget_locked();
         let keys = self.writes.keys().chain(self.checks.keys()).filter(|key| key.keyspace() == keyspace);
         for key in keys.cloned().collect::<Vec<_>>() {
             self.save(&key)?;

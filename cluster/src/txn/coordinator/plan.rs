@@ -28,6 +28,12 @@ pub enum Plan {
 }
 
 impl Plan {
+    /// The partitions that take part in the commit.
+    pub fn partitions(&self) -> Vec<PartitionId> {
+        let Self::Commit { anchor, prepares, .. } = self else { return Vec::new() };
+        prepares.keys().chain([anchor]).copied().collect()
+    }
+
     /// The same commit, decided by another partition. That partition need not hold any of the transaction's keys.
     #[must_use]
     pub fn with_anchor(self, new_anchor: PartitionId) -> Self {

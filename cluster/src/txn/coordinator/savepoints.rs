@@ -76,6 +76,7 @@ impl Coordinator {
         if !keeps_reads {
             self.ranges.truncate(last.ranges);
         }
+        self.known.forget_locked();
         let mut locks = Vec::new();
         for (key, saved) in std::mem::take(&mut last.keys) {
             self.read_bytes -= saved.bytes(&key);

@@ -1,5 +1,7 @@
 //! How keys are locked, and how long a statement waits for that.
 
+use bytes::Bytes;
+use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -44,6 +46,68 @@ pub enum Lock {
     Absent,
     /// Both.
     Any(LockMode),
+}
+
+/// Locks that a statement is about to need. Taking them together saves round trips: its own reads and lock requests for these keys are then
+/// answered from memory. A store may take none of them.
+#[derive(Debug, Clone, Copy)]
+pub enum LockAhead<'a> {
+    /// Distinct keys of any keyspaces, up to the first one that is busy.
+    Keys(&'a [(Arc<str>, Bytes, Lock)]),
+    /// The first rows that are not busy.
+    FirstFree {
+        /// The keyspace of the rows.
+        keyspace: &'a Arc<str>,
+        /// The candidates, in order.
+        keys: &'a [Bytes],
+        /// The strength of the locks.
+        mode: LockMode,
+        /// How many are wanted.
+        count: usize,
+    },
+    /// The rows that the statement's snapshot shows and that pass a filter.
+    Rows {
+        /// The keyspace of the rows.
+        keyspace: &'a Arc<str>,
+        /// Their keys.
+        keys: &'a [Bytes],
+        /// The strength of the locks.
+        mode: LockMode,
+        /// An encoded plan fragment.
+        filter: Option<&'a Bytes>,
+        /// The longest wait. The statement's own request continues it.
+        wait: Duration,
+        /// The statement reads nothing but this one row, so it accepts [`LockedAhead::Latest`].
+        tries_latest: bool,
+    },
+}
+
+impl LockAhead<'_> {
+    /// Whether one of its keyspaces meets a condition.
+    pub fn involves(&self, condition: impl Fn(&Arc<str>) -> bool) -> bool {
+        match self {
+            Self::Keys(keys) => keys.iter().any(|(keyspace, ..)| condition(keyspace)),
+            Self::FirstFree { keyspace, .. } | Self::Rows { keyspace, .. } => condition(keyspace),
+        }
+    }
+}
+
+/// The result of a [`LockAhead`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LockedAhead {
+    /// The statement goes on as usual.
+    Done,
+    /// The same, after a wait that has timed out.
+    TimedOut,
+    /// For the first candidates, whether another transaction has locked them.
+    Busy(Vec<bool>),
+    /// The latest version of the one row.
+    Latest {
+        /// None if there is no such row.
+        value: Option<Bytes>,
+        /// False if it did not pass the filter.
+        is_locked: bool,
+    },
 }
 
 /// What is left of a wait for a lock. A statement waits in short steps, so that it notices a cancellation.

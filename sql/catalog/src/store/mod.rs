@@ -13,7 +13,7 @@ pub use activity::{
 };
 pub use automatic::{AutomaticWrites, TransactionSize};
 pub use lease::{Lease, Renew};
-pub use lock::{AdvisoryMode, Lock, LockMode, LockTimeout};
+pub use lock::{AdvisoryMode, Lock, LockAhead, LockMode, LockTimeout, LockedAhead};
 pub use notification::{Notification, check_notification};
 pub use snapshot::{ReadAt, Snapshot};
 
@@ -28,7 +28,9 @@ use std::sync::Arc;
 pub enum Reading {
     /// As the statement's snapshot shows it.
     Snapshot,
-    /// The same, but with the commits that the statement has waited for: for constraints.
+    /// The same for a statement that reads nothing but this key. It may get the latest version, and then needs no snapshot.
+    Latest,
+    /// As the snapshot, but with the commits that the statement has waited for: for constraints.
     Current,
     /// As the last one, and it must not change before the transaction commits, whatever the isolation level.
     Checked,

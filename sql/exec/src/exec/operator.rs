@@ -115,12 +115,9 @@ impl<'p> Operator<'p> {
                 input.compute_no_more_than_asked();
                 State::Limit { input, plan: (count, skip), left: None }
             }
-            Plan::Lock { input, tables, recheck, .. } => State::Lock(Box::new(Locking {
-                input: Self::new(input, outer.clone()),
-                tables,
-                recheck,
-                found: Vec::new().into_iter(),
-            })),
+            Plan::Lock { input, tables, recheck, .. } => {
+                State::Lock(Box::new(Locking::new(input, tables, recheck, outer.clone())))
+            }
             other => State::Waiting(other),
         };
         let mut operator =
@@ -178,6 +175,16 @@ impl<'p> Operator<'p> {
             let nothing = Self::new(&Plan::Nothing, input.outer.clone());
             let rows = std::mem::replace(input, nothing);
             input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
+        }
+    }
+
+    /// Below a `LIMIT`: so many more rows are going to be requested.
+    fn expect_rows(&mut self, count: usize) {
+        match &mut self.state {
+            State::Lock(locking) => locking.wanted = Some(count),
+            State::Project(project) => project.input.expect_rows(count),
+            State::Singly(input, _) => input.expect_rows(count),
+            _ => {}
         }
     }
 
@@ -340,6 +347,9 @@ impl<'p> Operator<'p> {
                             Some(left) => *left,
                             None => limits(*plan, &self.outer, exec).await?,
                         };
+                        if plan.0.is_some() {
+                            input.expect_rows(skip.saturating_add(count));
+                        }
                         let mut rows = if count == 0 { None } else { input.next(exec).await? };
                         if let Some(rows) = &mut rows {
                             let skipped = skip.min(rows.len());

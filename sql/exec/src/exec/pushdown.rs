@@ -195,6 +195,17 @@ impl<'p> Pipeline<'p> {
     }
 }
 
+/// A scan's filter as an encoded fragment, for a lock request. None if it can only be evaluated here.
+pub(super) fn row_filter(scan: &Scan, exec: &Exec<'_>) -> Result<Option<bytes::Bytes>> {
+    let Some(filter) = scan.filter.as_ref().and_then(|filter| portable(filter, exec)) else {
+        return Ok(None);
+    };
+    let (nodes, steps) =
+        (FragmentNodes { scan, above: Vec::new() }, vec![Step::Keep(filter), Step::Make(Vec::new())]);
+    let mut pipeline = Pipeline { nodes, parent_nodes: None, steps, bytes: 0 };
+    pipeline.take_fragment(None, exec)?.to_bytes().map(Some)
+}
+
 /// The keys of a partial aggregation, and its aggregates.
 pub(super) type Groups = (Vec<Expr>, Vec<Aggregate>);
 

@@ -48,6 +48,10 @@ pub trait Transactions: Send + Sync {
     fn is_distributed(&self) -> bool {
         false
     }
+    /// Whether a request for these keys has to cross the network.
+    fn is_remote(&self, _keyspace: &str, _keys: &[Bytes]) -> bool {
+        false
+    }
     /// Whether the whole cluster is read-only: a standby, a primary during a switchover, or the target of a restore.
     fn is_in_recovery(&self) -> bool {
         false

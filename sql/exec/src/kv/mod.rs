@@ -15,4 +15,4 @@ pub use database::{
 };
 pub use epoch::CatalogEpoch;
 pub use fault::Fault;
-pub use transaction::{KvTransaction, scan_each};
+pub use transaction::{KvTransaction, lock_latest, scan_each};

@@ -5,8 +5,8 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::store::{
-    Amendment, AutomaticWrites, Lease, Lock, LockMode, LockTimeout, Page, Put, Range, Reading, Snapshot,
-    Taken, TransactionList, Values,
+    Amendment, AutomaticWrites, Lease, Lock, LockAhead, LockMode, LockTimeout, LockedAhead, Page, Put, Range,
+    Reading, Snapshot, Taken, TransactionList, Values,
 };
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError};
@@ -39,6 +39,10 @@ pub trait KvTransaction: Send + Sync {
                 }
             }
         })
+    }
+    /// See [`LockAhead`].
+    fn lock_ahead<'a>(&'a mut self, ahead: LockAhead<'a>) -> BoxFuture<'a, Result<LockedAhead>> {
+        Box::pin(lock_latest(self, ahead))
     }
     /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.
     fn unlock<'a>(
@@ -168,6 +172,20 @@ pub trait KvTransaction: Send + Sync {
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
     /// Rolls the transaction back.
     fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
+/// [`KvTransaction::lock_ahead`] for a store that gains nothing by it. It only spares a statement on one free row its snapshot.
+pub async fn lock_latest<S: KvTransaction + ?Sized>(
+    store: &mut S,
+    ahead: LockAhead<'_>,
+) -> Result<LockedAhead> {
+    let LockAhead::Rows { keyspace, keys, mode, filter: None, tries_latest: true, .. } = ahead else {
+        return Ok(LockedAhead::Done);
+    };
+    Ok(match store.try_lock(keyspace, keys, Lock::Present(mode), Duration::ZERO).await? {
+        Some(mut values) => LockedAhead::Latest { value: values.pop().flatten(), is_locked: true },
+        None => LockedAhead::Done,
+    })
 }
 
 /// [`KvTransaction::scan_all`], one range after the other.

@@ -39,6 +39,9 @@ const ROWS_PER_REQUEST: u64 = 32 * PAGE as u64;
 /// Bytes that it answers with, and what one more page brings.
 const BYTES_PER_REQUEST: usize = 1 << 20;
 
+/// How long a lock request's filter may take. A slower one is left to its session, which can be cancelled.
+const FILTER_MAX: std::time::Duration = std::time::Duration::from_millis(100);
+
 /// Requests that one other node has at a time.
 const REQUESTS_PER_NODE: usize = 2;
 
@@ -127,6 +130,27 @@ pub(crate) async fn run_fragment(
 ) -> Result<Bytes, Error> {
     let limits = Limits { until: Some(context.deadline), ..Limits::of(&backend) };
     limits.run(Box::pin(run_pages(&*backend, request, context))).await
+}
+
+/// See [`SqlService::filter_rows`](trandb_backend::SqlService::filter_rows).
+pub(crate) async fn filter_rows(
+    backend: Arc<dyn Backend>,
+    filter: Bytes,
+    rows: Vec<(Bytes, Bytes)>,
+) -> Result<Vec<bool>, Error> {
+    let results = async {
+        let mut run = Run::new(Arc::new(Fragment::from_bytes(&filter)?));
+        let passes = |row| {
+            let page = PackedPage::from(trandb_sql::store::Page { entries: vec![row], next: None });
+            match run.take(&page, &PackedPage::default())? {
+                (found, None) => Ok(!found.is_empty()),
+                (_, Some(_)) => Err(SqlError::internal("a filter did not finish its row")),
+            }
+        };
+        rows.into_iter().map(passes).collect::<Result<Vec<bool>>>()
+    };
+    let limits = Limits { until: Some(tokio::time::Instant::now() + FILTER_MAX), ..Limits::of(&backend) };
+    limits.run(Box::pin(results)).await.map_err(|error| Error::invalid(error.to_string()))
 }
 
 async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContext) -> Result<Bytes, Error> {

@@ -42,7 +42,7 @@ const LOG_TARGET: &str = "trandb_gateway::sql_kv::store";
 pub(crate) const REQUEST_MAX: Duration = Duration::from_secs(30);
 
 /// Between two questions to a partition that has no leader.
-const PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
 const AHEAD_MICROS_MAX: i64 = 100_000;
@@ -234,6 +234,10 @@ impl Transactions for Source {
 
     fn is_distributed(&self) -> bool {
         self.backend.needs_catalog_leases()
+    }
+
+    fn is_remote(&self, keyspace: &str, keys: &[Bytes]) -> bool {
+        !self.backend.leads(keyspace, keys)
     }
 
     fn is_in_recovery(&self) -> bool {

@@ -16,9 +16,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::store::{
-    AutomaticWrites, ListedLock, Lock, LockTarget, LockTimeout, Put, Taken, Values,
+    AutomaticWrites, ListedLock, Lock, LockAhead, LockTarget, LockTimeout, LockedAhead, Put, Reading, Taken,
+    Values,
 };
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{KvTransaction, lock_latest};
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -37,6 +38,9 @@ const LOCKED_NEW_MAX: usize = 10_000;
 /// New keys without a lock that are remembered up to the commit.
 const NEW_MAX: usize = 1024;
 
+/// Keys of several keyspaces that are locked in one request. More are locked keyspace by keyspace.
+const TOGETHER_MAX: usize = 64;
+
 /// A keyspace, and a key in it.
 pub(super) type Key = (Arc<str>, Bytes);
 
@@ -45,6 +49,8 @@ pub(super) struct WriteBuffer {
     inner: Box<dyn KvTransaction>,
     /// How long the present statement waits for a lock.
     pub(super) lock_timeout: LockTimeout,
+    /// The next lock request continues a wait that has taken one step.
+    has_waited: bool,
     pub(super) views: Views,
     is_cancelled: Arc<AtomicBool>,
     session_locks: Locks,
@@ -79,6 +85,7 @@ impl WriteBuffer {
         Self {
             inner,
             lock_timeout: LockTimeout::new(None),
+            has_waited: false,
             views: Views::default(),
             is_cancelled,
             locks: TransactionLocks::new(&session_locks),
@@ -269,6 +276,12 @@ impl WriteBuffer {
     /// Locks the keys that must be new, which need no condition then. Answers how many writes come before the first key that is not new.
     async fn lock_new(&mut self, puts: &mut [Put]) -> Result<usize> {
         let mut free = puts.len();
+        let mut keyspaces = puts.iter().filter(|put| put.is_new).map(|put| &put.keyspace);
+        if keyspaces.next().is_some_and(|first| keyspaces.any(|other| other != first))
+            && let Some(keys) = together(new_keys(puts.iter()))
+        {
+            self.inner.lock_ahead(LockAhead::Keys(&keys)).await?;
+        }
         while let Some(keyspace) = puts[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
         {
             let places: Vec<usize> =
@@ -282,11 +295,58 @@ impl WriteBuffer {
         Ok(free)
     }
 
+    /// How a statement's read goes to the store.
+    fn reading(&self, how: Reading) -> Reading {
+        let is_alone = self.views.current.reads_one_key && !self.inner.has_single_snapshot();
+        if how == Reading::Snapshot && is_alone { Reading::Latest } else { how }
+    }
+
+    /// See [`KvTransaction::lock_ahead`]. The new keys that wait here go with other keys, and before them.
+    async fn lock_buffered_ahead(&mut self, ahead: LockAhead<'_>) -> Result<LockedAhead> {
+        match ahead {
+            LockAhead::Keys(others) => {
+                let is_usable = |(keyspace, key, _): &&(Arc<str>, Bytes, Lock)| {
+                    !self.places.contains_key(&(keyspace.clone(), key.clone()))
+                        && !self.refused.contains_key(keyspace)
+                };
+                let new = new_keys(self.waiting.iter().map(|(put, _)| put));
+                match together(new.chain(others.iter().filter(is_usable).cloned())) {
+                    Some(keys) if self.locked_new < LOCKED_NEW_MAX => {
+                        self.inner.lock_ahead(LockAhead::Keys(&keys)).await
+                    }
+                    _ => Ok(LockedAhead::Done),
+                }
+            }
+            LockAhead::FirstFree { keyspace, keys, .. } => {
+                self.flush_keys(keyspace, keys).await?;
+                self.inner.lock_ahead(ahead).await
+            }
+            LockAhead::Rows { keyspace, keys, mode, filter, wait, tries_latest } => {
+                self.flush_keys(keyspace, keys).await?;
+                if self.views.images(keyspace, Reading::Snapshot).is_some() {
+                    return Box::pin(lock_latest(&mut *self.inner, ahead)).await;
+                }
+                let wait = wait.min({ self.lock_timeout }.step()?);
+                let ahead = LockAhead::Rows { keyspace, keys, mode, filter, wait, tries_latest };
+                let locked = self.inner.lock_ahead(ahead).await?;
+                if self.is_cancelled.load(Ordering::Relaxed) {
+                    return Err(SqlError::canceled());
+                }
+                self.has_waited = locked == LockedAhead::TimedOut;
+                Ok(locked)
+            }
+        }
+    }
+
     async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
         let mut lock_timeout = self.lock_timeout;
         let mut listed: Option<ListedLock> = None;
         loop {
-            let values = self.inner.try_lock(keyspace, keys, lock, lock_timeout.step()?).await?;
+            let step = lock_timeout.step()?;
+            let values = match std::mem::take(&mut self.has_waited) {
+                true => None,
+                false => self.inner.try_lock(keyspace, keys, lock, step).await?,
+            };
             if self.is_cancelled.load(Ordering::Relaxed) {
                 return Err(SqlError::canceled());
             }
@@ -303,4 +363,15 @@ impl WriteBuffer {
             }
         }
     }
+}
+
+/// The locks that the writes of new keys need.
+fn new_keys<'a>(puts: impl Iterator<Item = &'a Put>) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
+    puts.filter(|put| put.is_new).map(|put| (put.keyspace.clone(), put.key.clone(), Lock::Absent))
+}
+
+/// The locks, if they are few enough for one request and more than one.
+fn together<T>(locks: impl Iterator<Item = T>) -> Option<Vec<T>> {
+    let locks: Vec<T> = locks.take(TOGETHER_MAX + 1).collect();
+    (2..=TOGETHER_MAX).contains(&locks.len()).then_some(locks)
 }

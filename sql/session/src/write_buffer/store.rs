@@ -6,7 +6,8 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::store::{
-    Amendment, AutomaticWrites, Lease, Lock, Page, Put, Range, Reading, Snapshot, Taken, Values,
+    Amendment, AutomaticWrites, Lease, Lock, LockAhead, LockedAhead, Page, Put, Range, Reading, Snapshot,
+    Taken, Values,
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::pushdown::{Answers, Fragment};
@@ -15,6 +16,7 @@ use trandb_sql_types::error::Result;
 impl KvTransaction for WriteBuffer {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         self.views.reset();
+        self.has_waited = false;
         self.inner.begin_statement()
     }
 
@@ -49,6 +51,10 @@ impl KvTransaction for WriteBuffer {
             self.flush_keys(keyspace, keys).await?;
             self.wait_for(keyspace, keys, lock).await
         })
+    }
+
+    fn lock_ahead<'a>(&'a mut self, ahead: LockAhead<'a>) -> BoxFuture<'a, Result<LockedAhead>> {
+        Box::pin(self.lock_buffered_ahead(ahead))
     }
 
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
@@ -102,6 +108,7 @@ impl KvTransaction for WriteBuffer {
                 }
                 self.flush().await?;
             }
+            let how = self.reading(how);
             self.inner.get(keyspace, key.1, how).await
         })
     }

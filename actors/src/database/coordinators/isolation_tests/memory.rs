@@ -4,12 +4,14 @@ use super::super::storage::Storage;
 use crate::database::Range;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::time::Duration;
 use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::commit::{Effect, PURSUE_MAX};
-use trandb_cluster::txn::{Commit, Coordinator, Isolation, LockMode, TxnEntry, TxnStep};
+use trandb_cluster::txn::{
+    Commit, Coordinator, Grant, Isolation, KeyLock, KeyOutcome, LockMode, LockReply, LockRequest,
+    LockedValue, SeenRows, TxnEntry, TxnStep,
+};
 use trandb_cluster::wire::{Entry, Page, RangeScan, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
 
@@ -96,13 +98,25 @@ impl Storage for Memory {
         Ok(keys.iter().map(|(key, at)| self.partitions[home(key)].get(key, *at).unwrap()).collect())
     }
 
+    async fn read_latest(&mut self, keys: Vec<EncodedKey>) -> Result<Vec<Option<Versioned>>, Error> {
+        Ok(keys.iter().map(|key| self.latest(key)).collect())
+    }
+
+    async fn read_now(
+        &mut self,
+        keys: Vec<EncodedKey>,
+    ) -> Result<(Timestamp, Vec<Option<Versioned>>), Error> {
+        Ok((self.tick(), self.read_latest(keys).await?))
+    }
+
     async fn scan(
         &mut self,
         range: &Range,
         limit: usize,
-        at: Timestamp,
+        at: Option<Timestamp>,
         keys_only: bool,
     ) -> Result<Page, Error> {
+        let at = at.unwrap_or_else(|| self.tick());
         let (start, end) = (range.start.clone(), Some(range.end.clone()));
         let scan = RangeScan {
             start,
@@ -127,14 +141,27 @@ impl Storage for Memory {
         Ok(Page { cursor: last.map(|last| range.cursor(at, &last.key)), entries, at })
     }
 
-    async fn lock(
-        &mut self,
-        _: TxnId,
-        _: &[EncodedKey],
-        _: LockMode,
-        _: Option<Duration>,
-    ) -> Result<bool, Error> {
-        Ok(true)
+    /// Like a leader, it takes no timestamp for a grant: the time to validate from is that of the key's own partition.
+    async fn lock(&mut self, request: LockRequest) -> Result<LockReply, Error> {
+        let rows = request.condition.as_ref().filter(|rows| !rows.tries_latest);
+        let at = rows.map(|rows| rows.snapshot.unwrap_or_else(|| self.tick()));
+        let seen_at = |lock: &KeyLock, at| self.partitions[home(&lock.key)].get(&lock.key, at).unwrap();
+        let outcome = |lock: &KeyLock| {
+            if at.is_some_and(|at| seen_at(lock, at).is_none()) {
+                return KeyOutcome::default();
+            }
+            let state = &self.partitions[home(&lock.key)];
+            let newest = state.newest_timestamp(&lock.key).unwrap_or_default();
+            let since = request.floor.max(state.last_timestamp()).max(newest);
+            let found = LockedValue { value: self.latest(&lock.key), since };
+            let grant = (PartitionId(home(&lock.key) as u32), Grant { term: 1, serial: 0 });
+            KeyOutcome { grant: lock.is_kept(&found).then_some(grant), found: Some(found) }
+        };
+        let seen = at.map(|at| SeenRows {
+            at: Some(at),
+            values: request.keys.iter().map(|lock| seen_at(lock, at)).collect(),
+        });
+        Ok(LockReply { keys: request.keys.iter().map(outcome).collect(), seen, ..LockReply::default() })
     }
 
     async fn lower_locks(&mut self, _: TxnId, _: Vec<(EncodedKey, Option<LockMode>)>) {}

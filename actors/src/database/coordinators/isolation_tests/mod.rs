@@ -8,6 +8,7 @@ mod judge;
 mod memory;
 mod operations;
 mod pages;
+mod sessions;
 
 use super::ops;
 use bytes::Bytes;

@@ -1,40 +1,114 @@
 //! The operator of `FOR UPDATE` and `FOR SHARE`.
 
+use super::lock_ahead::{is_by_primary_key, lock_remote_rows};
 use super::member::{Layout, locate};
 use super::movement::{Slots, read_slots};
 use super::recheck::{is_absent, is_touched, lock_newest, recheck, replace_seen};
 use super::write::own_version;
-use crate::exec::{Exec, Operator, Outer};
+use crate::exec::{Exec, Operator, Outer, table_access};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::store::{FORWARDING, LockMode, Range, Reading, is_temporary};
+use trandb_sql_catalog::store::{FORWARDING, LockAhead, LockMode, LockedAhead, Range, Reading, is_temporary};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
-use trandb_sql_expr::plan::{LockWait, LockedTable, Recheck};
+use trandb_sql_expr::plan::{LockWait, LockedTable, Plan, Recheck, Scan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
 
+/// The candidates that `SKIP LOCKED` sends in one request, besides the number of rows that it wants.
+const SPARE_CANDIDATES: usize = 64;
+
 /// Locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
 pub(crate) struct Locking<'p> {
-    pub input: Operator<'p>,
-    pub tables: &'p [LockedTable],
-    pub recheck: &'p [Recheck],
+    input: Operator<'p>,
+    /// The input's plan, until the first row is requested.
+    unread: Option<&'p Plan>,
+    tables: &'p [LockedTable],
+    recheck: &'p [Recheck],
     /// Rows that were found and are not locked yet.
-    pub found: std::vec::IntoIter<Row>,
+    found: std::vec::IntoIter<Row>,
+    /// For the first of these, whether `SKIP LOCKED` has found them busy. The others among them are locked ahead.
+    busy: std::vec::IntoIter<bool>,
+    /// The number of rows that a `LIMIT` is still going to request. One, once a row had to be skipped.
+    pub wanted: Option<usize>,
 }
 
-impl Locking<'_> {
+impl<'p> Locking<'p> {
+    pub(crate) fn new(
+        input: &'p Plan,
+        tables: &'p [LockedTable],
+        recheck: &'p [Recheck],
+        outer: Outer,
+    ) -> Self {
+        let (found, busy) = Default::default();
+        Self {
+            input: Operator::new(input, outer),
+            unread: Some(input),
+            tables,
+            recheck,
+            found,
+            busy,
+            wanted: None,
+        }
+    }
+
     /// The next row as it is once it is locked, or an empty batch; none at the end.
     ///
     /// # Errors
     /// `40001` for a concurrent change that cannot be followed, and `55P03` for a lock that `NOWAIT` does not get.
     pub(crate) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        if let (Some(plan), [locked]) = (self.unread.take(), self.tables)
+            && exec.database.is_distributed()
+            && let Some(scan) = single_row_scan(plan, locked)
+        {
+            Box::pin(lock_remote_rows(scan, (locked.mode, locked.wait), false, outer, exec)).await?;
+        }
+        if self.found.len() > 1 && self.busy.len() == 0 {
+            self.lock_first_free(exec).await?;
+        }
         let Some(mut row) = self.found.next() else {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.found = rows.into_iter();
             return Ok(Some(Vec::new()));
         };
-        let is_kept = self.lock(&mut row, outer, exec).await?;
-        Ok(Some(if is_kept { vec![row] } else { Vec::new() }))
+        if self.busy.next() == Some(true) || !self.lock(&mut row, outer, exec).await? {
+            self.wanted.get_or_insert(1);
+            return Ok(Some(Vec::new()));
+        }
+        Ok(Some(vec![row]))
+    }
+
+    /// For `SKIP LOCKED`: tries many candidates in one request, which locks as many as are wanted.
+    async fn lock_first_free(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        let ([locked], Some(count)) = (self.tables, self.wanted) else { return Ok(()) };
+        let LockedTable { table, target, place, mode, wait, is_nullable } = locked;
+        if *wait != LockWait::Skip
+            || *target != TargetKind::Table
+            || *is_nullable
+            || table.compression().is_some()
+            || !table_access(table).stores_rows_by_key(table)
+            || exec.cursor_records.is_some()
+        {
+            return Ok(());
+        }
+
+        let mut keys = Vec::new();
+        for row in self.found.as_slice().iter().take(count.min(SPARE_CANDIDATES) + SPARE_CANDIDATES) {
+            let part = &row[*place..*place + target.width(table)];
+            let (_, key) = locate(table, *target, part, &exec.environment.catalog)?;
+            // A join may return a row twice, and its second lock would count as another row.
+            if keys.contains(&key) {
+                break;
+            }
+            keys.push(key);
+        }
+        exec.check()?;
+        let ahead = LockAhead::FirstFree { keyspace: &table.rows.keyspace, keys: &keys, mode: *mode, count };
+        let busy = match exec.store.lock_ahead(ahead).await? {
+            LockedAhead::Busy(busy) if !busy.is_empty() => busy,
+            _ => vec![false; keys.len()],
+        };
+        self.busy = busy.into_iter();
+        Ok(())
     }
 
     /// Locks all parts of a row. False if the row is skipped, has gone, or fails its recheck.
@@ -84,6 +158,23 @@ impl Locking<'_> {
             versions.extend(is_changed.then(|| place + layout.version_place()));
         }
         Ok(versions.is_empty() || recheck(self.recheck, row, &versions, outer, exec).await?)
+    }
+}
+
+/// The scan below a lock, if it reads one row of the locked table by its primary key and nothing removes that row.
+fn single_row_scan<'p>(plan: &'p Plan, locked: &LockedTable) -> Option<&'p Scan> {
+    match plan {
+        Plan::Project { input, exprs }
+            if !exprs.iter().any(|expr| expr.needs_database() || expr.has_effects()) =>
+        {
+            single_row_scan(input, locked)
+        }
+        Plan::Scan(scan)
+            if scan.table.id == locked.table.id && scan.reads_one_key() && is_by_primary_key(scan) =>
+        {
+            Some(scan)
+        }
+        _ => None,
     }
 }
 

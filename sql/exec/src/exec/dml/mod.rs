@@ -19,6 +19,7 @@ mod deferred;
 mod find;
 mod insert;
 mod lock;
+mod lock_ahead;
 mod lock_rows;
 mod member;
 mod merge;

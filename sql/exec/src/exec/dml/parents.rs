@@ -6,6 +6,7 @@ use super::recheck::concurrent_update;
 use crate::exec::Exec;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Index, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, Reading};
 use trandb_sql_catalog::stored::entry_key;
@@ -66,6 +67,17 @@ pub fn to_partition(key: &ForeignKey, wanted: &[Value], catalog: &Catalog) -> Re
         key = to_member(&key, to, partition);
     }
     Ok(Some(key))
+}
+
+/// The one lock that [`parents_exist`] takes for a child, if the foreign key refers to the primary key of an ordinary table.
+pub(super) fn parent_lock(
+    key: &ForeignKey,
+    wanted: &[Value],
+    catalog: &Catalog,
+) -> Option<(Arc<str>, Bytes, Lock)> {
+    let to = catalog.table(key.to).filter(|to| !to.is_partitioned() && !wanted.iter().any(Value::is_null))?;
+    let index = index_of(key, to).filter(|index| index.id == to.rows.id)?;
+    Some((index.keyspace.clone(), entry_of(key, to, index, wanted), KEY_SHARE))
 }
 
 /// Whether there is a parent with these values. It stays until the transaction ends.

@@ -4,7 +4,7 @@
 //! what it has committed.
 
 use super::member::Member;
-use super::parents::{columns_in, parents_exist, to_member};
+use super::parents::{columns_in, parent_lock, parents_exist, to_member};
 use super::violations::{key_text, missing};
 use crate::exec::Exec;
 use bytes::Bytes;
@@ -12,13 +12,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Index, ObjectId, OnChange, Table};
 use trandb_sql_catalog::deferred::Waiting;
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::{LockAhead, Reading};
 use trandb_sql_catalog::stored::{read_row, row_key};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
 
 /// Rows that are locked together.
 pub(super) const ROWS_AT_ONCE: usize = 1024;
+
+/// With more children, each foreign key has a request of its own.
+const CHILDREN_AHEAD_MAX: usize = 64;
 
 /// A foreign key, seen from a table that stores referenced rows.
 #[derive(Debug, Clone)]
@@ -212,6 +215,25 @@ pub(super) async fn still_refers(
     let Some(value) = value else { return Ok(false) };
     let now = read_row(table, place.clone(), value)?.values;
     Ok(equal(&columns(table, &key.columns, &now), wanted))
+}
+
+/// Locks the parents of a few queued rows ahead, together with the statement's new keys.
+pub(super) async fn lock_parents_ahead(exec: &mut Exec<'_>) -> Result<()> {
+    let Some(queue) = exec.written.as_ref().map(|written| &written.foreign_keys) else { return Ok(()) };
+    let count: usize = queue.children.values().map(|(_, children)| children.len()).sum();
+    // An action may change or remove a child before it is checked.
+    if !(1..=CHILDREN_AHEAD_MAX).contains(&count) || !queue.parents.is_empty() {
+        return Ok(());
+    }
+    let mut locks = Vec::with_capacity(count);
+    for ((_, position), (table, children)) in &queue.children {
+        for child in children {
+            let lock = parent_lock(&table.foreign_keys[*position], &child.wanted, &exec.environment.catalog);
+            let lock = lock.filter(|lock| !locks.contains(lock));
+            locks.extend(lock);
+        }
+    }
+    exec.store.lock_ahead(LockAhead::Keys(&locks)).await.map(drop)
 }
 
 /// Checks that the queued rows have their parents. Unless this `is_final`, those without one stay queued.

@@ -110,6 +110,9 @@ pub(super) fn begin(has_overlap: bool, exec: &mut Exec<'_>) {
 pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T> {
     exec.end_scans();
     let has_work = !exec.pending().is_empty();
+    if done.is_ok() && has_work && exec.database.is_distributed() {
+        Box::pin(references::lock_parents_ahead(exec)).await?;
+    }
     if done.is_err() || has_work {
         // The first of two errors counts, and the buffered writes came first.
         exec.store.flush_inserts().await?;

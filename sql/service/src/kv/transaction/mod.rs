@@ -1,28 +1,28 @@
 //! An open transaction as SQL asks for it.
 
+mod locks;
 mod ranges;
 mod store;
 
 use super::autocommit::Autocommit;
 use super::snapshots::{Past, Snapshots, StatementSnapshot};
-use super::store::{REQUEST_MAX, Source, timestamp_of, translated};
+use super::store::{PAUSE, REQUEST_MAX, Source, timestamp_of, translated};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
-use trandb_backend::{CATALOG_LEASE_MS, CatalogLease};
-use trandb_cluster::command::Condition;
-use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
-use trandb_cluster::txn::{
-    self, Isolation as Level, Keep, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite,
+use tokio::time::Instant;
+use trandb_backend::{
+    BeginSession, CATALOG_LEASE_MS, CatalogLease, SessionOp, SessionReply, SessionTransaction, SessionWrite,
 };
+use trandb_cluster::command::Condition;
+use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
 use trandb_cluster::wire::{self, ScanRequest};
-use trandb_cluster::{Error, KeyspaceId, NodeId, Timestamp, TxnId};
+use trandb_cluster::{Error, ErrorCode, KeyspaceId, Timestamp};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{
-    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Lock, LockMode, Once, Page, Put,
-    Range, Reading, TransactionId, TransactionList, Values,
+    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Once, Page, Put, Range, Reading,
+    TransactionId, TransactionList, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -30,10 +30,8 @@ use trandb_sql::{Result, SqlError, state};
 pub(crate) struct Transaction {
     source: Source,
     /// None before anything is asked of it: what it sees begins then.
-    txn: Option<TxnId>,
+    txn: Option<Box<dyn SessionTransaction>>,
     begin: Begin,
-    /// Its first snapshot, once it has begun.
-    read_at: Timestamp,
     snapshots: Snapshots,
     /// How many keys, each as often as it was written.
     written: u32,
@@ -58,9 +56,6 @@ impl Drop for Transaction {
         if let (Some(session), Some(own)) = (&self.session, self.listed) {
             session.entries().retain(|id| *id != own);
         }
-        if let Some(txn) = self.txn.take() {
-            self.source.backend.leave(vec![txn], self.source.user.signed);
-        }
     }
 }
 
@@ -74,7 +69,6 @@ impl Transaction {
             source,
             txn: None,
             begin,
-            read_at: Timestamp::ZERO,
             snapshots: Snapshots::default(),
             written: 0,
             has_locked: false,
@@ -88,86 +82,86 @@ impl Transaction {
         }
     }
 
-    async fn begin(&mut self) -> Result<TxnId, Error> {
+    async fn begin(&mut self) -> Result<(), Error> {
         let isolation = match self.begin.isolation {
             _ if self.begin.read_only => Level::Snapshot,
             Isolation::ReadUncommitted | Isolation::ReadCommitted => Level::Statements,
             Isolation::RepeatableRead => Level::Snapshot,
             Isolation::Serializable => Level::Serializable,
         };
-        let read_only = self.begin.read_only;
-        let request = TxnRequest::Begin {
-            isolation,
-            read_only,
-            at: self.begin.at.map(timestamp_of),
-            idle_timeout_ms: 0,
-            run: 0,
-        };
-        match self.source.txn(request, REQUEST_MAX).await? {
-            TxnResponse::Begun { txn, read_at } => {
-                (self.txn, self.read_at) = (Some(txn), read_at);
-                if let Some(session) = &self.session {
-                    session.entries().push(*self.listed.insert((txn.begin.0, txn.node.0)));
-                }
-                self.snapshots.taken();
-                Ok(txn)
-            }
-            other => Err(Error::internal(format!("unexpected response to begin: {other:?}"))),
+        let (read_only, at) = (self.begin.read_only, self.begin.at.map(timestamp_of));
+        let (backend, begin) = (&self.source.backend, BeginSession { id: None, isolation, read_only, at });
+        let txn = self.source.ask(REQUEST_MAX, |context| backend.begin_session(begin, context)).await?;
+        if let Some(session) = &self.session {
+            session.entries().push(*self.listed.insert((txn.id().begin.0, txn.id().node.0)));
         }
-    }
+        self.txn = Some(txn);
+        self.snapshots.taken();
 
-    async fn ask(&mut self, op: TxnOp, within: Duration) -> Result<TxnResponse, Error> {
-        let txn = match self.txn {
-            Some(txn) => txn,
-            None => self.begin().await?,
-        };
         if self.early_savepoints > 0 {
             let op = TxnOp::Sql(SqlOp::Savepoints(std::mem::take(&mut self.early_savepoints)));
-            self.source.txn(TxnRequest::Op { txn, op }, REQUEST_MAX).await?;
+            self.send_op(SessionOp::Other(&op)).await?;
         }
-        let goes_by_snapshot = match &op {
-            TxnOp::Sql(op) => {
-                matches!(op, SqlOp::GetCurrent(_) | SqlOp::ScanCurrent(_) | SqlOp::ForbidReferences(_))
-            }
-            TxnOp::Writes(writes) => writes.iter().any(|write| write.condition != Condition::Any),
-            _ => true,
-        };
-        if goes_by_snapshot
-            && self.snapshots.get() == StatementSnapshot::Pending
+        Ok(())
+    }
+
+    /// Executes an operation, after beginning the transaction or the statement's snapshot if it needs that.
+    async fn run(&mut self, op: SessionOp<'_>) -> Result<SessionReply, Error> {
+        if self.txn.is_none() {
+            Box::pin(self.begin()).await?;
+        }
+        if self.snapshots.get() == StatementSnapshot::Pending
             && !self.has_single_snapshot()
+            && goes_by_snapshot(&op)
         {
             if self.snapshots.is_current_in_use() {
-                Box::pin(self.pin_snapshot(txn)).await?;
+                let at = Box::pin(self.current_snapshot()).await?;
+                self.snapshots.pin(at);
             }
-            self.source.txn(TxnRequest::Op { txn, op: TxnOp::Statement }, REQUEST_MAX).await?;
+            self.txn.iter_mut().for_each(|txn| txn.begin_statement());
             self.snapshots.taken();
         }
-        self.source.txn(TxnRequest::Op { txn, op }, within).await
+        self.send_op(op).await
     }
 
-    /// The other open transactions of its session.
-    fn siblings(&self) -> Vec<TxnId> {
-        let Some(session) = &self.session else { return Vec::new() };
-        let entries = session.entries();
-        let others = entries.iter().filter(|id| Some(**id) != self.listed);
-        others.map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) }).collect()
+    /// Repeats an operation while a partition has no leader.
+    async fn send_op(&mut self, op: SessionOp<'_>) -> Result<SessionReply, Error> {
+        let txn = self.txn.as_mut().ok_or_else(|| Error::internal("the transaction has not begun"))?;
+        let context = self.source.user.context(REQUEST_MAX);
+        loop {
+            match txn.run(op, context).await {
+                Err(error)
+                    if error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline =>
+                {
+                    Box::pin(tokio::time::sleep(PAUSE)).await;
+                }
+                result => return result,
+            }
+        }
     }
 
-    /// Keeps the coordinator's snapshot for the enclosing statements. A list of written keys tells its timestamp without reading anything.
-    async fn pin_snapshot(&mut self, txn: TxnId) -> Result<(), Error> {
-        let op =
-            TxnOp::Sql(SqlOp::Written(ScanRequest { limit: 1, ..keys_from(&CATALOG.into(), Bytes::new()) }));
-        let TxnResponse::Page(page) = self.source.txn(TxnRequest::Op { txn, op }, REQUEST_MAX).await? else {
-            return Err(Error::internal("unexpected response to a list of written keys"));
-        };
-        self.snapshots.pin(page.at);
-        Ok(())
+    /// Executes an operation that clients have too.
+    async fn ask(&mut self, op: TxnOp) -> Result<TxnResponse, Error> {
+        match self.run(SessionOp::Other(&op)).await? {
+            SessionReply::Other(response) => Ok(response),
+            other => Err(Error::internal(format!("unexpected response to an operation: {other:?}"))),
+        }
+    }
+
+    /// The coordinator's snapshot. It takes one if that is due.
+    async fn current_snapshot(&mut self) -> Result<Timestamp, Error> {
+        match self.send_op(SessionOp::Snapshot).await? {
+            SessionReply::Snapshot(at) => Ok(at),
+            other => {
+                Err(Error::internal(format!("unexpected response to a request for the snapshot: {other:?}")))
+            }
+        }
     }
 
     /// The timestamp of a read, if a nested statement has replaced its snapshot.
     fn past_of(&self, how: Reading) -> Option<Timestamp> {
         match (self.snapshots.get(), how) {
-            (StatementSnapshot::Past(at), Reading::Snapshot) => Some(at),
+            (StatementSnapshot::Past(at), Reading::Snapshot | Reading::Latest) => Some(at),
             _ => None,
         }
     }
@@ -191,7 +185,7 @@ impl Transaction {
     }
 
     async fn wire_page(&mut self, op: TxnOp) -> Result<wire::Page> {
-        match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
+        match self.ask(op).await.map_err(translated)? {
             TxnResponse::Page(page) => Ok(page),
             other => Err(SqlError::internal(format!("unexpected response to a scan: {other:?}"))),
         }
@@ -209,11 +203,11 @@ impl Transaction {
         let Some(&since) = scans.min() else { return Ok(()) };
 
         let op = TxnOp::Sql(SqlOp::ForbidWrites(rows.to_string(), since));
-        self.ask(op, REQUEST_MAX).await.map_err(translated)?;
+        self.ask(op).await.map_err(translated)?;
         if closes { self.close(&rows).await } else { Ok(()) }
     }
 
-    fn writes(&mut self, puts: Vec<Put>) -> TxnOp {
+    fn writes(&mut self, puts: Vec<Put>) -> Vec<SessionWrite> {
         self.written = self.written.saturating_add(puts.len() as u32);
         for Put { keyspace, .. } in &puts {
             if !self.keyspaces.contains_key(keyspace)
@@ -222,14 +216,27 @@ impl Transaction {
                 self.keyspaces.insert(keyspace.clone(), id);
             }
         }
-        let write = |Put { keyspace, key, value, is_new }| TxnWrite {
+        let write = |Put { keyspace, key, value, is_new }| SessionWrite {
             lifetime: (&*keyspace == CATALOG && key.starts_with(FORWARDING.as_bytes()))
                 .then(|| FORWARDING_LIFETIME.into()),
-            key: named(&keyspace, key),
+            keyspace,
+            key,
             value,
             condition: condition(is_new),
         };
-        TxnOp::Writes(puts.into_iter().map(write).collect())
+        puts.into_iter().map(write).collect()
+    }
+}
+
+/// Whether an operation may read at the statement's snapshot, or at a later time.
+fn goes_by_snapshot(op: &SessionOp<'_>) -> bool {
+    match op {
+        SessionOp::Lock { .. } | SessionOp::LockTogether(_) | SessionOp::LockFirstFree(..) => false,
+        SessionOp::Write(writes) => writes.iter().any(|write| write.condition != Condition::Any),
+        SessionOp::Other(TxnOp::Sql(op)) => matches!(op, SqlOp::ScanCurrent(_) | SqlOp::ForbidReferences(_)),
+        SessionOp::Get { .. } | SessionOp::LockRows { .. } | SessionOp::Snapshot | SessionOp::Other(_) => {
+            true
+        }
     }
 }
 
@@ -254,44 +261,15 @@ fn catalog_lease(lease: Lease, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease
     CatalogLease { end, renew: Box::new(renew) }
 }
 
-fn lock_op(keys: Vec<TxnKey>, lock: Lock, wait: Duration, siblings: Vec<TxnId>) -> SqlOp {
-    let (mode, keep) = match lock {
-        Lock::Present(mode) => (mode, Keep::Present),
-        Lock::Absent => (LockMode::Update, Keep::Absent),
-        Lock::Any(mode) => (mode, Keep::All),
-    };
-    SqlOp::Lock { keys, mode: key_mode(mode), keep, wait_ms: wait.as_millis() as u32, siblings }
-}
-
-fn key_mode(mode: LockMode) -> txn::LockMode {
-    match mode {
-        LockMode::KeyShare => txn::LockMode::KeyShare,
-        LockMode::Share => txn::LockMode::Share,
-        LockMode::Update => txn::LockMode::Update,
-        LockMode::Exclusive => txn::LockMode::Exclusive,
-    }
-}
-
 /// What must hold for a write.
 fn condition(is_new: bool) -> Condition {
     if is_new { Condition::Absent } else { Condition::Any }
 }
 
-/// The values that several gets found.
-fn values(answer: TxnResponse) -> Result<Values> {
-    match answer {
-        TxnResponse::Values(values) => {
-            Ok(values.into_iter().map(|found| found.map(|found| found.value)).collect())
-        }
-        other => Err(SqlError::internal(format!("unexpected response to a batch of gets: {other:?}"))),
-    }
-}
-
-/// How many writes were done.
-fn upto(answer: Result<TxnResponse, Error>) -> Result<usize> {
-    match answer.map_err(translated)? {
-        TxnResponse::Upto(done) => Ok(done),
-        other => Err(SqlError::internal(format!("unexpected response to a batch of writes: {other:?}"))),
+fn values(reply: SessionReply) -> Result<Values> {
+    match reply {
+        SessionReply::Values(values) => Ok(values),
+        other => Err(SqlError::internal(format!("unexpected response to a read: {other:?}"))),
     }
 }
 
@@ -314,13 +292,6 @@ pub(crate) fn scan_of(range: Range) -> (ScanRequest, Reading) {
         ..ScanRequest::default()
     };
     (scan, range.how)
-}
-
-/// A scan of the keys of a keyspace, without values.
-fn keys_from(keyspace: &Arc<str>, start: Bytes) -> ScanRequest {
-    let (keyspace, limit) = (keyspace.clone(), SCAN_PAGE_ENTRIES_MAX);
-    let (scan, _) = scan_of(Range { keyspace, start, end: None, limit, how: Reading::Snapshot });
-    ScanRequest { keys_only: true, ..scan }
 }
 
 pub(crate) fn page_of(page: wire::Page) -> Page {

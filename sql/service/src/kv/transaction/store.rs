@@ -1,23 +1,24 @@
 //! Translates the operations of [`KvTransaction`] to requests.
 
-use super::{
-    Transaction, catalog_lease, condition, key_mode, lease_end, lock_op, named, reverse_page_of, scan_of,
-    upto, values,
-};
+use super::locks::key_mode;
+use super::{Transaction, catalog_lease, condition, lease_end, named, reverse_page_of, scan_of, values};
 use crate::kv::pushdown;
-use crate::kv::store::{REQUEST_MAX, translated, unexpected};
+use crate::kv::store::{PAUSE, REQUEST_MAX, translated, unexpected};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::{KeyReading, SessionOp, SessionReply};
 use trandb_cluster::ErrorCode;
 use trandb_cluster::command::{Write, WriteOutcome};
-use trandb_cluster::txn::{SqlOp, TxnOp, TxnRequest, TxnResponse};
+use trandb_cluster::txn::{SqlOp, TxnOp};
 use trandb_cluster::wire::ScanRequest;
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{
-    Amendment, Isolation, Lease, Lock, LockMode, Page, Put, Range, Reading, Snapshot, TransactionList, Values,
+    Amendment, Isolation, Lease, Lock, LockAhead, LockMode, LockedAhead, Page, Put, Range, Reading, Snapshot,
+    TransactionList, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -26,6 +27,18 @@ const COMMIT_MAX_EACH: Duration = Duration::from_micros(100);
 
 /// A range with fewer keys is not pushed down.
 const PROBE_KEYS: usize = 256;
+
+impl Transaction {
+    async fn get_keys(&mut self, keyspace: &str, keys: &[Bytes], how: Reading) -> Result<Values> {
+        let reading = match how {
+            Reading::Snapshot => KeyReading::Snapshot,
+            Reading::Latest => KeyReading::Latest,
+            Reading::Current => KeyReading::Current,
+            Reading::Checked => KeyReading::Checked,
+        };
+        values(self.run(SessionOp::Get { keyspace, keys, reading }).await.map_err(translated)?)
+    }
+}
 
 impl KvTransaction for Transaction {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
@@ -45,7 +58,7 @@ impl KvTransaction for Transaction {
             if self.txn.is_none() {
                 self.begin().await.map_err(translated)?;
             }
-            Ok(Snapshot(self.read_at.0))
+            self.current_snapshot().await.map(|at| Snapshot(at.0)).map_err(translated)
         })
     }
 
@@ -56,15 +69,11 @@ impl KvTransaction for Transaction {
         lock: Lock,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
-        Box::pin(async move {
-            let keys = keys.iter().map(|key| named(keyspace, key.clone())).collect();
-            let op = TxnOp::Sql(lock_op(keys, lock, wait, self.siblings()));
-            self.has_locked = true;
-            match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
-                TxnResponse::Done => Ok(None),
-                other => values(other).map(Some),
-            }
-        })
+        Box::pin(self.lock_keys(keyspace, keys, lock, wait))
+    }
+
+    fn lock_ahead<'a>(&'a mut self, ahead: LockAhead<'a>) -> BoxFuture<'a, Result<LockedAhead>> {
+        Box::pin(self.lock_keys_ahead(ahead))
     }
 
     fn unlock<'a>(
@@ -74,7 +83,7 @@ impl KvTransaction for Transaction {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let locks = locks.into_iter().map(|(key, to)| (named(keyspace, key), to.map(key_mode))).collect();
-            self.ask(TxnOp::Sql(SqlOp::Unlock(locks)), REQUEST_MAX).await.map(drop).map_err(translated)
+            self.ask(TxnOp::Sql(SqlOp::Unlock(locks))).await.map(drop).map_err(translated)
         })
     }
 
@@ -88,7 +97,13 @@ impl KvTransaction for Transaction {
         key: Bytes,
         how: Reading,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move { Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten()) })
+        Box::pin(async move {
+            let mut values = match self.past_of(how) {
+                Some(_) => self.get_all(keyspace, vec![key], how).await?,
+                None => self.get_keys(keyspace, &[key], how).await?,
+            };
+            Ok(values.pop().flatten())
+        })
     }
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
@@ -97,7 +112,7 @@ impl KvTransaction for Transaction {
         }
         let keyspace = range.keyspace.clone();
         match scan_of(range) {
-            (scan, Reading::Snapshot) => Box::pin(self.snapshot_scan(keyspace, scan)),
+            (scan, Reading::Snapshot | Reading::Latest) => Box::pin(self.snapshot_scan(keyspace, scan)),
             (scan, Reading::Current) => Box::pin(self.page(TxnOp::Sql(SqlOp::ScanCurrent(scan)))),
             (scan, Reading::Checked) => Box::pin(self.page(TxnOp::Checked(Box::new(TxnOp::Scan(scan))))),
         }
@@ -176,7 +191,7 @@ impl KvTransaction for Transaction {
                 Amendment::ForbidReferences(keyspace, key) => SqlOp::ForbidReferences(named(&keyspace, key)),
                 Amendment::Observe(keyspace) => {
                     // The coordinator's snapshot keeps the history that the commit will check.
-                    self.ask(TxnOp::Writes(Vec::new()), REQUEST_MAX).await.map_err(translated)?;
+                    self.run(SessionOp::Write(&[])).await.map_err(translated)?;
                     let now = self.source.fresh_timestamp().await?;
                     self.note_scan(&keyspace, now);
                     return Ok(());
@@ -185,7 +200,7 @@ impl KvTransaction for Transaction {
                     return self.forbid_writes(rows, &indexes, closes).await;
                 }
             };
-            self.ask(TxnOp::Sql(op), REQUEST_MAX).await.map(drop).map_err(translated)
+            self.ask(TxnOp::Sql(op)).await.map(drop).map_err(translated)
         })
     }
 
@@ -198,21 +213,16 @@ impl KvTransaction for Transaction {
         if let Some(at) = self.past_of(how) {
             return Box::pin(self.past(keyspace, at).get_all(keyspace, keys));
         }
-        Box::pin(async move {
-            let keys = keys.into_iter().map(|key| named(keyspace, key)).collect();
-            let op = match how {
-                Reading::Snapshot => TxnOp::GetAll(keys),
-                Reading::Checked => TxnOp::Checked(Box::new(TxnOp::GetAll(keys))),
-                Reading::Current => TxnOp::Sql(SqlOp::GetCurrent(keys)),
-            };
-            values(self.ask(op, REQUEST_MAX).await.map_err(translated)?)
-        })
+        Box::pin(async move { self.get_keys(keyspace, &keys, how).await })
     }
 
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move {
             let writes = self.writes(puts);
-            upto(self.ask(writes, REQUEST_MAX).await)
+            match self.run(SessionOp::Write(&writes)).await.map_err(translated)? {
+                SessionReply::Written(count) => Ok(count),
+                other => Err(unexpected(other)),
+            }
         })
     }
 
@@ -220,14 +230,14 @@ impl KvTransaction for Transaction {
         Box::pin(async move {
             if self.txn.is_some() {
                 // An empty write leaves a running statement's snapshot as it is. If the transaction has ended, the next request tells.
-                drop(self.ask(TxnOp::Writes(Vec::new()), REQUEST_MAX).await);
+                drop(self.run(SessionOp::Write(&[])).await);
             }
         })
     }
 
     fn close<'a>(&'a mut self, keyspace: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            match self.ask(TxnOp::Close(keyspace.to_owned()), REQUEST_MAX).await {
+            match self.ask(TxnOp::Close(keyspace.to_owned())).await {
                 Err(error) if error.code != ErrorCode::NotFound => Err(translated(error)),
                 _ => Ok(()),
             }
@@ -259,20 +269,33 @@ impl KvTransaction for Transaction {
 
     fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let Some(txn) = self.txn.take() else { return Ok(()) };
-            // Without writes, only a serializable transaction that has seen more than its snapshot needs validation.
-            let is_validated =
-                self.written > 0 || self.has_locked && self.begin.isolation == Isolation::Serializable;
-            let request = if is_validated { TxnRequest::Commit { txn } } else { TxnRequest::Abort { txn } };
-            let within = REQUEST_MAX + COMMIT_MAX_EACH * self.written;
+            let Some(mut txn) = self.txn.take() else { return Ok(()) };
+            // Without writes, it needs validation only if it has relied on a lock.
+            let relies_on_locks =
+                self.has_locked && self.begin.isolation == Isolation::Serializable || txn.has_reused_values();
+            if self.written == 0 && !relies_on_locks {
+                txn.abort().await;
+                return Ok(());
+            }
             let refusal = Arc::new(OnceLock::new());
             if let Some(lease) = self.lease.take() {
-                self.source.backend.set_catalog_lease(txn, catalog_lease(lease, refusal.clone()));
+                self.source.backend.set_catalog_lease(txn.id(), catalog_lease(lease, refusal.clone()));
             }
 
             // A commit can be asked for again: the answer is what became of the first one. Without an answer it may have been done.
-            let done = self.source.txn(request, within).await;
-            done.map(drop).map_err(|error| match error.code {
+            let context = self.source.user.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
+            let done = loop {
+                match txn.commit(context).await {
+                    Err(error)
+                        if error.code == ErrorCode::Unavailable
+                            && Instant::now() + PAUSE < context.deadline =>
+                    {
+                        Box::pin(tokio::time::sleep(PAUSE)).await;
+                    }
+                    done => break done,
+                }
+            };
+            done.map_err(|error| match error.code {
                 ErrorCode::Unavailable => SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message),
                 ErrorCode::Conflict if let Some(refusal) = refusal.get() => refusal.clone(),
                 _ => translated(error),
@@ -282,13 +305,8 @@ impl KvTransaction for Transaction {
 
     fn abort(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            if let Some(txn) = self.txn.take() {
-                // If the request is lost, the transaction expires.
-                let _ = self
-                    .source
-                    .backend
-                    .txn(TxnRequest::Abort { txn }, self.source.user.context(REQUEST_MAX))
-                    .await;
+            if let Some(mut txn) = self.txn.take() {
+                txn.abort().await;
             }
         })
     }

@@ -1,0 +1,174 @@
+//! The coordinator actor. It owns one open transaction at a time, and waits in the node's pool between two of them.
+//!
+//! A client's requests reach it as messages. An SQL session runs on the same node, so it executes its operations on the actor's state
+//! directly (`session_handle.rs`). Every commit runs in the actor, where it continues if its caller is gone.
+
+use super::session::{ABORTED_BY_CLIENT, Session};
+use super::trace::phase;
+use crate::context::{CoordinatorRef, Handle, Idle, NodeContext};
+use crate::database::{Database, RequestContext};
+use crate::mailboxes::{SessionMessage, SessionRequest};
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use trandb_backend::{BeginSession, Resources as _};
+use trandb_cluster::txn::{Coordinator, TxnOutcome};
+use trandb_cluster::{Error, Timestamp, TxnId};
+use trandb_runtime::fault::{Planted, is_planted};
+use trandb_runtime::telemetry::metered;
+
+/// The state of a coordinator: its transaction, if it has one.
+pub(super) type Slot = Mutex<Option<Session>>;
+
+struct CoordinatorActor;
+
+impl Actor for CoordinatorActor {
+    type Msg = SessionMessage;
+    type State = Arc<Slot>;
+    type Arguments = Self::State;
+
+    async fn pre_start(
+        &self,
+        _me: ActorRef<SessionMessage>,
+        state: Self::Arguments,
+    ) -> Result<Self::State, ActorProcessingErr> {
+        Ok(state)
+    }
+
+    async fn handle(
+        &self,
+        _me: ActorRef<SessionMessage>,
+        SessionMessage { txn, request }: SessionMessage,
+        slot: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        let mut slot = slot.lock().await;
+        // Without a reply, the sender looks up how its transaction has ended.
+        let Some(session) = slot.as_mut().filter(|session| session.txn() == txn) else { return Ok(()) };
+        match request {
+            // Nobody waits for it any more: to do it all the same could surprise whoever asked again.
+            SessionRequest::Op(.., reply) if reply.is_closed() => {}
+            SessionRequest::Op(op, request, reply) => {
+                let result = Box::pin(session.run(*op, &request)).await;
+                Session::end_if_lost(&mut slot).await;
+                let _ = reply.send(result);
+            }
+            SessionRequest::Commit(request, meter, reply) => {
+                let (result, outcome) = metered(meter, Box::pin(session.commit(&request))).await;
+                Session::end(&mut slot, outcome).await;
+                let _ = reply.send(result);
+            }
+            SessionRequest::Abort(reply) => {
+                let outcome = TxnOutcome::Aborted(ABORTED_BY_CLIENT.into());
+                Session::end(&mut slot, Some(outcome.clone())).await;
+                metrics::counter!("trandb_txn_aborts_total", "cause" => "client").increment(1);
+                let _ = reply.map(|reply| reply.send(outcome));
+            }
+            SessionRequest::Idle => {
+                if let Some(why) = session.timed_out() {
+                    Session::end(&mut slot, Some(TxnOutcome::Aborted(why))).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn post_stop(
+        &self,
+        _me: ActorRef<SessionMessage>,
+        slot: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        // Stopped from outside, with the node: nothing was committed. If an operation is running, the supervisor's next tick ends it.
+        if let Ok(mut slot) = slot.try_lock() {
+            Session::end(&mut slot, None).await;
+        }
+        Ok(())
+    }
+}
+
+/// A transaction that has just begun.
+pub(crate) struct Begun {
+    pub(crate) txn: TxnId,
+    /// Its snapshot, unless that is still due.
+    pub(crate) read_at: Timestamp,
+    pub(super) handle: Handle,
+    pub(super) slot: Arc<Slot>,
+}
+
+/// Gives back the room for a transaction whose begin fails or is cancelled.
+struct Room<'a>(&'a NodeContext, Option<(TxnId, Handle)>);
+
+impl Drop for Room<'_> {
+    fn drop(&mut self) {
+        self.0.transactions.begun(self.1.take());
+    }
+}
+
+/// Begins a transaction on this node. With `defers_snapshot` it need not wait for the oracle.
+///
+/// # Errors
+/// `overloaded` when too many are open, `unavailable` without a timestamp.
+pub(crate) async fn begin(
+    database: &Database,
+    BeginSession { id, isolation, read_only, at }: BeginSession,
+    defers_snapshot: bool,
+    idle_timeout: Duration,
+    request: &RequestContext,
+) -> Result<Begun, Error> {
+    let context = &database.context;
+    // A job has one transaction at a time, which clients must not crowd out.
+    let open_max = if database.is_job { usize::MAX } else { context.config.txn.open_max as usize };
+    context.transactions.reserve(open_max)?;
+    let mut room = Room(context, None);
+
+    let (span, inner) = phase("txn begin", context.node, None, request);
+    let id = id.filter(|_| !read_only);
+    let now = database.timestamp_now();
+    let early = (defers_snapshot && at.is_none() && now.is_none())
+        .then(|| id.map(|id| id.begin).or_else(|| database.spare_timestamp()))
+        .flatten();
+    let begin = match now.or(early) {
+        Some(begin) => begin,
+        None => Box::pin(database.timestamp(&inner)).await?,
+    };
+    let read_at = at.unwrap_or(begin);
+    if read_at > begin {
+        return Err(Error::invalid(format!("{read_at} is in the future, the current timestamp is {begin}")));
+    }
+    let txn = id.unwrap_or(TxnId { begin, node: context.node });
+    if id.is_some() && (txn.node != context.node || context.transactions.is_known(txn)) {
+        return Err(Error::invalid(format!("{txn} cannot begin on {}", context.node)));
+    }
+    span.record("txn", tracing::field::display(txn));
+    let mut core =
+        Coordinator::new(txn, isolation, read_only, read_at).with_bounds(database.transaction_bounds());
+    if early.is_some() && !is_planted(Planted::CachedSnapshot) {
+        core.defer_snapshot();
+    }
+
+    let (coordinator, slot) = take_coordinator(context).await?;
+    let idle = Arc::new(Idle::new(idle_timeout, context.uptime_ms()));
+    let owner = request.user.map(|signed| signed.user);
+    let handle =
+        Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql: database.is_sql };
+    let own = Database { is_sql: false, staleness: None, ..database.clone() };
+    *slot.lock().await = Some(Session::new(own, core, coordinator, idle, owner));
+    room.1 = Some((txn, handle.clone()));
+    Ok(Begun { txn, read_at, handle, slot })
+}
+
+/// Takes an idle coordinator from the pool, or starts one.
+async fn take_coordinator(context: &Arc<NodeContext>) -> Result<(CoordinatorRef, Arc<Slot>), Error> {
+    while let Some(spare) = context.transactions.take_spare() {
+        if let Some(slot) = spare.state.upgrade().and_then(|state| state.downcast::<Slot>().ok()) {
+            return Ok((spare, slot));
+        }
+    }
+    let stopped = || Error::unavailable("the node's coordinators are not running");
+    let supervisor = context.coordinators.load().as_ref().as_ref().ok_or_else(stopped)?.get_cell();
+    let slot = Arc::new(Slot::default());
+    let spawned = Actor::spawn_linked(None, CoordinatorActor, slot.clone(), supervisor);
+    let (actor, _task) = Box::pin(spawned).await.map_err(|_| stopped())?;
+    let state = Arc::downgrade(&slot);
+    Ok((CoordinatorRef { actor, state }, slot))
+}

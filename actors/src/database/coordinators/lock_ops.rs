@@ -1,0 +1,209 @@
+//! Operations that lock keys: they turn keys into a [`LockRequest`], and record its results for the commit.
+
+use super::storage::Storage;
+use bytes::Bytes;
+use std::time::Duration;
+use trandb_backend::SessionReply;
+use trandb_cluster::txn::{
+    Coordinator, KNOWN_VALUES_MAX, Keep, KeyLock, KeyOutcome, LockMode, LockReply, LockRequest, LockedValue,
+    OWN_VERSION, RowCondition, SeenRows, WhenBusy,
+};
+use trandb_cluster::wire::Versioned;
+use trandb_cluster::{EncodedKey, Error};
+
+/// A key, and the lock that is wanted on it.
+pub(super) type Wanted = (EncodedKey, LockMode, Keep);
+
+/// How a request of SQL waits.
+pub(super) fn waiting(core: &Coordinator, limit: Duration) -> WhenBusy {
+    match limit.as_millis() as u64 {
+        0 => WhenBusy::Stop,
+        ms => WhenBusy::Wait { ms, is_resumed: core.is_waiting },
+    }
+}
+
+async fn request(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    wanted: &[Wanted],
+    when_busy: WhenBusy,
+    condition: Option<RowCondition>,
+) -> Result<LockReply, Error> {
+    if core.is_read_only() {
+        return Err(Error::invalid("the transaction is read only"));
+    }
+    let mut keys = Vec::with_capacity(wanted.len());
+    for (key, mode, keep) in wanted {
+        core.will_lock(key)?;
+        // The leader does not know the transaction's writes.
+        let keep = if core.own(key).is_some() { Keep::All } else { *keep };
+        keys.push(KeyLock { key: key.clone(), mode: *mode, keep, held: core.lock_of(key) });
+    }
+    let request = LockRequest { txn: core.txn(), floor: core.checks_at(), keys, when_busy, condition };
+    let reply = storage.lock(request).await?;
+    core.is_waiting = reply.has_timed_out;
+    Ok(reply)
+}
+
+/// Records a lock and its value. Returns the value as the transaction sees it, and whether the lock is wanted.
+fn record(
+    core: &mut Coordinator,
+    (key, mode, keep): &Wanted,
+    found: &LockedValue,
+) -> Result<(Option<Versioned>, bool), Error> {
+    let value = match core.own(key) {
+        Some(own) => own.clone().map(|value| Versioned { value, version: OWN_VERSION, ends: None }),
+        None => found.value.clone(),
+    };
+    let is_kept =
+        core.keep_lock(key, (*mode, *keep), value.as_ref().map(|found| found.version), found.since)?;
+    Ok((value, is_kept))
+}
+
+/// Locks keys and returns their newest values, with the transaction's writes over them. None if one is still busy. With `reuses`, a key
+/// whose lock and value the transaction has needs no request.
+pub(super) async fn lock(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    wanted: Vec<Wanted>,
+    when_busy: WhenBusy,
+    reuses: bool,
+) -> Result<Option<Vec<Option<Versioned>>>, Error> {
+    let (mut values, mut asked, mut positions) = (vec![None; wanted.len()], Vec::new(), Vec::new());
+    for (position, wanted) in wanted.into_iter().enumerate() {
+        match reuses.then(|| core.known_lock(&wanted.0, wanted.1)).flatten() {
+            Some(found) => values[position] = record(core, &wanted, &found)?.0,
+            None => {
+                asked.push(wanted);
+                positions.push(position);
+            }
+        }
+    }
+    if asked.is_empty() {
+        return Ok(Some(values));
+    }
+
+    let reply = request(storage, core, &asked, when_busy, None).await?;
+    if !reply.is_complete() {
+        return Ok(None);
+    }
+    core.statement_locked();
+    let mut unwanted = Vec::new();
+    for ((wanted, position), KeyOutcome { grant, found }) in asked.iter().zip(positions).zip(reply.keys) {
+        let (key, Some(found)) = (&wanted.0, found) else { continue };
+        let (value, is_kept) = record(core, wanted, &found)?;
+        values[position] = value;
+        if is_kept && reuses && asked.len() <= KNOWN_VALUES_MAX {
+            core.remember_locked(key, &found, false);
+        } else if !is_kept && grant.is_some() {
+            unwanted.push((key.clone(), core.lock_of(key)));
+        }
+    }
+    if !unwanted.is_empty() {
+        Box::pin(storage.lower_locks(core.txn(), unwanted)).await;
+    }
+    Ok(Some(values))
+}
+
+/// Whether locking a key ahead would gain nothing, or depend on the transaction's own write.
+fn is_touched(core: &Coordinator, (key, mode, _): &Wanted) -> bool {
+    core.own(key).is_some() || core.lock_of(key) >= Some(*mode)
+}
+
+/// Records the locks that were taken ahead, so that the statement's own requests find them.
+fn record_ahead(core: &mut Coordinator, wanted: &[Wanted], reply: &LockReply) -> Result<(), Error> {
+    core.statement_locked();
+    for (wanted, outcome) in wanted.iter().zip(&reply.keys) {
+        if let KeyOutcome { grant: Some(_), found: Some(found) } = outcome
+            && record(core, wanted, found)?.1
+        {
+            core.remember_locked(&wanted.0, found, true);
+        }
+    }
+    Ok(())
+}
+
+/// See [`SessionOp::LockTogether`](trandb_backend::SessionOp::LockTogether).
+pub(super) async fn lock_together(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    mut wanted: Vec<Wanted>,
+) -> Result<SessionReply, Error> {
+    wanted.retain(|wanted| !is_touched(core, wanted));
+    if (2..=KNOWN_VALUES_MAX).contains(&wanted.len()) {
+        let reply = request(storage, core, &wanted, WhenBusy::Stop, None).await?;
+        record_ahead(core, &wanted, &reply)?;
+    }
+    Ok(SessionReply::Done)
+}
+
+/// See [`SessionOp::LockFirstFree`](trandb_backend::SessionOp::LockFirstFree).
+pub(super) async fn lock_first_free(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    mut wanted: Vec<Wanted>,
+    count: usize,
+) -> Result<SessionReply, Error> {
+    wanted.truncate(wanted.iter().take_while(|wanted| !is_touched(core, wanted)).count());
+    if wanted.is_empty() {
+        return Ok(SessionReply::Busy(Vec::new()));
+    }
+    let when_busy = WhenBusy::Skip(count.clamp(1, KNOWN_VALUES_MAX));
+    let reply = request(storage, core, &wanted, when_busy, None).await?;
+    record_ahead(core, &wanted, &reply)?;
+    Ok(SessionReply::Busy(reply.keys.iter().map(|outcome| outcome.found.is_none()).collect()))
+}
+
+/// See [`SessionOp::LockRows`](trandb_backend::SessionOp::LockRows).
+pub(super) async fn lock_rows(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    wanted: Vec<Wanted>,
+    (filter, tries_latest): (Option<&Bytes>, bool),
+    when_busy: WhenBusy,
+) -> Result<SessionReply, Error> {
+    let tries_latest = tries_latest && wanted.len() == 1 && !core.has_one_snapshot();
+    if wanted.len() > KNOWN_VALUES_MAX || wanted.iter().any(|wanted| is_touched(core, wanted)) {
+        if !tries_latest || filter.is_some() {
+            return Ok(SessionReply::Done);
+        }
+        let values = Box::pin(lock(storage, core, wanted, WhenBusy::Stop, true)).await?;
+        return Ok(values.map_or(SessionReply::Done, values_of));
+    }
+
+    let snapshot = (!core.needs_snapshot()).then(|| core.read_at());
+    let condition = RowCondition { snapshot, tries_latest, filter: filter.cloned() };
+    let mut reply = request(storage, core, &wanted, when_busy, Some(condition)).await?;
+    match reply.seen.take() {
+        None => {
+            let Some(KeyOutcome { found: Some(found), .. }) = reply.keys.pop() else {
+                return Ok(SessionReply::Done);
+            };
+            core.statement_locked();
+            let (value, is_kept) = record(core, &wanted[0], &found)?;
+            if is_kept {
+                core.remember_locked(&wanted[0].0, &found, false);
+            }
+            Ok(SessionReply::Values(vec![value.map(|found| found.value)]))
+        }
+        Some(SeenRows { at: None, mut values }) => {
+            Ok(SessionReply::Unmatched(values.pop().flatten().map(|found| found.value)))
+        }
+        Some(SeenRows { at: Some(at), values }) => {
+            if snapshot.is_none() {
+                core.set_statement_snapshot(at);
+            }
+            for ((key, ..), value) in wanted.iter().zip(values) {
+                core.saw(key, at)?;
+                core.remember_seen(key, value);
+            }
+            record_ahead(core, &wanted, &reply)?;
+            Ok(if reply.has_timed_out { SessionReply::TimedOut } else { SessionReply::Done })
+        }
+    }
+}
+
+/// Values without their versions.
+pub(super) fn values_of(values: Vec<Option<Versioned>>) -> SessionReply {
+    SessionReply::Values(values.into_iter().map(|found| found.map(|found| found.value)).collect())
+}

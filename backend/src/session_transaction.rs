@@ -1,0 +1,166 @@
+//! The transaction of an SQL session. Its coordinator runs on the session's own node, so operations are calls instead of messages.
+
+use crate::request::RequestContext;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_cluster::command::Condition;
+use trandb_cluster::times::Lifetime;
+use trandb_cluster::txn::{Isolation, Keep, LockMode, TxnOp, TxnResponse};
+use trandb_cluster::{Error, Timestamp, TxnId};
+
+/// How a session's transaction begins.
+#[derive(Debug, Clone, Copy)]
+pub struct BeginSession {
+    /// The ID that another node has chosen for it. A read-only transaction takes its own.
+    pub id: Option<TxnId>,
+    /// What it may see of others.
+    pub isolation: Isolation,
+    /// It neither writes nor locks.
+    pub read_only: bool,
+    /// It reads as of this time.
+    pub at: Option<Timestamp>,
+}
+
+/// The time as of which keys are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyReading {
+    /// The statement reads nothing else, so one key's latest version can stand in for a snapshot.
+    Latest,
+    /// The statement's snapshot.
+    Snapshot,
+    /// With the commits that the statement has waited for.
+    Current,
+    /// The same, and the commit checks that they have not changed.
+    Checked,
+}
+
+/// Keys of one keyspace, and the lock that is wanted on each.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyLocks<'a> {
+    /// The keyspace.
+    pub keyspace: &'a str,
+    /// The keys.
+    pub keys: &'a [Bytes],
+    /// The strength of the locks.
+    pub mode: LockMode,
+    /// Which of them stay.
+    pub keep: Keep,
+}
+
+/// How a lock request waits.
+#[derive(Debug, Clone, Copy)]
+pub struct LockWait<'a> {
+    /// Zero: not at all.
+    pub limit: Duration,
+    /// The other transactions of the same session, for deadlock detection.
+    pub siblings: &'a [TxnId],
+}
+
+/// A write that is buffered until the commit.
+#[derive(Debug, Clone)]
+pub struct SessionWrite {
+    /// The keyspace.
+    pub keyspace: Arc<str>,
+    /// The key.
+    pub key: Bytes,
+    /// None deletes.
+    pub value: Option<Bytes>,
+    /// What must hold of the key.
+    pub condition: Condition,
+    /// None: as the keyspace says.
+    pub lifetime: Option<Lifetime>,
+}
+
+/// An operation of a [`SessionTransaction`].
+///
+/// Those that lock *ahead* only save round trips: the statement then asks for the same reads and locks, which need no further request.
+#[derive(Debug, Clone, Copy)]
+pub enum SessionOp<'a> {
+    /// Reads keys. Returns [`SessionReply::Values`].
+    Get {
+        /// The keyspace.
+        keyspace: &'a str,
+        /// The keys.
+        keys: &'a [Bytes],
+        /// As of when.
+        reading: KeyReading,
+    },
+    /// Locks keys. Returns their newest values, or [`SessionReply::TimedOut`].
+    Lock {
+        /// The keys.
+        locks: KeyLocks<'a>,
+        /// How it waits.
+        wait: LockWait<'a>,
+        /// It asks the leader even for a lock that the transaction holds, which it may have lost.
+        verifies: bool,
+    },
+    /// Locks ahead, without waiting, distinct keys of several keyspaces.
+    LockTogether(&'a [KeyLocks<'a>]),
+    /// Locks ahead the first so many keys that are free. Returns [`SessionReply::Busy`].
+    LockFirstFree(KeyLocks<'a>, usize),
+    /// Locks ahead the rows that the statement's snapshot shows and that pass a filter.
+    LockRows {
+        /// The keys.
+        locks: KeyLocks<'a>,
+        /// How it waits.
+        wait: LockWait<'a>,
+        /// An encoded plan fragment.
+        filter: Option<&'a Bytes>,
+        /// The statement reads nothing but this one row. Unless it has to wait, it gets the row's latest version and takes no snapshot.
+        tries_latest: bool,
+    },
+    /// Buffers writes in order, up to the first whose condition fails. Returns [`SessionReply::Written`].
+    Write(&'a [SessionWrite]),
+    /// Returns [`SessionReply::Snapshot`].
+    Snapshot,
+    /// Any operation of a client's transaction.
+    Other(&'a TxnOp),
+}
+
+/// The result of a [`SessionOp`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum SessionReply {
+    /// There is nothing to report.
+    Done,
+    /// A value for each key.
+    Values(Vec<Option<Bytes>>),
+    /// Another transaction still holds a lock.
+    TimedOut,
+    /// For the first keys, whether another transaction has locked them.
+    Busy(Vec<bool>),
+    /// The latest version of a row that was not locked, because it did not pass the filter.
+    Unmatched(Option<Bytes>),
+    /// The number of writes that were buffered.
+    Written(usize),
+    /// The statement's snapshot.
+    Snapshot(Timestamp),
+    /// To [`SessionOp::Other`].
+    Other(TxnResponse),
+}
+
+/// See the [module](self). It is aborted when it is dropped, unless its commit has been requested.
+pub trait SessionTransaction: Send + Sync {
+    /// Its ID.
+    fn id(&self) -> TxnId;
+
+    /// At `READ COMMITTED`, the next read that needs a snapshot takes a new one.
+    fn begin_statement(&mut self);
+
+    /// Whether it has returned a locked value from memory. The lock may have been lost, so it must commit even without writes.
+    fn has_reused_values(&self) -> bool;
+
+    /// Executes an operation. After `unavailable` it can be repeated.
+    fn run<'a>(
+        &'a mut self,
+        op: SessionOp<'a>,
+        context: RequestContext,
+    ) -> BoxFuture<'a, Result<SessionReply, Error>>;
+
+    /// Ends it without effect.
+    fn abort(&mut self) -> BoxFuture<'_, ()>;
+
+    /// Commits it. After `unavailable` it can be repeated, and returns the outcome of the first attempt.
+    fn commit(&mut self, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
+}

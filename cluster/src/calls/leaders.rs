@@ -1,0 +1,66 @@
+//! Work of an open transaction that the node which leads its keys does in one round trip. Sent from cluster version 9 on.
+
+use crate::txn::{LockReply, LockRequest};
+use crate::wire::{Page, TraceContext, Versioned};
+use crate::{EncodedKey, Error, PartitionId, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+// Requests.
+crate::messages!(LockAndReadCall, SnapshotReadCall);
+
+// Answers.
+crate::messages!(Result<LockReply, Error>, Result<SnapshotRead, Error>);
+
+/// Locks keys and reads them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LockAndReadCall {
+    /// Shared, because the caller records the grants.
+    pub request: Arc<LockRequest>,
+    /// How long the caller waits.
+    pub within_ms: u64,
+    /// The span that asked.
+    pub trace: Option<TraceContext>,
+}
+
+/// Asks the oracle's node for a new snapshot, and for the first read at it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SnapshotReadCall {
+    /// What to read.
+    pub target: ReadTarget,
+    /// How long the caller waits.
+    pub within_ms: u64,
+    /// The span that asked.
+    pub trace: Option<TraceContext>,
+}
+
+/// What a [`SnapshotReadCall`] reads.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ReadTarget {
+    /// The values of keys.
+    Keys(Vec<EncodedKey>),
+    /// The first page of a range.
+    Range {
+        /// Keys at or after this.
+        start: EncodedKey,
+        /// Keys before this.
+        end: EncodedKey,
+        /// Only keys of this partition.
+        partition: Option<PartitionId>,
+        /// Keys are returned in descending order.
+        is_reverse: bool,
+        /// The most entries.
+        limit: usize,
+        /// Values are left out.
+        keys_only: bool,
+    },
+}
+
+/// The response to a [`SnapshotReadCall`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum SnapshotRead {
+    /// The snapshot, and a value for each key.
+    Values(Timestamp, Vec<Option<Versioned>>),
+    /// A page, which names its snapshot.
+    Page(Page),
+}

@@ -1,0 +1,51 @@
+//! Reads the newest value of a key for the holder of its lock, without a timestamp from the oracle.
+//!
+//! The commit validates the key from [`LockedValue::since`], so every version that the holder has not seen must be later than that. A write
+//! that has no timestamp yet will get a later one, and so will a transaction that has not prepared here yet. A write in flight or an
+//! undecided intent may be earlier: then there is no result, and the caller reads at a new timestamp.
+
+use super::{Caller, Replica};
+use crate::fault::{Planted, is_planted};
+use crate::key::EncodedKey;
+use crate::timestamp::Timestamp;
+use crate::txn::LockedValue;
+use std::time::Duration;
+
+/// See [`Planted::GrantIgnoresPendingWrites`].
+const PLANTED_AHEAD_MS: u64 = 200;
+
+impl<C: Caller> Replica<C> {
+    /// See the [module](self). `floor` was issued before the call. Also none without a lease, and if the value is evicted or expires.
+    pub fn read_locked(
+        &self,
+        key: &EncodedKey,
+        floor: Timestamp,
+        now: Duration,
+        lease: Duration,
+    ) -> Option<LockedValue> {
+        self.leads_with_lease(now, lease).then(|| self.settled_value(key, floor))?
+    }
+
+    /// The same, for a caller that has checked the lease.
+    pub(super) fn settled_value(&self, key: &EncodedKey, floor: Timestamp) -> Option<LockedValue> {
+        let since = floor.max(self.state.last_timestamp());
+        let intent = self.state.intent(key);
+        let is_in_flight = self.writes.may_write_below(self.writes.horizon(), |written| written == key);
+        if is_planted(Planted::GrantIgnoresPendingWrites) && (is_in_flight || intent.is_some()) {
+            let value = self.state.get(key, Timestamp::MAX).ok()?;
+            return Some(LockedValue { value, since: since.plus_millis(PLANTED_AHEAD_MS) });
+        }
+        if is_in_flight
+            || intent.is_some_and(|by| !self.is_decided(key, by.txn))
+            || self.state.is_dropped(key)
+        {
+            return None;
+        }
+
+        let value = self.value(key, Timestamp::MAX).ok()?;
+        // A two-phase commit gets its timestamp in another partition, so this one's log may not have reached it.
+        let newest = value.as_ref().map(|found| found.version).or_else(|| self.state.newest_timestamp(key));
+        let since = [newest, self.committed_intent(key)].into_iter().flatten().fold(since, Timestamp::max);
+        value.as_ref().is_none_or(|found| found.ends.is_none()).then_some(LockedValue { value, since })
+    }
+}

@@ -1,0 +1,106 @@
+//! Values that came with a lock. They spare the transaction a second request for the same key.
+
+use super::Coordinator;
+use crate::key::EncodedKey;
+use crate::timestamp::Timestamp;
+use crate::txn::{LockMode, LockedValue, OWN_VERSION};
+use crate::wire::Versioned;
+
+/// Locked values that are remembered; the oldest go first. The same limit applies to those of a snapshot.
+pub const KNOWN_VALUES_MAX: usize = 64;
+
+/// A larger value is read again.
+const VALUE_BYTES_MAX: usize = 32 << 10;
+
+#[derive(Debug, Clone)]
+struct Locked {
+    key: EncodedKey,
+    found: LockedValue,
+    /// It was locked ahead of the running statement, which has not asked for it yet.
+    is_ahead: bool,
+}
+
+/// See the [module](self).
+#[derive(Debug, Clone, Default)]
+pub(super) struct Known {
+    locked: Vec<Locked>,
+    /// Values at the statement's snapshot.
+    pub(super) seen: Vec<(EncodedKey, Option<Versioned>)>,
+    has_reused: bool,
+}
+
+impl Known {
+    /// The key was written, or its lock has changed.
+    pub(super) fn forget(&mut self, key: &EncodedKey) {
+        self.locked.retain(|locked| locked.key != *key);
+    }
+
+    pub(super) fn forget_locked(&mut self) {
+        self.locked.clear();
+    }
+}
+
+fn is_worth_keeping(value: Option<&Versioned>) -> bool {
+    value.is_none_or(|found| found.ends.is_none() && found.value.len() <= VALUE_BYTES_MAX)
+}
+
+impl Coordinator {
+    /// Remembers the value that came with a lock which the transaction has kept.
+    pub fn remember_locked(&mut self, key: &EncodedKey, found: &LockedValue, is_ahead: bool) {
+        self.known.forget(key);
+        let stays_valid = is_ahead || self.check_of(key).holds_value();
+        if stays_valid && is_worth_keeping(found.value.as_ref()) && !self.writes.contains_key(key) {
+            if self.known.locked.len() == KNOWN_VALUES_MAX {
+                self.known.locked.remove(0);
+            }
+            self.known.locked.push(Locked { key: key.clone(), found: found.clone(), is_ahead });
+        }
+    }
+
+    /// Remembers a key's value at the statement's snapshot.
+    pub fn remember_seen(&mut self, key: &EncodedKey, value: Option<Versioned>) {
+        if self.known.seen.len() == KNOWN_VALUES_MAX {
+            self.known.seen.remove(0);
+        }
+        if is_worth_keeping(value.as_ref()) {
+            self.known.seen.push((key.clone(), value));
+        }
+    }
+
+    /// What a request for a lock would return, if the transaction holds that lock and knows the value.
+    pub fn known_lock(&mut self, key: &EncodedKey, mode: LockMode) -> Option<LockedValue> {
+        let check = self.check_of(key);
+        if check.lock < Some(mode) {
+            return None;
+        }
+        if let Some(own) = self.writes.get(key) {
+            let value = own.clone().map(|value| Versioned { value, version: OWN_VERSION, ends: None });
+            return Some(LockedValue { value, since: check.since.or(check.read).unwrap_or(self.read_at) });
+        }
+        let place = self.known.locked.iter().position(|locked| locked.key == *key)?;
+        if !check.holds_value() {
+            // Others may change the value from now on.
+            return Some(self.known.locked.remove(place).found);
+        }
+        let locked = &mut self.known.locked[place];
+        self.known.has_reused |= !std::mem::take(&mut locked.is_ahead);
+        Some(locked.found.clone())
+    }
+
+    /// The committed value of a key at a timestamp, if it is known for certain.
+    pub fn known_at(&self, key: &EncodedKey, at: Timestamp) -> Option<Option<Versioned>> {
+        if at == self.read_at
+            && let Some((_, value)) = self.known.seen.iter().find(|(seen, _)| seen == key)
+        {
+            return Some(value.clone());
+        }
+        let found = &self.known.locked.iter().find(|locked| locked.key == *key)?.found;
+        let value = found.value.as_ref().filter(|value| (value.version..=found.since).contains(&at))?;
+        Some(Some(value.clone()))
+    }
+
+    /// Whether a remembered value has stood in for the newest one. It is wrong if its lock was lost, which only a commit can tell.
+    pub fn has_reused_values(&self) -> bool {
+        self.known.has_reused
+    }
+}
