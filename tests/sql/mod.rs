@@ -13,6 +13,7 @@ mod migrations;
 mod pushdown;
 mod recency;
 pub(crate) mod recorded_scripts;
+mod remote_locks;
 mod resource_limits;
 pub(crate) mod row_locks;
 mod schema_changes;

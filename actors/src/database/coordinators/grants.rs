@@ -132,7 +132,6 @@ impl Database {
                 // A transaction waits for one lock at a time, so that deadlocks can be found.
                 let began = Instant::now();
                 let grant = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
-                metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed().as_secs_f64());
                 reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
                 taken = grant.map(|grant| grant.map(|grant| unread(partition, grant)).into_iter().collect());
             }

@@ -231,6 +231,7 @@ impl Database {
             let partitions: BTreeSet<PartitionId> =
                 request.keys.iter().filter_map(|lock| self.partition_of(&lock.key)).collect();
             partitions.iter().for_each(|&partition| node.transactions.locking().held.asks(txn, partition));
+            let began = Instant::now();
             let execution = self.execute_locks(executor, &request, context);
             let result = if may_wait {
                 let victim = node.transactions.begin_wait(txn);
@@ -245,6 +246,9 @@ impl Database {
             };
 
             let reply = result.inspect_err(|error| {
+                if may_wait {
+                    metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed());
+                }
                 if may_wait && !(is_queued && error.code == ErrorCode::Unavailable) {
                     self.give_up_waits(&request);
                 }
@@ -373,11 +377,12 @@ impl Database {
     }
 }
 
-/// Reports the waits of a request to `EXPLAIN ANALYZE` and traces.
+/// Reports the waits of a request to the metrics, `EXPLAIN ANALYZE` and traces.
 fn measure_waits(reply: &LockReply) {
     for (number, (key, micros)) in (1..).zip(&reply.waits) {
-        let Some(wait) = LockWait::begin(key) else { return };
-        let wait = wait.earlier_by(Duration::from_micros(*micros));
+        let elapsed = Duration::from_micros(*micros);
+        metrics::histogram!("trandb_txn_lock_wait_seconds").record(elapsed);
+        let Some(wait) = LockWait::begin(key).map(|wait| wait.earlier_by(elapsed)) else { continue };
         if number < reply.waits.len() || !reply.has_timed_out {
             wait.granted();
         }

@@ -21,8 +21,13 @@ impl Database {
         keys: impl IntoIterator<Item = (EncodedKey, Option<Timestamp>)>,
         context: &RequestContext,
     ) -> Result<Vec<Option<Versioned>>, Error> {
-        let gets = keys.into_iter().map(|(key, at)| KeyOp::Get { key, at }).collect();
-        let replies = self.execute_settled(gets, context).await.into_iter();
+        let gets: Vec<KeyOp> = keys.into_iter().map(|(key, at)| KeyOp::Get { key, at }).collect();
+        if let [get] = &gets[..]
+            && let Some(value) = self.get_here(get, context)
+        {
+            return Ok(vec![value]);
+        }
+        let replies = Box::pin(self.execute_settled(gets, context)).await.into_iter();
         let values = replies.map(|reply| match reply.result? {
             KeyResult::Value(value) => Ok(value),
             other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
