@@ -45,6 +45,8 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::TraversalSkipsLastLevel, "models"),
     (Planted::JobsRunUnclaimed, "models"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
+    (Planted::CachedSnapshot, "hot_rows"),
+    (Planted::GrantIgnoresPendingWrites, "hot_rows"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

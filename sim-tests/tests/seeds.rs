@@ -186,6 +186,23 @@ fn hot_rows_hold_across_partitions() {
     }
 }
 
+/// Almost every seed finds each fault.
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn hot_rows_find_a_stale_read_and_a_lost_update() {
+    for (fault, finding) in
+        [("cached-snapshot", "rows: stale read"), ("grant-ignores-pending-writes", "rows: lost update")]
+    {
+        let finds = |seed: u32| {
+            let (code, report) =
+                exit_of(&["--scenario", "hot_rows", "--seed", &seed.to_string(), "--plant", fault]);
+            code == Some(1) && report.contains(finding)
+        };
+        assert!((1..=8).any(finds), "{fault} was not found");
+    }
+}
+
 #[test]
 #[ignore = "ci/scenarios"]
 fn a_sweep_fails_if_a_required_counter_stays_at_zero() {

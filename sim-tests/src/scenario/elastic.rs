@@ -9,10 +9,13 @@ use crate::workload::{Board, REGISTERS, ROWS_READY, WORKLOADS, register};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::{Client, Error};
+use trandb_cluster::PartitionId;
+use trandb_cluster::colocation::DatabaseRequest;
 use trandb_cluster::layout::{Departure, LayoutReport, LayoutRequest};
 use trandb_cluster::settings::{MERGE, RETIRED_KEEP, SPLIT};
 
@@ -35,7 +38,7 @@ pub(super) const CALM: Scenario = Scenario {
 /// Each split or merge leaves groups behind, which slow the simulation down.
 const CHANGES: usize = 10;
 
-/// A storm with SQL lasts until the operator has started so many splits and merges under it, or has given up.
+/// A storm with SQL lasts until the operator has started so many splits and merges of its partitions, or has given up.
 const SQL_RESHAPES_MIN: u64 = 2;
 
 /// What is logged for each of them.
@@ -136,7 +139,20 @@ async fn await_removal(client: &Client) -> turmoil::Result {
     }
 }
 
-fn choose(report: &LayoutReport, random: &mut StdRng) -> Option<LayoutRequest> {
+/// The partitions that can hold SQL rows.
+async fn sql_partitions(client: &Client) -> BTreeSet<PartitionId> {
+    let databases = client.databases(DatabaseRequest::List).await.unwrap_or_default();
+    databases.into_iter().flat_map(|database| database.partitions).collect()
+}
+
+fn choose(
+    mut report: LayoutReport,
+    preferred: &BTreeSet<PartitionId>,
+    random: &mut StdRng,
+) -> Option<LayoutRequest> {
+    if !preferred.is_empty() && random.random_ratio(3, 4) {
+        report.partitions.retain(|partition| preferred.contains(&partition.id));
+    }
     let (partition, node) = (report.partitions.choose(random)?, report.nodes.choose(random)?);
     let drained = report.nodes.iter().find(|node| node.departure.is_some());
     Some(match random.random_range(0..10) {
@@ -157,14 +173,20 @@ async fn operate(clients: &[Client], plan: &Plan, board: &Board) -> Infallible {
     while changes < CHANGES && Instant::now() < until {
         sleep(Duration::from_millis(random.random_range(20..500))).await;
         let client = &clients[random.random_range(0..clients.len())];
-        let Some(request) =
-            client.layout(LayoutRequest::Report).await.ok().and_then(|report| choose(&report, &mut random))
+        let of_sql = if has_sql { sql_partitions(client).await } else { BTreeSet::new() };
+        let Some(request) = client
+            .layout(LayoutRequest::Report)
+            .await
+            .ok()
+            .and_then(|report| choose(report, &of_sql, &mut random))
         else {
             continue;
         };
         let result = client.layout(request.clone()).await.map(drop);
         tracing::info!(?request, ?result, "the operator's request");
-        if has_sql && result.is_ok() && matches!(request, LayoutRequest::Split(..) | LayoutRequest::Merge(_))
+        if let LayoutRequest::Split(partition, _) | LayoutRequest::Merge(partition) = request
+            && result.is_ok()
+            && of_sql.contains(&partition)
         {
             tracing::debug!("{SQL_RESHAPE}");
         }

@@ -74,6 +74,7 @@ impl Database {
         }
 
         // Only a snapshot tells whether the statement has to wait, and afterwards what became of its row.
+        tracing::debug!(txn = %request.txn, "a lock request filters its rows on a snapshot");
         let at = match snapshot {
             Some(at) => *at,
             None => self.timestamp(context).await?,
@@ -265,6 +266,7 @@ impl Database {
             }
         }
         if !unread.is_empty() {
+            tracing::debug!(%txn, "locked keys are read at a new timestamp");
             let since = self.timestamp(context).await?;
             let keys: Vec<_> = unread.iter().map(|(key, _)| (EncodedKey::clone(key), Some(since))).collect();
             for ((_, found), value) in unread.into_iter().zip(self.read_values(keys, context).await?) {

@@ -1,8 +1,9 @@
-//! Contended SQL rows: [`counters`] that are read and incremented, and a [`queue`] of jobs. They detect stale reads, lost updates and
-//! jobs that are taken twice.
+//! Contended SQL rows: [`counters`] that are read and incremented, [`races`] for new keys, and a [`queue`] of jobs. They detect stale
+//! reads, lost updates and jobs that are taken twice.
 
 mod counters;
 mod queue;
+mod races;
 
 use super::session::Session;
 use super::{Problem, tolerate};
@@ -29,6 +30,7 @@ pub(in crate::workload) const KIND: Kind = Kind {
             queue: Queue::default(),
             is_ready: Cell::new(false),
             clients: Cell::new(0),
+            races: Cell::new(0),
         })
     },
 };
@@ -39,6 +41,9 @@ pub const ROWS_READY: &str = "the hot SQL rows exist";
 /// The longest pause of a session between two transactions, on top of that of every workload. It bounds the cost of a storm.
 const THINK_MS_MAX: u64 = 60;
 
+/// The same between two races.
+const RACE_PAUSE_MS_MAX: u64 = 600;
+
 struct Rows {
     board: Board,
     counters: Counters,
@@ -46,6 +51,8 @@ struct Rows {
     is_ready: Cell<bool>,
     /// The clients that have not finished.
     clients: Cell<usize>,
+    /// The races so far.
+    races: Cell<u64>,
 }
 
 impl Workload for Rows {
@@ -54,7 +61,7 @@ impl Workload for Rows {
         Box::pin(async move {
             let mut session = Session::new(&cluster, node);
             if node == 0 {
-                let schema = format!("{}; {}", counters::SCHEMA, queue::SCHEMA);
+                let schema = format!("{}; {}; {}", counters::SCHEMA, races::SCHEMA, queue::SCHEMA);
                 let created = self.board.eventually(async || session.query(&schema).await).await;
                 created.map_err(|failure| format!("rows: the tables cannot be created: {failure}"))?;
                 self.is_ready.set(true);
@@ -65,7 +72,8 @@ impl Workload for Rows {
             let mut other = Session::new(&cluster, node);
             futures_util::try_join!(
                 self.work(&mut session, random.random()),
-                self.work(&mut other, random.random())
+                self.work(&mut other, random.random()),
+                self.race([node, 0].map(|node| Session::new(&cluster, node)), random.random())
             )?;
 
             self.clients.set(self.clients.get() - 1);
@@ -91,10 +99,18 @@ impl Rows {
                 3..8 => self.counters.increment(session, &mut random).await,
                 _ => self.queue.step(session, &mut random).await,
             };
-            match result {
-                Ok(()) => {}
-                Err(Problem::Failed(failure)) => tolerate(Err(failure)).await?,
-                Err(Problem::Violation(violation)) => return Err(format!("rows: {violation}").into()),
+            judge(result).await?;
+        }
+        Ok(())
+    }
+
+    async fn race(&self, mut sessions: [Session; 2], seed: u64) -> turmoil::Result {
+        let mut random = StdRng::seed_from_u64(seed);
+        while self.board.goes_on(&mut random).await {
+            sleep(Duration::from_millis(random.random_range(0..RACE_PAUSE_MS_MAX))).await;
+            if self.is_ready.get() {
+                self.races.set(self.races.get() + 1);
+                judge(races::run(self.races.get(), &mut sessions, &mut random).await).await?;
             }
         }
         Ok(())
@@ -116,5 +132,13 @@ impl Rows {
             }
         };
         Ok(self.board.eventually(audit).await??)
+    }
+}
+
+async fn judge(result: Result<(), Problem>) -> Result<(), String> {
+    match result {
+        Ok(()) => Ok(()),
+        Err(Problem::Failed(failure)) => tolerate(Err(failure)).await,
+        Err(Problem::Violation(violation)) => Err(format!("rows: {violation}")),
     }
 }
