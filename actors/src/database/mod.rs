@@ -102,6 +102,8 @@ pub struct Database {
     routes: watch::Receiver<Arc<Routes>>,
     /// Requests come from SQL, which has checked the user's privileges. Only code of the node can set this.
     is_sql: bool,
+    /// It coordinates an SQL transaction, whose anchor may depend on the current leaders.
+    coordinates_sql: bool,
     /// Requests come from a job. It needs no rights, sees hidden keyspaces, and can write to a read-only cluster.
     is_job: bool,
     /// Gets may be served by a follower that is at most this far behind.
@@ -143,7 +145,7 @@ impl Database {
     /// The database of a node.
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
         let routes = context.routes.subscribe();
-        Self { context, routes, is_sql: false, is_job: false, staleness: None }
+        Self { context, routes, is_sql: false, coordinates_sql: false, is_job: false, staleness: None }
     }
 
     /// The database as jobs use it.

@@ -209,7 +209,7 @@ impl Database {
 
         // An anchor on the oracle's node saves a round trip. Every run of a named batch must choose the same anchor wherever the leaders
         // are, and other key-value transactions keep its order so that the two do not block each other. So only SQL has this preference.
-        let has_preference = self.is_sql && self.context.cluster_version() >= ClusterVersion::V9;
+        let has_preference = self.coordinates_sql && self.context.cluster_version() >= ClusterVersion::V9;
         let oracle = routes.leader(PartitionId::SYSTEM).filter(|_| has_preference);
         let is_near = |partition: PartitionId| oracle.is_some() && routes.leader(partition) == oracle;
         let plan = plan.prefer_anchor(|partition| is_near(partition) && may_decide(partition));

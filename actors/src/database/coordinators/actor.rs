@@ -151,7 +151,8 @@ pub(crate) async fn begin(
     let owner = request.user.map(|signed| signed.user);
     let handle =
         Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql: database.is_sql };
-    let own = Database { is_sql: false, staleness: None, ..database.clone() };
+    let own =
+        Database { is_sql: false, coordinates_sql: database.is_sql, staleness: None, ..database.clone() };
     *slot.lock().await = Some(Session::new(own, core, coordinator, idle, owner));
     room.1 = Some((txn, handle.clone()));
     Ok(Begun { txn, read_at, handle, slot })
