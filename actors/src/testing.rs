@@ -89,6 +89,14 @@ impl SqlService for NoSql {
         Box::pin(async { Err(Error::invalid("this node has no SQL")) })
     }
 
+    fn run_forwarded(
+        &self,
+        _request: Bytes,
+        _origin: Arc<dyn trandb_backend::Origin>,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        Box::pin(async { Err(Error::invalid("this node has no SQL")) })
+    }
+
     fn serve_sessions(&self, _request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(async { Vec::new() })
     }

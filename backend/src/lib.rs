@@ -3,6 +3,7 @@
 //! The node implements [`Backend`], which protocols and SQL call. SQL implements [`SqlService`], which the node calls.
 
 mod catalog_lease;
+mod forwarding;
 mod probed;
 mod request;
 pub mod rules;
@@ -14,6 +15,7 @@ mod trace;
 mod traits;
 
 pub use catalog_lease::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX, CatalogLease};
+pub use forwarding::{ForwardedStatement, Leader, Origin};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
 pub use session_transaction::{

@@ -162,5 +162,7 @@ pub trait SessionTransaction: Send + Sync {
     fn abort(&mut self) -> BoxFuture<'_, ()>;
 
     /// Commits it. After `unavailable` it can be repeated, and returns the outcome of the first attempt.
-    fn commit(&mut self, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
+    ///
+    /// The `result` of a forwarded statement is retained with the outcome. An empty one says that the transaction has written nothing.
+    fn commit(&mut self, result: Option<Bytes>, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
 }

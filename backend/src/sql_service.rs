@@ -1,5 +1,6 @@
 //! The calls from the key-value node up into SQL.
 
+use crate::forwarding::Origin;
 use crate::request::RequestContext;
 use crate::sql_catalog::{CatalogSnapshot, DatabaseCopy};
 use crate::traits::Backend;
@@ -33,6 +34,15 @@ pub trait SqlService: Send + Sync {
         filter: Bytes,
         rows: Vec<(Bytes, Bytes)>,
     ) -> BoxFuture<'static, Result<Vec<bool>, Error>>;
+
+    /// Runs a statement that another node has forwarded, and returns its result or its error.
+    ///
+    /// After the error `unknown` it may have committed. After any other it has had no effect.
+    fn run_forwarded(
+        &self,
+        request: Bytes,
+        origin: Arc<dyn Origin>,
+    ) -> BoxFuture<'static, Result<Bytes, Error>>;
 
     /// Lists or signals this node's sessions.
     fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>>;

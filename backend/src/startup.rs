@@ -1,6 +1,7 @@
 //! The backend of a node that does not serve yet. It refuses requests with the reason.
 
 use crate::catalog_lease::CatalogLease;
+use crate::forwarding::{ForwardedStatement, Leader};
 use crate::request::RequestContext;
 use crate::session_transaction::{BeginSession, SessionTransaction};
 use crate::traits::{
@@ -303,6 +304,22 @@ impl RemoteSql for Startup {
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
         Box::pin(async { Err(Error::unavailable("no other node can be reached yet")) })
+    }
+
+    fn sole_leader(
+        &self,
+        _keyspaces: &mut dyn Iterator<Item = &str>,
+        _user: Option<SignedIn>,
+    ) -> Option<Leader> {
+        None
+    }
+
+    fn forward(
+        &self,
+        _leader: Leader,
+        _statement: ForwardedStatement,
+    ) -> BoxFuture<'_, Result<Option<Bytes>, Error>> {
+        Box::pin(std::future::ready(Ok(None)))
     }
 
     fn ask_sessions(

@@ -140,6 +140,8 @@ pub enum Planted {
     CachedSnapshot,
     /// A lock comes with the applied value of its key, although an intent or a write in flight covers the key.
     GrantIgnoresPendingWrites,
+    /// Forwarded work whose reply was lost runs again, without an inquiry whether it has committed.
+    ForwardedRunsTwice,
     /// Cursors and the positions of backups and standbys are accepted from any timeline.
     TimelinesIgnored,
     /// A standby becomes writable although its primary has not confirmed the demotion.
@@ -216,6 +218,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
     ("cached-snapshot", Planted::CachedSnapshot),
     ("grant-ignores-pending-writes", Planted::GrantIgnoresPendingWrites),
+    ("forwarded-runs-twice", Planted::ForwardedRunsTwice),
     ("timelines-ignored", Planted::TimelinesIgnored),
     ("switchover-assumes-demotion", Planted::SwitchoverAssumesDemotion),
     ("partitions-ignore-fence", Planted::PartitionsIgnoreFence),

@@ -51,6 +51,7 @@ settings! {
     MOVES_MAX "balance.moves_max", Kind::Count(1, 64), 2, "replicas that a node receives at a time, except for repairs";
     FEEDS "feature.change_feeds", Kind::Flag, 1, "serve change feeds";
     FOLLOWER_READS "feature.follower_reads", Kind::Flag, 1, "if off, leaders serve all follower reads";
+    FORWARDING "feature.forwarding", Kind::Flag, 1, "run autocommit statements and batches at their leader";
     WINDOW "maintenance.window", Kind::Window, 0, "UTC hours for balancing, splits and merges";
     MERGE "merge.enabled", Kind::Flag, 1, "undo automatic splits that are no longer needed";
     MERGE_AFTER "merge.idle_after", Kind::Millis(1000, 30 * DAY_MS), 300_000, "age of a partition before it can be merged";

@@ -49,6 +49,7 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
         Scratch::new(directory.to_owned(), config.postgres.disk_bytes_max, SCRATCH_FREE_MIN, random.clone())
     });
     let sql = SqlEngine::new(backend.clone(), sessions, SqlOptions { scratch, ..options });
+    sql.accept_forwarded();
     node.schedule_sql_jobs(Box::new(sql.clone()));
 
     let postgres = listeners

@@ -44,6 +44,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::WritesIgnoreCompressedRows, "models"),
     (Planted::TraversalSkipsLastLevel, "models"),
     (Planted::JobsRunUnclaimed, "models"),
+    (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
     (Planted::CachedSnapshot, "hot_rows"),
     (Planted::GrantIgnoresPendingWrites, "hot_rows"),

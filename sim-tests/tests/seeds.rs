@@ -383,6 +383,17 @@ fn a_catalog_renewal_that_overwrites_an_invalidation_is_found() {
     assert!(code == Some(1) && report.contains("a stale catalog was used"), "{report}");
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn a_forwarded_statement_that_runs_twice_is_found() {
+    let flags = ["--scenario", "forwarding", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "forwarded-runs-twice"]].concat());
+    assert!(code == Some(1) && report.contains("of a counter returned"), "{report}");
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

@@ -8,6 +8,7 @@ mod cursors;
 mod disconnects;
 mod explain;
 mod first_table_lock;
+mod forwarding;
 mod functions;
 mod migrations;
 mod pushdown;

@@ -54,8 +54,8 @@ pub(crate) use subscriptions::{Ticket, Wait};
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
-    CoordinatorRef, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions,
-    find_deadlocks, gather_locks, own_claims, watch_exits,
+    CoordinatorRef, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, PendingCall, RunningCommit,
+    Transactions, find_deadlocks, gather_locks, own_claims, watch_exits,
 };
 pub(crate) use version::VersionFence;
 

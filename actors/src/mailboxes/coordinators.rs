@@ -3,7 +3,10 @@
 use ractor::RpcReplyPort;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::UserId;
-use trandb_cluster::calls::{DeadlockCall, LockAndReadCall, SnapshotRead, SnapshotReadCall, TxnAsk};
+use trandb_cluster::calls::{
+    DeadlockCall, ForwardCall, Forwarded, LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall,
+    TxnAsk,
+};
 use trandb_cluster::txn::{Claim, HeldLock, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
@@ -38,6 +41,10 @@ pub(crate) enum CoordinatorsMessage {
     ExpireCatalog(bool, Reply<()>),
     /// A node without a replica asks for a follower read with a staleness in milliseconds. None: ask the leader. Needs cluster version 5.
     FollowerGet((EncodedKey, u64), Reply<Option<Result<KeyResult, Error>>>),
+    /// Another node forwards a statement or a batch whose partitions this node leads. Needs cluster version 9.
+    Forward(Box<ForwardCall>, Reply<Result<Forwarded, Error>>),
+    /// A leader is still running work that this node has forwarded. Needs cluster version 9.
+    Progress(ProgressCall, Reply<bool>),
     /// Look for idle transactions, keep the locks of the others alive, and tell other nodes of their snapshots.
     Tick,
 }
@@ -54,6 +61,8 @@ trandb_runtime::wire_message! {
         call IsCommitting(TxnId);
         call OldestCommit(());
         call ExpireCatalog(bool);
+        call Forward(Box<ForwardCall>) as forwarded;
+        call Progress(ProgressCall) as forwarded;
         call FollowerGet((EncodedKey, u64)) as forwarded;
     }
 }

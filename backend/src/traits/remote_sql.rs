@@ -1,8 +1,10 @@
 //! Requests to the SQL service of any node.
 
+use crate::forwarding::{ForwardedStatement, Leader};
 use crate::request::RequestContext;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use trandb_cluster::access::SignedIn;
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, NodeId, PartitionId};
@@ -19,6 +21,22 @@ pub trait RemoteSql {
         fragment: Bytes,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>>;
+
+    /// The node that leads all partitions of these keyspaces, if it is another one and this user's statements may run there.
+    fn sole_leader(
+        &self,
+        keyspaces: &mut dyn Iterator<Item = &str>,
+        user: Option<SignedIn>,
+    ) -> Option<Leader>;
+
+    /// Runs a statement at its leader, and returns the result. None if it has had no effect, and never will.
+    ///
+    /// Fails only with `unknown`, if neither the leader nor the partitions can tell the outcome.
+    fn forward(
+        &self,
+        leader: Leader,
+        statement: ForwardedStatement,
+    ) -> BoxFuture<'_, Result<Option<Bytes>, Error>>;
 
     /// Asks a node about its SQL sessions.
     fn ask_sessions(

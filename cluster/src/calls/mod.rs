@@ -4,6 +4,7 @@
 
 mod control;
 mod coordinators;
+mod forward;
 mod gossip;
 mod leaders;
 mod oracle;
@@ -11,6 +12,7 @@ mod partition;
 
 pub use control::{ControlAnswer, ControlCall, FragmentCall};
 pub use coordinators::{DeadlockCall, TxnAsk};
+pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;
 pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
 pub use oracle::{GrantAnswer, GrantCall};

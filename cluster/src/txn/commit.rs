@@ -20,6 +20,7 @@ use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::partition_map::PartitionMap;
 use crate::timestamp::Timestamp;
+use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -158,6 +159,7 @@ pub struct Commit {
     again: bool,
     /// See [`TxnStep::Commit`].
     is_replicated: bool,
+    result: Option<Bytes>,
     unlocked: Unlocked,
     phase: Phase,
     /// What is still to be prepared: each partition takes one part after the other.
@@ -209,6 +211,11 @@ impl Commit {
         self.is_replicated = true;
     }
 
+    /// Has the anchor retain a result with the outcome.
+    pub fn set_result(&mut self, result: Option<Bytes>) {
+        self.result = result;
+    }
+
     /// One that its anchor has decided already, and whose coordinator is gone: `others` are told.
     pub fn decided(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, at: Timestamp) -> Self {
         Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Telling) }
@@ -221,6 +228,7 @@ impl Commit {
             others,
             again: false,
             is_replicated: false,
+            result: None,
             unlocked: Unlocked::default(),
             phase,
             parts: BTreeMap::new(),
@@ -491,6 +499,7 @@ impl Commit {
             effects: last,
             before: self.before,
             is_replicated: self.is_replicated,
+            result: self.result.clone(),
         };
         self.send(now, PURSUE_MAX, self.anchor, step, Purpose::Decide, effects);
     }

@@ -193,6 +193,7 @@ fn a_locked_write_does_not_wait_long_in_a_write_skew() {
             effects,
             before: None,
             is_replicated: false,
+            result: None,
         };
         let waits = |reads, writes| patience(&blocked(false), &step, Unlocked { reads, writes });
         assert_eq!(waits(true, false), BLOCKED_MAX);
@@ -212,6 +213,7 @@ fn of_two_commits_that_may_block_each_other_the_older_gives_up_soon() {
         effects,
         before: None,
         is_replicated: false,
+        result: None,
     };
     assert_eq!(patience(&blocked(true), &step, Unlocked { reads: true, writes: false }), OLDER_MAX);
     assert_eq!(patience(&blocked(true), &step, Unlocked::default()), LOCKED_MAX);

@@ -71,6 +71,9 @@ pub enum TxnStep {
         /// A former primary applies changes of the new one, which its fence admits. Requires cluster version 8.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_replicated: bool,
+        /// The result of forwarded work, which is retained with the outcome. Requires cluster version 9.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        result: Option<Bytes>,
     },
     /// Checks, and holds on to what was read and is to be written until the anchor has decided.
     Prepare(Prepare),
@@ -150,7 +153,9 @@ impl TxnStep {
     /// About how many bytes it takes in the log.
     pub fn weight(&self) -> usize {
         match self {
-            Self::Commit { effects, participants, .. } => effects.weight() + 8 * participants.len() + 64,
+            Self::Commit { effects, participants, result, .. } => {
+                effects.weight() + 8 * participants.len() + result.as_ref().map_or(0, Bytes::len) + 64
+            }
             Self::Prepare(prepare) => prepare.effects.weight() + 128,
             Self::Reshape(_, ReshapeStep::Ingest(versions)) => {
                 versions.iter().map(KeyVersion::weight).sum::<usize>() + 96
@@ -357,6 +362,8 @@ pub enum TxnApplied {
     ResolvedPart,
     /// A step of a split or merge was applied or ignored.
     Reshaped(Box<ReshapeStatus>),
+    /// Answers [`TxnStep::Inquire`] instead of [`Self::Committed`] while the result of that commit is retained.
+    CommittedWith(Timestamp, Bytes),
 }
 
 /// Why a transaction's part was refused.

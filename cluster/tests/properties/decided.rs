@@ -171,8 +171,14 @@ fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
         TxnPut { key: key(2), value: value(Some(2)), since: log.now(), lifetime: None, is_locked: false };
     let effects = Effects { reads: vec![read], writes: vec![write], ..Effects::default() };
     let other = TxnId { begin: log.now(), node: NodeId(2) };
-    let commit =
-        TxnStep::Commit { txn: other, participants: Vec::new(), effects, before: None, is_replicated: false };
+    let commit = TxnStep::Commit {
+        txn: other,
+        participants: Vec::new(),
+        effects,
+        before: None,
+        is_replicated: false,
+        result: None,
+    };
     let by = txn();
     assert_eq!(
         log.answer(commit.clone()),
@@ -195,6 +201,7 @@ fn commit(node: u64, effects: Effects) -> TxnStep {
         effects,
         before: None,
         is_replicated: false,
+        result: None,
     }
 }
 

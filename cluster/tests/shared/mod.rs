@@ -223,6 +223,13 @@ pub(crate) fn steps(
     });
     (
         prepares.collect(),
-        TxnStep::Commit { txn, participants, effects: last, before: None, is_replicated: false },
+        TxnStep::Commit {
+            txn,
+            participants,
+            effects: last,
+            before: None,
+            is_replicated: false,
+            result: None,
+        },
     )
 }

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use tokio::sync::broadcast;
 use trandb_backend::{
     Activity, Administration, Audit, Authentication, Authorization, Backend, BeginSession, CatalogLease,
-    CatalogLeases, ClusterStatus, Endpoint, FaultInjection, KeyValue, Notifications, OpReply, Place,
-    RemoteSql, RequestContext, Resources, SessionRequest, SessionTransaction, SignInMethod, SqlIdentity,
+    CatalogLeases, ClusterStatus, Endpoint, FaultInjection, ForwardedStatement, KeyValue, Leader,
+    Notifications, OpReply, Place, RemoteSql, RequestContext, Resources, SessionRequest, SessionTransaction,
+    SignInMethod, SqlIdentity,
 };
 use trandb_cluster::access::{
     AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Grant, Hidden, Login, Proof, Rules,
@@ -376,6 +377,22 @@ impl RemoteSql for FakeDatabase {
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
         Box::pin(async { Err(Error::unavailable("no other node can be reached yet")) })
+    }
+
+    fn sole_leader(
+        &self,
+        _keyspaces: &mut dyn Iterator<Item = &str>,
+        _user: Option<SignedIn>,
+    ) -> Option<Leader> {
+        None
+    }
+
+    fn forward(
+        &self,
+        _leader: Leader,
+        _statement: ForwardedStatement,
+    ) -> BoxFuture<'_, Result<Option<Bytes>, Error>> {
+        Box::pin(std::future::ready(Ok(None)))
     }
 
     fn ask_sessions(

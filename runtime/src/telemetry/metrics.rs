@@ -330,6 +330,12 @@ pub const METRICS: &[Metric] = &[
         "Pushes: queries for the outcome of a transaction that blocks a request.",
     ),
     row(
+        "trandb_txn_forwarded_total",
+        Counter,
+        &["kind", "outcome"],
+        "Statements and batches sent to their leader: answered, declined, recovered, aborted or unknown.",
+    ),
+    row(
         "trandb_txn_inquiries_total",
         Counter,
         &[],

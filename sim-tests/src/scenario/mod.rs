@@ -13,6 +13,7 @@ pub mod file;
 mod flapping_link;
 mod followers_crash;
 mod followers_restart_in_lease;
+mod forwarding;
 mod gather;
 mod hot_rows;
 mod late_catalog_renewal;
@@ -74,6 +75,7 @@ pub const SCENARIOS: &[Scenario] = &[
     round_trips::SCENARIO,
     round_trips::SPREAD,
     hot_rows::SCENARIO,
+    forwarding::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,
     voter_demotion::SCENARIO,

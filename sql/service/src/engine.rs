@@ -1,5 +1,6 @@
 //! The SQL state of a node.
 
+use crate::forwarding::Workers;
 use crate::kv::sessions::Sessions;
 use crate::kv::store::{Source, User};
 use crate::options::SqlOptions;
@@ -19,6 +20,7 @@ struct State {
     /// Shared by the sessions that were opened while the cluster had no users.
     anonymous: OnceLock<Arc<Shared>>,
     sessions: Arc<Sessions>,
+    workers: OnceLock<Arc<Workers>>,
 }
 
 impl std::fmt::Debug for SqlEngine {
@@ -35,7 +37,16 @@ impl SqlEngine {
             backend: backend.for_sql().unwrap_or(backend),
             options,
             anonymous: OnceLock::new(),
+            workers: OnceLock::new(),
         }))
+    }
+
+    /// Runs the statements that other nodes forward, for as long as this engine exists.
+    pub fn accept_forwarded(&self) {
+        let State { backend, options, sessions, workers, .. } = &*self.0;
+        let workers = workers
+            .get_or_init(|| Arc::new(Workers::new(backend.clone(), sessions.clone(), options.clone())));
+        sessions.runner.get_or_init(|| Arc::<Workers>::downgrade(workers));
     }
 
     /// The node, as SQL accesses it.

@@ -6,6 +6,7 @@ mod activity;
 pub mod connection;
 mod copied_rows;
 mod engine;
+mod forwarding;
 mod job_list;
 mod jobs;
 mod kv;

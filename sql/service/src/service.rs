@@ -7,9 +7,9 @@ use crate::options::SqlOptions;
 use crate::{activity, copied_rows, job_list};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use trandb_backend::{
-    Activity, Backend, CatalogSnapshot, DatabaseCopy, RequestContext, SessionRequest, SqlService,
+    Activity, Backend, CatalogSnapshot, DatabaseCopy, Origin, RequestContext, SessionRequest, SqlService,
 };
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
@@ -44,6 +44,17 @@ impl SqlService for Service {
         rows: Vec<(Bytes, Bytes)>,
     ) -> BoxFuture<'static, Result<Vec<bool>, Error>> {
         Box::pin(pushdown::filter_rows(backend, filter, rows))
+    }
+
+    fn run_forwarded(
+        &self,
+        request: Bytes,
+        origin: Arc<dyn Origin>,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        match self.sessions.runner.get().and_then(Weak::upgrade) {
+            Some(runner) => runner.run_forwarded(request, origin),
+            None => Box::pin(std::future::ready(Err(Error::unavailable("the node does not serve SQL")))),
+        }
     }
 
     fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {

@@ -52,8 +52,9 @@ impl Session {
                 None if self.is_failed => Err(failed()),
                 None if analyzed(statement).is_some() => {
                     let database = self.shared.database.clone();
+                    let node = self.forwarded.as_ref().map(|forwarded| forwarded.node);
                     let work = Box::pin(self.in_transaction(prepared, statement, params, is_alone, None));
-                    with_waits(database, statement, work).await
+                    with_waits(database, statement, node, work).await
                 }
                 None => self.in_transaction(prepared, statement, params, is_alone, receiver).await,
             };
@@ -110,13 +111,18 @@ impl Session {
             let result = result.map_err(|error| self.of_chosen_past(error));
             let result = match trandb_sql_types::budget::check_refused().and(result) {
                 Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
-                    self.end_implicit().await.map(|()| answer)
+                    match self.secure_result(&answer).await {
+                        Ok(()) => self.end_implicit().await.map(|()| answer),
+                        Err(error) => Err(error),
+                    }
                 }
                 other => other,
             };
             match result {
                 Err(error)
                     if may_repeat
+                        // The origin of a forwarded statement retries it, because it must know each transaction ID.
+                        && self.forwarded.is_none()
                         && taken == 0
                         && !self.routines.has_committed
                         && error.is_retryable()

@@ -26,7 +26,7 @@ impl Session {
         params: &'a [Value],
     ) -> BoxFuture<'a, Result<Answer>> {
         let database = self.shared.database.clone();
-        with_waits(database, statement, Box::pin(self.run(prepared, statement, params, None)))
+        with_waits(database, statement, None, Box::pin(self.run(prepared, statement, params, None)))
     }
 
     /// Shows the plan of a statement. With `ANALYZE` the statement is run, and changes what it changes.
@@ -141,6 +141,7 @@ const JSON_END: &str = "\n  }\n]";
 enum Figure {
     Count(u64),
     Micros(i64),
+    Node(u64),
 }
 
 /// Appends lines to the text format, or members to the JSON format.
@@ -153,6 +154,8 @@ fn append_summary(
         let (value, unit) = match figure {
             Figure::Count(count) => (count.to_string(), ""),
             Figure::Micros(micros) => (milliseconds(micros), " ms"),
+            Figure::Node(node) if is_json => (format!("\"n{node}\""), ""),
+            Figure::Node(node) => (format!("n{node}"), ""),
         };
         if !is_json {
             rows.push(vec![Value::text(format!("{label}: {value}{unit}"))]);
@@ -174,15 +177,22 @@ pub(super) fn analyzed(statement: &Statement) -> Option<&Statement> {
 pub(super) fn with_waits<'a>(
     database: Arc<dyn Database>,
     statement: &'a Statement,
+    forwarded_to: Option<u64>,
     work: BoxFuture<'a, Result<Answer>>,
 ) -> BoxFuture<'a, Result<Answer>> {
     Box::pin(async move {
         let mut result = Ok(Answer::Empty);
-        let waits = database.measure_waits(Box::pin(async { result = work.await })).await;
+        let mut waits = database.measure_waits(Box::pin(async { result = work.await })).await;
+        waits.round_trips += u32::from(forwarded_to.is_some());
         if let (Statement::Explain { options, .. }, Ok(Answer::Rows { rows, .. })) = (statement, &mut result)
         {
             let options = Options::parse(options)?;
             if !options.hides_summary {
+                append_summary(
+                    rows,
+                    options.is_json,
+                    forwarded_to.map(|node| ("Executed On", Figure::Node(node))),
+                );
                 append_summary(rows, options.is_json, wait_figures(waits, !options.hides_times));
             }
         }

@@ -29,6 +29,7 @@ mod ending;
 mod execute;
 mod explain;
 pub mod external;
+pub mod forwarding;
 mod grants;
 mod hypertables;
 mod identity;
@@ -188,6 +189,8 @@ pub struct Session {
     nesting: routines::Nesting,
     routines: routines::Routines,
     notices: notices::Notices,
+    /// Set while it runs a statement for a session of another node.
+    forwarded: Option<Box<forwarding::Forwarded>>,
     /// A setting has changed that clients are told of.
     has_new_settings: bool,
     /// Its time zone, within which it has to be polled.
@@ -225,6 +228,7 @@ impl Session {
             nesting: Default::default(),
             routines: Default::default(),
             notices: Default::default(),
+            forwarded: None,
             has_new_settings: false,
             zone: OwnZone::default(),
             zone_name: String::new(),

@@ -30,6 +30,10 @@ impl Notices {
         self.all.is_empty()
     }
 
+    pub(super) fn all(&self) -> &[(&'static str, SqlError)] {
+        &self.all
+    }
+
     pub(super) fn len(&self) -> usize {
         self.all.len()
     }

@@ -49,6 +49,8 @@ pub(super) struct Plans {
     pub(super) watch: Option<Watch>,
     /// The result of [`Plan::once`] for the generic plan.
     pub(super) once: OnceLock<Option<Once>>,
+    /// Whether it pays to run the generic plan at its leader.
+    pub(super) is_worth_forwarding: OnceLock<bool>,
     pub(super) summary: Summary,
 }
 
@@ -115,6 +117,7 @@ impl Plans {
             watch: None,
             summary: Summary::default(),
             once: OnceLock::new(),
+            is_worth_forwarding: OnceLock::new(),
         }
     }
 }
@@ -264,6 +267,7 @@ impl Session {
                 reads_clock,
                 watch,
                 once: OnceLock::new(),
+                is_worth_forwarding: OnceLock::new(),
             },
             params,
         ))

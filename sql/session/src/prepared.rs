@@ -52,6 +52,8 @@ pub struct Prepared {
     plans: AtomicU64,
     /// Its text without constants.
     text: OnceLock<Text>,
+    /// Its complete text, if it is short enough to be forwarded.
+    pub(super) source: Option<Box<str>>,
 }
 
 impl Prepared {
@@ -67,6 +69,7 @@ impl Prepared {
             plan,
             plans,
             text,
+            source: None,
         }
     }
 
@@ -86,7 +89,8 @@ impl Prepared {
     /// Sets its text, for statistics and `pg_stat_activity`.
     #[must_use]
     pub fn of_text(self, text: &str) -> Self {
-        Self { text: without_constants(text).into(), ..self }
+        let source = (text.len() <= super::forwarding::REQUEST_BYTES_MAX).then(|| text.into());
+        Self { text: without_constants(text).into(), source, ..self }
     }
 
     /// Its text without constants.

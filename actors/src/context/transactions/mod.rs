@@ -2,12 +2,14 @@
 
 mod commits;
 mod exits;
+mod forwarded;
 mod idle;
 mod locking;
 mod snapshots;
 
 pub(crate) use commits::RunningCommit;
 pub(crate) use exits::watch_exits;
+pub(crate) use forwarded::PendingCall;
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
 pub(crate) use locking::{find_deadlocks, gather_locks, own_claims};
 pub(crate) use snapshots::OpenSnapshot;
@@ -67,6 +69,7 @@ pub(crate) struct Transactions {
     state: Mutex<State>,
     locking: Mutex<locking::Locking>,
     pub(crate) sql_commits: commits::Commits,
+    pub(crate) forwarding: forwarded::Forwarding,
     committing: exits::Committing,
     names: Mutex<Names>,
     snapshots: Mutex<snapshots::Snapshots>,

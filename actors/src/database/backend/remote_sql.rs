@@ -3,8 +3,8 @@
 use crate::database::Database;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use trandb_backend::{Activity, RemoteSql, RequestContext, SessionRequest};
-use trandb_cluster::access::Need;
+use trandb_backend::{Activity, ForwardedStatement, Leader, RemoteSql, RequestContext, SessionRequest};
+use trandb_cluster::access::{Need, SignedIn};
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, NodeId, PartitionId};
 
@@ -21,6 +21,23 @@ impl RemoteSql for Database {
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
         let database = self.clone();
         Box::pin(async move { database.send_fragment(node, fragment, &context).await })
+    }
+
+    fn sole_leader(
+        &self,
+        keyspaces: &mut dyn Iterator<Item = &str>,
+        user: Option<SignedIn>,
+    ) -> Option<Leader> {
+        self.leader_of_keyspaces(keyspaces, user)
+    }
+
+    /// Needs no right: the leader checks those of the statement's user.
+    fn forward(
+        &self,
+        leader: Leader,
+        statement: ForwardedStatement,
+    ) -> BoxFuture<'_, Result<Option<Bytes>, Error>> {
+        Box::pin(self.forward_statement(leader, statement))
     }
 
     fn ask_sessions(

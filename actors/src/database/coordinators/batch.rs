@@ -7,6 +7,7 @@
 //! A name is good for less time than outcomes are kept at the least. Were it not, one that is sent again could meet no
 //! trace of its first run, and be done twice.
 
+use super::forward::only_writes;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::trace::phase;
 use super::{batch_ops, commit};
@@ -16,12 +17,13 @@ use crate::database::{Database, RequestContext, ended};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::Origin;
 use trandb_cluster::limits::{TXN_NAME_MS_MAX, TXN_NAMES_MAX};
 use trandb_cluster::reshape::ANCHOR_MS;
 use trandb_cluster::txn::{
     Coordinator, NAMES_PER_GRANT, Names, TxnBatch, TxnOutcome, TxnRequest, TxnResponse,
 };
-use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
+use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId, wire};
 
 /// How long names ahead of need are waited for; meanwhile who needs one asks for it.
 const NAMES_WAIT: Duration = Duration::from_secs(1);
@@ -68,6 +70,11 @@ impl Database {
         batch: TxnBatch,
         request: &RequestContext,
     ) -> Result<TxnResponse, Error> {
+        if let Some(leader) = self.leader_of_batch(&batch)
+            && let Some(response) = Box::pin(self.forward_batch(leader, &batch, request)).await
+        {
+            return response;
+        }
         let running = match batch.id {
             None => None,
             Some(txn) => {
@@ -78,7 +85,7 @@ impl Database {
             }
         };
         let (database, request) = (self.clone(), *request);
-        let task = tokio::spawn(async move { database.run_batch(batch, running, &request).await });
+        let task = tokio::spawn(async move { database.run_batch(batch, running, None, &request).await });
         task.await.unwrap_or_else(|_| Err(Error::internal("the batch's coordinator died")))
     }
 
@@ -136,21 +143,34 @@ impl Database {
         }
     }
 
+    /// Runs a batch that another node has forwarded.
+    pub(super) async fn run_forwarded_batch(
+        &self,
+        batch: TxnBatch,
+        origin: &dyn Origin,
+        request: &RequestContext,
+    ) -> Result<TxnResponse, Error> {
+        self.run_batch(batch, None, Some(origin), request).await
+    }
+
     async fn run_batch(
         &self,
         batch: TxnBatch,
         running: Option<Running>,
+        origin: Option<&dyn Origin>,
         request: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let (span, inner) = phase("txn begin", self.node(), batch.id, request);
         // One that reads nothing is as of when it commits.
         let blind = batch.reads_nothing();
+        let forwarded = origin.and_then(Origin::txn);
         let now = match (blind, batch.id) {
+            (true, None) if let Some(txn) = forwarded => txn.begin,
             (true, None) => self.name(&inner).await?,
             (true, Some(txn)) => self.about_now(txn.begin, &inner).await?,
             (false, _) => self.timestamp(&inner).await?,
         };
-        let txn = batch.id.unwrap_or(TxnId { begin: now, node: self.node() });
+        let txn = batch.id.or(forwarded).unwrap_or(TxnId { begin: now, node: self.node() });
         span.record("txn", tracing::field::display(txn));
         drop(span);
         match check_name(txn, now) {
@@ -170,7 +190,7 @@ impl Database {
         let read_at = if blind { Timestamp::MAX } else { now };
         let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context().clone(), txn, now));
         let mut core = Coordinator::new(txn, batch.isolation, false, read_at);
-        let done = self.do_batch(&mut core, batch, running.as_ref(), doubt, request).await;
+        let done = self.do_batch(&mut core, batch, running.as_ref(), origin, doubt, request).await;
         self.release_locks(txn);
         match done {
             // It may be its own earlier run that makes it fail; what memory is used up by may be it, too.
@@ -215,15 +235,21 @@ impl Database {
         core: &mut Coordinator,
         batch: TxnBatch,
         running: Option<&Running>,
+        origin: Option<&dyn Origin>,
         again: bool,
         request: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let (txn, began) = (core.txn(), core.read_at());
         let mut keyspaces = SnapshotKeyspaces::new(self, core);
         let mut storage = ClusterStorage { database: self, request, keyspaces: &mut keyspaces };
+        let origin = origin.filter(|origin| origin.txn().is_some() && !only_writes(&batch.ops));
         let results = batch_ops::run_all(&mut storage, core, batch.ops).await?;
+        let logged = match origin {
+            Some(origin) => origin.secure_result(wire::encode(&results).into()).await?,
+            None => None,
+        };
         let wrote = core.has_written();
-        let result = commit::commit(self, core, again, request).await;
+        let result = commit::commit(self, core, again, logged, request).await;
         if let Some(running) = running {
             let outcome = match &result {
                 Ok(at) => Some(TxnOutcome::Committed(*at)),

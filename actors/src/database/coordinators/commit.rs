@@ -4,6 +4,7 @@
 use super::trace::phase;
 use crate::database::{Database, RequestContext};
 use crate::gauges::CommitKind;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -82,10 +83,12 @@ impl Failed {
 /// Commits; answers when. A request's deadline does not end it: what was begun is pursued to a definite end.
 ///
 /// `again` says that another run of the same transaction may have been committed before.
+/// `logged` is the result of forwarded work, which the anchor retains with the outcome.
 pub(super) async fn commit(
     database: &Database,
     core: &Coordinator,
     again: bool,
+    logged: Option<Bytes>,
     request: &RequestContext,
 ) -> Result<Timestamp, Failed> {
     let began = Instant::now();
@@ -106,6 +109,7 @@ pub(super) async fn commit(
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
         None => (CommitKind::Read, Ok(core.read_at())),
         Some(mut commit) => {
+            commit.set_result(logged);
             if database.is_job && database.context.write_fence().is_some() {
                 commit.mark_replicated();
             }

@@ -10,6 +10,7 @@ mod batch;
 mod batch_ops;
 mod catalog_leases;
 mod commit;
+mod forward;
 mod grants;
 #[cfg(test)]
 mod isolation_tests;
@@ -123,6 +124,10 @@ impl Actor for CoordinatorsActor {
                 tokio::spawn(async move {
                     reply.send(database.get_at_replica(&key, Duration::from_millis(staleness_ms)).await)
                 });
+            }
+            CoordinatorsMessage::Forward(call, reply) => forward::serve(context, *call, reply),
+            CoordinatorsMessage::Progress(call, reply) => {
+                reply.send(context.transactions.forwarding.progress(call))
             }
             CoordinatorsMessage::Tick => {
                 end_orphans(context);

@@ -2,6 +2,7 @@
 //! logs. Where none has anything of it, none will ever commit it afterwards.
 
 use crate::database::{Database, RequestContext};
+use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -12,18 +13,35 @@ use trandb_cluster::{Error, PartitionId, TxnId};
 /// How long until an undecided transaction is asked for again.
 const AGAIN: Duration = Duration::from_millis(100);
 
+fn commit_of(answer: &TxnApplied) -> Option<(TxnOutcome, Option<Bytes>)> {
+    match answer {
+        TxnApplied::Committed(at) => Some((TxnOutcome::Committed(*at), None)),
+        TxnApplied::CommittedWith(at, result) => Some((TxnOutcome::Committed(*at), Some(result.clone()))),
+        _ => None,
+    }
+}
+
 impl Database {
     /// What became of a transaction, as its partitions say.
     ///
     /// # Errors
     /// `unavailable` when some partition does not answer within the deadline.
     pub(crate) async fn inquire(&self, txn: TxnId, request: &RequestContext) -> Result<TxnOutcome, Error> {
+        self.inquire_with_result(txn, request).await.map(|(outcome, _)| outcome)
+    }
+
+    /// The same, with the result that its commit has carried, while that is retained.
+    pub(crate) async fn inquire_with_result(
+        &self,
+        txn: TxnId,
+        request: &RequestContext,
+    ) -> Result<(TxnOutcome, Option<Bytes>), Error> {
         metrics::counter!("trandb_txn_inquiries_total").increment(1);
         loop {
             let asked = self.partitions();
             let answers = self.inquire_at(&asked, txn, request).await?;
-            if let Some(TxnApplied::Committed(at)) = answers.last() {
-                return Ok(TxnOutcome::Committed(*at));
+            if let Some(committed) = answers.last().and_then(commit_of) {
+                return Ok(committed);
             }
             let held = answers.iter().find_map(|answer| match answer {
                 TxnApplied::Held { anchor, expires } => Some((*anchor, *expires)),
@@ -40,7 +58,7 @@ impl Database {
                 }
                 let may_be_lost = self.context().system().outcomes_lost_before > Some(txn.begin);
                 if may_be_lost || answers.iter().any(|answer| matches!(answer, TxnApplied::Forgotten)) {
-                    return Ok(TxnOutcome::Unknown);
+                    return Ok((TxnOutcome::Unknown, None));
                 }
                 let reasons = answers.into_iter().filter_map(|answer| match answer {
                     TxnApplied::Aborted(why) => Some(why),
@@ -48,17 +66,23 @@ impl Database {
                 });
                 // Only the anchor knows the cause. The other partitions have recorded an inquiry.
                 let why = reasons.min_by_key(|why| why == ABORTED_BY_INQUIRY);
-                return Ok(TxnOutcome::Aborted(
-                    why.unwrap_or_else(|| "no partition has a record of it".into()),
-                ));
+                let why = why.unwrap_or_else(|| "no partition has a record of it".into());
+                return Ok((TxnOutcome::Aborted(why), None));
             };
             match self.txn_step(anchor, TxnStep::Push { txn, expires }, request).await? {
-                TxnApplied::Committed(at) => return Ok(TxnOutcome::Committed(at)),
+                TxnApplied::Committed(at) => {
+                    // Only the answer to an inquiry has the result.
+                    let answer = self.txn_step(anchor, TxnStep::Inquire { txn }, request).await.ok();
+                    return Ok(answer
+                        .as_ref()
+                        .and_then(commit_of)
+                        .unwrap_or((TxnOutcome::Committed(at), None)));
+                }
                 // A removed anchor may have committed it since the other partition responded.
                 TxnApplied::Aborted(_) if self.context().system().is_dropped(anchor) => {
-                    return Ok(TxnOutcome::Unknown);
+                    return Ok((TxnOutcome::Unknown, None));
                 }
-                TxnApplied::Aborted(why) => return Ok(TxnOutcome::Aborted(why)),
+                TxnApplied::Aborted(why) => return Ok((TxnOutcome::Aborted(why), None)),
                 _ => {}
             }
             if Instant::now() + AGAIN >= request.deadline {
@@ -88,7 +112,7 @@ impl Database {
                     error.message
                 ))
             })?;
-            let is_final = matches!(answer, TxnApplied::Committed(_));
+            let is_final = commit_of(&answer).is_some();
             answers.push(answer);
             if is_final {
                 break;

@@ -6,6 +6,7 @@ use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::{commit, ops, session_ops};
 use crate::context::{CoordinatorRef, Held, Idle, NodeContext, OpenSnapshot, Over};
 use crate::database::{Database, RequestContext};
+use bytes::Bytes;
 use std::sync::Arc;
 use trandb_backend::{SessionOp, SessionReply};
 use trandb_cluster::access::UserId;
@@ -38,6 +39,8 @@ pub(super) struct Session {
     lost: Option<String>,
     /// Its part of what the user who began it may hold.
     held: Option<(UserId, Held)>,
+    /// See [`SessionTransaction::commit`](trandb_backend::SessionTransaction::commit).
+    pub(super) logged_result: Option<Bytes>,
     /// Held for its effect.
     _snapshot: OpenSnapshot,
 }
@@ -58,6 +61,7 @@ impl Session {
             is_running: false,
             survives_deadlock: false,
             lost: None,
+            logged_result: None,
             held: owner.map(|user| (user, context.meters.hold(user))),
             _snapshot: OpenSnapshot::new(context.clone(), core.txn(), core.read_at()),
             database,
@@ -183,7 +187,9 @@ impl Session {
         request: &RequestContext,
     ) -> (Result<TxnOutcome, Error>, Option<TxnOutcome>) {
         let result = match self.stop_queued().await {
-            Ok(_) => commit::commit(&self.database, &self.core, false, request).await,
+            Ok(_) => {
+                commit::commit(&self.database, &self.core, false, self.logged_result.clone(), request).await
+            }
             Err(error) => Err(commit::Failed { aborted: Some(error.message.clone()), error }),
         };
         match result {

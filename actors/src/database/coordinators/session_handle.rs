@@ -5,6 +5,7 @@ use super::session::Session;
 use crate::context::{Handle, Known};
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{SessionMessage, SessionRequest};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_backend::{BeginSession, SessionOp, SessionReply, SessionTransaction};
@@ -120,9 +121,15 @@ impl SessionTransaction for SessionHandle {
         })
     }
 
-    fn commit(&mut self, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+    fn commit(&mut self, result: Option<Bytes>, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.database.allow_session(&context)?;
+            if result.is_some()
+                && let Some(session) =
+                    self.slot.lock().await.as_mut().filter(|session| session.txn() == self.txn)
+            {
+                session.logged_result = result;
+            }
             self.database.txn_here(&TxnRequest::Commit { txn: self.txn }, &context).await.map(drop)
         })
     }

@@ -133,6 +133,7 @@ impl Commands {
                 effects,
                 before: None,
                 is_replicated: false,
+                result: None,
             },
             (6..9, _) => {
                 let txn =
@@ -144,9 +145,14 @@ impl Commands {
                 effects.writes.retain(|write| write.key.as_bytes().len() % 3 == part);
                 TxnStep::Prepare(Prepare { txn, anchor: PartitionId(9), part: part as u32, effects })
             }
-            _ => {
-                TxnStep::Commit { txn, participants: Vec::new(), effects, before: None, is_replicated: false }
-            }
+            _ => TxnStep::Commit {
+                txn,
+                participants: Vec::new(),
+                effects,
+                before: None,
+                is_replicated: false,
+                result: None,
+            },
         }
     }
 

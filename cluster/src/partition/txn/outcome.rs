@@ -87,6 +87,8 @@ pub(super) enum Outcome {
     Aborted(String),
     /// Nobody can say any more; from now on it cannot commit.
     Forgotten,
+    /// With the result of forwarded work. Packing discards the result.
+    CommittedWith(Timestamp, Bytes),
 }
 
 crate::messages!(Outcome);
@@ -94,16 +96,27 @@ crate::messages!(Outcome);
 impl Outcome {
     pub(super) fn answer(self) -> TxnApplied {
         match self {
-            Self::Committed(at) => TxnApplied::Committed(at),
+            Self::Committed(at) | Self::CommittedWith(at, _) => TxnApplied::Committed(at),
             Self::Aborted(why) => TxnApplied::Aborted(why),
             Self::Forgotten => TxnApplied::Forgotten,
         }
     }
 
+    pub(super) fn answer_with_result(self) -> TxnApplied {
+        match self {
+            Self::CommittedWith(at, result) => TxnApplied::CommittedWith(at, result),
+            other => other.answer(),
+        }
+    }
+
+    pub(super) fn is_commit(&self) -> bool {
+        matches!(self, Self::Committed(_) | Self::CommittedWith(..))
+    }
+
     /// In which kind of page it goes, and as what number.
     fn packed(&self, txn: TxnId) -> (u8, u64) {
         match self {
-            Self::Committed(at) => (COMMITS, at.0.wrapping_sub(txn.begin.0)),
+            Self::Committed(at) | Self::CommittedWith(at, _) => (COMMITS, at.0.wrapping_sub(txn.begin.0)),
             Self::Aborted(_) => (ABORTS, 0),
             Self::Forgotten => (ABORTS, 1),
         }
@@ -200,7 +213,7 @@ impl PartitionState {
         if age_ms(kept, now) <= TXN_OUTCOME_MS_MAX || self.holdings.is_unresolved(txn) {
             return;
         }
-        if matches!(outcome, Outcome::Committed(_)) {
+        if outcome.is_commit() {
             self.commit_floor = self.commit_floor.max(txn.begin);
         }
         self.install(name(LOOSE, txn), now, None);

@@ -74,6 +74,7 @@ fn commit(txn: TxnId) -> TxnStep {
         effects: Effects::default(),
         before: None,
         is_replicated: false,
+        result: None,
     }
 }
 

@@ -16,6 +16,7 @@ use crate::txn::{
     TxnPut, TxnStep,
 };
 use crate::wire::{RangeScan, Versioned};
+use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -83,6 +84,7 @@ impl PartitionState {
                 TxnStep::Finish { txn } => self.holdings.finish(txn),
                 // What another partition decided counts, if this one was asked about it before.
                 TxnStep::Resolve { txn, committed } => return self.resolve(txn, committed),
+                TxnStep::Inquire { .. } => return outcome.answer_with_result(),
                 _ => return outcome.answer(),
             }
             return TxnApplied::Resolved;
@@ -91,8 +93,8 @@ impl PartitionState {
             TxnStep::Commit { before: Some(end), .. } if end <= now && !is_planted(Planted::EndedRead) => {
                 TxnApplied::Refused(Conflict::Ended)
             }
-            TxnStep::Commit { txn, participants, effects, .. } => {
-                self.commit(txn, participants, effects, now)
+            TxnStep::Commit { txn, participants, effects, result, .. } => {
+                self.commit(txn, participants, effects, result, now)
             }
             TxnStep::Prepare(prepare) => self.prepare(prepare, now),
             TxnStep::Extend { txn, anchor } => {
@@ -116,6 +118,7 @@ impl PartitionState {
         txn: TxnId,
         participants: Vec<PartitionId>,
         effects: Effects,
+        result: Option<Bytes>,
         now: Timestamp,
     ) -> TxnApplied {
         if let Err(conflict) = self.check(txn, &effects, now) {
@@ -124,7 +127,8 @@ impl PartitionState {
         if !participants.is_empty() {
             self.holdings.add_unresolved(txn, Unresolved { committed: now, participants });
         }
-        self.keep_outcome(txn, &Outcome::Committed(now), now);
+        let outcome = result.map_or(Outcome::Committed(now), |result| Outcome::CommittedWith(now, result));
+        self.keep_outcome(txn, &outcome, now);
         self.resolve(txn, Some(now));
         self.close(closed(&effects.ranges));
         self.install_all(effects, now);

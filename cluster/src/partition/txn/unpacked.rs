@@ -34,7 +34,7 @@ impl PartitionState {
             let age = |of: Timestamp| now.millis().saturating_sub(of.millis());
             let outcome = wire::decode(&value);
             let may_go = match outcome {
-                Ok(Outcome::Committed(_)) => {
+                Ok(Outcome::Committed(_) | Outcome::CommittedWith(..)) => {
                     let crowded = left > OUTCOMES_MAX && age(newest.timestamp) > TXN_OUTCOME_MS_MIN;
                     (crowded || age(newest.timestamp) > TXN_OUTCOME_MS_MAX)
                         && !self.holdings.is_unresolved(txn)
@@ -47,7 +47,7 @@ impl PartitionState {
             };
             if may_go {
                 left -= 1;
-                gone.push((chain.to_key(), txn, matches!(outcome, Ok(Outcome::Committed(_)))));
+                gone.push((chain.to_key(), txn, outcome.as_ref().is_ok_and(Outcome::is_commit)));
             }
         }
         for (key, txn, committed) in gone {

@@ -30,6 +30,9 @@ impl Exec<'_> {
         if args.iter().any(Value::is_null) {
             return Ok(Value::Null);
         }
+        if !matches!(function, LockFunction::TakeForTransaction(..)) {
+            self.store.0.require_own_session()?;
+        }
         let numbers: Numbers = args.iter().filter_map(Value::as_int).collect();
         let is_done = match function {
             LockFunction::Take(mode, wait) => self.take_advisory(numbers, mode, Level::Session, wait).await?,

@@ -61,6 +61,12 @@ pub trait Host: Send + Sync {
     /// Sends a warning to the client.
     fn warn(&mut self, message: String);
 
+    /// Precedes work that depends on the client's own session or node, or that a rollback would not undo.
+    ///
+    /// # Errors
+    /// The statement was forwarded. It then runs again on the client's node.
+    fn require_own_session(&mut self) -> Result<()>;
+
     /// The numbers that sequences gave to the session.
     fn given(&mut self) -> &mut Given;
 

@@ -109,6 +109,7 @@ impl Exec<'_> {
                 Value::text("")
             }
             SubplanKind::Signal { signal, args } => {
+                self.store.0.require_own_session()?;
                 let Value::Int(pid) = self.compute(&args[0], row, outer).await? else {
                     return Ok(Value::Null);
                 };
@@ -210,13 +211,28 @@ impl Exec<'_> {
         self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
         match function {
             SequenceFunction::Next | SequenceFunction::Default => {
-                let number = self.sequences.next(&sequence, self.defaults_left, &*self.database).await?;
-                self.given().gave(id, number);
+                if self.given().is_pinned(id) {
+                    self.store.0.require_own_session()?;
+                }
+                let number = match self.given().take_spare(id) {
+                    Some(spare) => spare,
+                    None => {
+                        // The session may have drawn its last value on another node.
+                        let last = self.given().last_of(id);
+                        if last.is_some_and(|last| self.sequences.skip_past(&sequence, last)) {
+                            self.given().note_skip(id);
+                        }
+                        self.sequences.next(&sequence, self.defaults_left, &*self.database).await?
+                    }
+                };
+                self.given().drew(id, number);
                 Ok(Value::Int(number))
             }
             SequenceFunction::Current => self.given().current(&sequence).map(Value::Int),
             SequenceFunction::Set => {
                 let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
+                self.store.0.require_own_session()?;
+                self.given().discard_spares();
                 let is_called = args.get(2).is_none_or(Value::is_true);
                 self.sequences.set(&sequence, *number, is_called, &*self.database).await?;
                 if is_called {

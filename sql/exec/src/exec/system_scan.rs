@@ -17,6 +17,7 @@ pub(super) struct SystemRows {
 
 impl SystemRows {
     async fn compute(table: &SystemTable, exec: &mut Exec<'_>) -> Result<Self> {
+        exec.store.0.require_own_session()?;
         let mut rows = match Box::pin(super::chunks::view_rows(table, exec)).await? {
             Some(rows) => rows,
             None => crate::system::rows_of(table, exec.environment, &*exec.database).await?,

@@ -229,7 +229,9 @@ pub trait Runtime: Send + Sync {
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
     /// Microseconds since 2000-01-01, by this node's clock.
     fn now(&self) -> i64;
-    /// The same by the cluster's timestamps, which one node's wrong clock does not move. It may take a request.
+    /// Makes [`Self::now`] continue after a time that a forwarded statement has seen.
+    fn continue_after(&self, _micros: i64) {}
+    /// [`Self::now`] by the cluster's timestamps, which one node's wrong clock does not move. It may take a request.
     fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
         Box::pin(std::future::ready(Ok(self.now())))
     }

@@ -4,7 +4,7 @@ use super::transaction::row_checksum;
 use crate::kv::Database;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::privileges::key_value::needs_upgrade;
-use trandb_sql_catalog::store::{Activity, AdvisoryMode, LockTarget};
+use trandb_sql_catalog::store::{Activity, AdvisoryMode, LockTarget, SessionState};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::LockMode as TableMode;
 
@@ -13,10 +13,13 @@ pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<B
     if !database.has_version_8() {
         return Err(needs_upgrade("pg_blocking_pids"));
     }
-    let is_waiting = |session: Activity| {
-        !session.blockers.is_empty() || session.locks.entries().iter().any(|(_, is_granted)| !is_granted)
+    // The waits of a forwarded statement are known only to its leader, so the session's own entry cannot rule them out.
+    let may_wait = |session: Activity| {
+        session.state == SessionState::Active
+            || !session.blockers.is_empty()
+            || session.locks.entries().iter().any(|(_, is_granted)| !is_granted)
     };
-    if !database.session(pid, None).await?.is_some_and(is_waiting) {
+    if !database.session(pid, None).await?.is_some_and(may_wait) {
         return Ok(BTreeSet::new());
     }
 

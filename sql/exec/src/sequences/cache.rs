@@ -221,6 +221,21 @@ impl Cache {
         }
     }
 
+    /// Discards the values up to a position, also those of a prefetch. Returns whether it held any.
+    pub(super) fn skip_past(&mut self, position: i64) -> bool {
+        if !self.has_values() || self.last.is_some_and(|last| !self.precedes(last, position)) {
+            return false;
+        }
+        self.last = Some(position);
+        let passed = self.blocks.partition_point(|held| !self.precedes(position, held.next));
+        if passed > 0 {
+            // The next block may be discarded too, so it starts small.
+            self.blocks.drain(..passed);
+            (self.size, self.streak) = (0, 0);
+        }
+        passed > 0
+    }
+
     fn precedes(&self, one: i64, other: i64) -> bool {
         if self.increment > 0 { one < other } else { one > other }
     }

@@ -8,7 +8,10 @@
 //! generation is valid, like that of the catalog, and renews both together.
 
 mod cache;
+mod given;
 mod numbers;
+
+pub use given::Given;
 
 use crate::kv::{CatalogEpoch, Database, GuardedAdd};
 use crate::row_ids::RowIds;
@@ -135,6 +138,13 @@ impl Sequences {
             }
         };
         within(sequence, number_at(sequence, position))
+    }
+
+    /// Discards this node's values up to one that a session has drawn on another node. Returns whether there were any.
+    pub(crate) fn skip_past(&self, sequence: &Sequence, number: i64) -> bool {
+        let position = i64::try_from(i128::from(number) - i128::from(sequence.origin())).ok();
+        let skip = |position| self.with_cache(sequence, |cache| Some(cache.skip_past(position)));
+        position.filter(|_| !sequence.cycles).and_then(skip).unwrap_or(false)
     }
 
     async fn finish_prefetch(&self, sequence: &Sequence, prefetch: cache::Prefetch) {
@@ -317,45 +327,4 @@ fn prefetch(cache: &mut Cache, sequence: &Sequence, now_ms: u64, database: &dyn 
     let added = database.add_guarded(GuardedAdd { key: counter_key(sequence), by, from: None, guard });
     cache.prefetch =
         Some(added.map(move |end| end.map(|end| Block { next: end - by, end })).boxed().shared());
-}
-
-/// The numbers that one session was given last.
-#[derive(Debug, Default)]
-pub struct Given {
-    by_sequence: BTreeMap<ObjectId, i64>,
-    last: Option<ObjectId>,
-}
-
-impl Given {
-    /// A sequence gave a number.
-    pub fn gave(&mut self, id: ObjectId, number: i64) {
-        self.by_sequence.insert(id, number);
-        self.last = Some(id);
-    }
-
-    /// The last number of a sequence.
-    ///
-    /// # Errors
-    /// `55000` before there is one.
-    pub fn current(&self, sequence: &Sequence) -> Result<i64> {
-        self.by_sequence.get(&sequence.id).copied().ok_or_else(|| {
-            let message =
-                format!("currval of sequence \"{}\" is not yet defined in this session", sequence.name);
-            SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-        })
-    }
-
-    /// The sequence of `lastval`.
-    ///
-    /// # Errors
-    /// `55000` if there is none, or it was dropped.
-    pub fn last_sequence(&self, catalog: &Catalog) -> Result<ObjectId> {
-        let undefined = || {
-            SqlError::new(
-                state::OBJECT_NOT_IN_PREREQUISITE_STATE,
-                "lastval is not yet defined in this session",
-            )
-        };
-        self.last.filter(|id| catalog.sequence(*id).is_some()).ok_or_else(undefined)
-    }
 }

@@ -4,6 +4,7 @@ mod autocommit;
 mod batch_scan;
 mod counters;
 pub(crate) mod external;
+pub(crate) mod forwarded;
 mod ingest;
 pub(crate) mod pushdown;
 pub(crate) mod roles;

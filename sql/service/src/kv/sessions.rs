@@ -6,17 +6,17 @@ use super::store::{Source, translated};
 use crate::activity;
 use crate::connection::{SessionMessage, SqlControl};
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use trandb_backend::SessionRequest;
-use trandb_cluster::NodeId;
+use trandb_backend::{Origin, SessionRequest};
+use trandb_cluster::{Error, NodeId};
 use trandb_sql::session::{OfNode, Prepared, Session};
 use trandb_sql::store::{Activity, Signal};
 use trandb_sql::{Result, SqlError, state};
@@ -34,11 +34,26 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// The node's workers. They keep its backend, so the SQL service may refer to them only weakly.
+pub(crate) trait RunsForwarded: Send + Sync {
+    /// See [`trandb_backend::SqlService::run_forwarded`].
+    fn run_forwarded(
+        self: Arc<Self>,
+        request: Bytes,
+        origin: Arc<dyn Origin>,
+    ) -> BoxFuture<'static, Result<Bytes, Error>>;
+}
+
 /// The actors of a node's SQL sessions, by process ID.
 #[derive(Default)]
 pub struct Sessions {
     entries: Mutex<BTreeMap<i32, ActorRef<SessionMessage>>>,
     counter: AtomicU32,
+    /// The locks and transactions of the forwarded statements that run here, by a number from `forwarded_counter`.
+    forwarded: Mutex<BTreeMap<u32, Activity>>,
+    forwarded_counter: AtomicU32,
+    /// Runs forwarded statements, while the node serves clients.
+    pub(crate) runner: OnceLock<Weak<dyn RunsForwarded>>,
     /// The state that they share.
     pub(crate) of_node: Arc<OfNode>,
     /// Wakes the renewal of the catalog copy.
@@ -69,7 +84,19 @@ impl Sessions {
         };
         let inspect = |reply| SessionMessage::Inspect(signal, reply);
         let replies = join_all(actors.iter().map(|actor| actor.call(inspect, Some(NODE_WAIT)))).await;
-        replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect()
+        let mut sessions: Vec<Activity> =
+            replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect();
+        if matches!(request, SessionRequest::List) {
+            sessions.extend(lock(&self.forwarded).values().cloned());
+        }
+        sessions
+    }
+
+    /// Lists the [`Session::worker_activity`] of a forwarded statement, until the result is dropped.
+    pub(crate) fn list_forwarded(&self, activity: Activity) -> ListedForwarded<'_> {
+        let number = self.forwarded_counter.fetch_add(1, Ordering::Relaxed);
+        lock(&self.forwarded).insert(number, activity);
+        ListedForwarded { sessions: self, number }
     }
 
     /// Their statements, encoded for another node's index advisor.
@@ -153,6 +180,32 @@ impl Drop for Registered {
     }
 }
 
+/// The entry of a forwarded statement.
+pub(crate) struct ListedForwarded<'a> {
+    sessions: &'a Sessions,
+    number: u32,
+}
+
+impl Drop for ListedForwarded<'_> {
+    fn drop(&mut self) {
+        lock(&self.sessions.forwarded).remove(&self.number);
+    }
+}
+
+/// Adds the locks and transactions of forwarded statements to the entries of their sessions.
+fn merge_forwarded(all: impl Iterator<Item = Activity>) -> Vec<Activity> {
+    let (forwarded, mut sessions): (Vec<_>, Vec<_>) = all.partition(|activity| activity.database.is_empty());
+    for mut part in forwarded {
+        let Some(session) = sessions.iter_mut().find(|session| session.pid == part.pid) else { continue };
+        session.locks.entries().append(&mut part.locks.entries());
+        session.transactions.entries().append(&mut part.transactions.entries());
+        session.unlocked_tables.entries().append(&mut part.unlocked_tables.entries());
+        session.unchanged_rows.entries().append(&mut part.unchanged_rows.entries());
+        session.blockers.append(&mut part.blockers);
+    }
+    sessions
+}
+
 /// The last message to a terminated session's client.
 pub(crate) fn terminated() -> SqlError {
     SqlError::new(state::ADMIN_SHUTDOWN, "terminating connection due to administrator command")
@@ -163,7 +216,7 @@ impl Source {
     pub(crate) async fn list_sessions(&self) -> Vec<Activity> {
         let ask = |node| self.backend.ask_sessions(node, SessionRequest::List, self.user.context(NODE_WAIT));
         let answers = join_all(self.nodes().into_iter().map(ask)).await;
-        answers.iter().flatten().flatten().map(activity::from_message).collect()
+        merge_forwarded(answers.iter().flatten().flatten().map(activity::from_message))
     }
 
     /// The [`Sessions::workload`] of each other node, if it answers.

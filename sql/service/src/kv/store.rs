@@ -1,6 +1,7 @@
 //! The database as SQL asks for it: transactions over keyspaces.
 
 use super::autocommit::Autocommit;
+use super::forwarded::{ForwardedCommit, Worker};
 use super::roles::AuthorityCache;
 use super::scratch::OnDisk;
 use super::transaction::Transaction;
@@ -101,6 +102,8 @@ pub(crate) struct Source {
     options: SqlOptions,
     /// The last moment that somebody was told.
     last: Arc<AtomicI64>,
+    /// Set if its session runs forwarded statements.
+    pub(super) worker: Option<Arc<Worker>>,
 }
 
 impl Source {
@@ -115,7 +118,32 @@ impl Source {
     }
 
     pub(crate) fn new(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
-        Self { backend, user, authority: AuthorityCache::default(), options, last: Arc::default() }
+        Self {
+            backend,
+            user,
+            authority: AuthorityCache::default(),
+            options,
+            last: Arc::default(),
+            worker: None,
+        }
+    }
+
+    /// The same for a session that runs forwarded statements.
+    pub(crate) fn for_worker(self) -> Self {
+        Self { worker: Some(Arc::default()), ..self }
+    }
+
+    /// Starts a forwarded statement, which its origin has sent at this time.
+    pub(crate) fn begin_forwarded(&self, commit: Option<Arc<ForwardedCommit>>, now: i64) {
+        let Some(worker) = &self.worker else { return };
+        worker.replace_commit(commit);
+        worker.clock_offset.store(now - now.rem_euclid(1000) - self.clock(), Ordering::Relaxed);
+        self.last.store(now, Ordering::Relaxed);
+    }
+
+    /// This node's clock, in microseconds since 2000.
+    fn clock(&self) -> i64 {
+        self.options.clock.now_ms() as i64 * 1000 - TO_2000
     }
 
     /// Asks until there is an answer. While a partition has no leader, nothing that is asked of it is done.
@@ -419,12 +447,17 @@ impl Runtime for Source {
 
     fn now(&self) -> i64 {
         // The clock counts milliseconds. Each moment is told once, so that what is made later has a later time.
-        let clock = self.options.clock.now_ms() as i64 * 1000 - TO_2000;
+        let offset = self.worker.as_ref().map_or(0, |worker| worker.clock_offset.load(Ordering::Relaxed));
+        let clock = self.clock() + offset;
         let next =
             |last: i64| if (clock..clock + AHEAD_MICROS_MAX).contains(&last) { last + 1 } else { clock };
         match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
             Ok(last) | Err(last) => next(last),
         }
+    }
+
+    fn continue_after(&self, micros: i64) {
+        self.last.fetch_max(micros, Ordering::Relaxed);
     }
 
     fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {

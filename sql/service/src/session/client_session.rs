@@ -9,6 +9,7 @@ use super::portals::{Binding, Parameter, Portals};
 use super::runner::{KEEP_ALIVE, Runner};
 use crate::connection::SessionMessage;
 use crate::engine::SqlEngine;
+use crate::kv::store::User;
 use crate::kv::watch::Limits;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
@@ -66,11 +67,12 @@ impl ClientSession {
             let registered = engine.sessions().register(actor, &session, options.from.to_string(), secret);
             interrupts.terminated = registered.terminated().clone();
 
-            let backend = engine.backend().clone();
+            let (backend, user) =
+                (engine.backend().clone(), User { signed: options.user, from: options.from });
             Ok(Self {
                 portals: Portals::default(),
                 scope: Scope { zone: session.zone.clone(), watch: Arc::new(Limits::of(&backend)) },
-                runner: Runner::new(session, registered, backend, options.profile, options.trace),
+                runner: Runner::new(session, registered, backend, user, options.profile, options.trace),
                 is_skipping: false,
                 keep_alive_at: None,
                 cancel_key: (pid, secret),

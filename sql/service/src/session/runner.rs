@@ -9,7 +9,9 @@ use super::interrupts::check_terminated;
 use super::metrics::Meters;
 use super::notifications::Notifications;
 use super::results::{RowStream, Streaming, send};
+use crate::forwarding::Forwarder;
 use crate::kv::sessions::Registered;
+use crate::kv::store::User;
 use crate::kv::watch::{Limits, timed_out};
 use std::pin::pin;
 use std::sync::Arc;
@@ -43,6 +45,7 @@ pub(super) struct Runner {
     pub(super) notifications: Notifications,
     trace: Option<TraceContext>,
     meters: Meters,
+    forwarder: Forwarder,
     /// The settings to restore on rollback. They are kept here because `SET` opens no transaction.
     saved_settings: Option<Settings>,
     has_transaction_ended: bool,
@@ -53,12 +56,14 @@ impl Runner {
         session: Session,
         registered: Registered,
         backend: Arc<dyn Backend>,
+        user: User,
         profile: Profile,
         trace: Option<TraceContext>,
     ) -> Self {
         Self {
             registered,
             session,
+            forwarder: Forwarder::new(backend.clone(), user),
             backend,
             profile,
             notifications: Notifications::default(),
@@ -198,7 +203,8 @@ impl Runner {
     ) -> Result<Answer> {
         let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
         let terminated = self.registered.terminated();
-        let statement = pin!(self.session.execute(prepared, params, is_alone, receiver));
+        let statement =
+            pin!(self.forwarder.execute(&mut self.session, (prepared, params), is_alone, until, receiver));
         let mut statement = limits.run(statement);
         loop {
             let check = Instant::now() + CONNECTION_CHECK;

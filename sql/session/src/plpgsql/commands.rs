@@ -141,6 +141,7 @@ impl Interpreter<'_> {
             return Err(SqlError::new(state::INVALID_TRANSACTION_TERMINATION, "invalid transaction termination")
                 .hint("Only CALL and DO can end a transaction, outside of transaction blocks and of blocks with EXCEPTION."));
         }
+        session.refuse_if_forwarded()?;
         Box::pin(session.complete_kept_cursors()).await?;
         let modes = chains.then(|| session.modes());
         match commits {

@@ -31,6 +31,10 @@ impl Host for Session {
         self.notices.push(("WARNING", message));
     }
 
+    fn require_own_session(&mut self) -> Result<()> {
+        self.refuse_if_forwarded()
+    }
+
     fn given(&mut self) -> &mut Given {
         &mut self.given
     }

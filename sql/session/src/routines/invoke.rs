@@ -35,6 +35,7 @@ impl Session {
         let (routine, Environment { authority, catalog, .. }) = (invocation.routine(), caller);
         if let Invocation::Function(call, args) = invocation {
             if let Some(native) = natives::native_of(routine) {
+                self.refuse_if_forwarded()?;
                 self.nest(invocation, caller)?;
                 return Box::pin(self.run_native(native, call, args)).await;
             }

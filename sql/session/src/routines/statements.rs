@@ -120,6 +120,7 @@ impl Session {
     ) -> Result<Outcome> {
         let Some(statement) = &prepared.statement else { return Ok(Outcome::default()) };
         check_allowed(statement, self.nesting.is_read_only)?;
+        self.check_forwarded_statement(statement)?;
         let is_query = matches!(statement, Statement::Query(_));
         self.nesting.demand = if is_query { demand } else { Demand::All };
         self.nesting.frame.variables = match statement {

@@ -103,6 +103,20 @@ impl AsOf {
     }
 }
 
+/// Settings with their new values. One without a value is removed.
+pub(super) type Changes = Vec<(String, Option<String>)>;
+
+fn changes(old: &Arc<BTreeMap<String, String>>, new: &Arc<BTreeMap<String, String>>) -> Changes {
+    if Arc::ptr_eq(old, new) {
+        return Vec::new();
+    }
+    let set = new.iter().filter(|(name, value)| old.get(*name) != Some(*value));
+    let removed = old.keys().filter(|name| !new.contains_key(*name));
+    set.map(|(name, value)| (name.clone(), Some(value.clone())))
+        .chain(removed.map(|name| (name.clone(), None)))
+        .collect()
+}
+
 fn parse_path(text: &str, user: &str) -> Arc<[String]> {
     let names =
         text.split(',').filter(|name| !name.trim().is_empty()).filter_map(|name| parse_name(name).ok());
@@ -223,6 +237,28 @@ impl Settings {
                 && self.defaults.get(name).map_or("", String::as_str) != value
         };
         !Arc::ptr_eq(&self.all, &self.defaults) && self.all.iter().any(differs)
+    }
+
+    /// The changes that turn the current values of `base` into these.
+    pub(super) fn changes_from(&self, base: &Self) -> Changes {
+        changes(&base.all, &self.all)
+    }
+
+    /// The same for the values that `RESET` restores.
+    pub(super) fn default_changes_from(&self, base: &Self) -> Changes {
+        changes(&base.defaults, &self.defaults)
+    }
+
+    /// Applies changes that another node has validated.
+    pub(super) fn apply(&mut self, changes: Changes) {
+        self.change(|all| {
+            for (name, value) in changes {
+                match value {
+                    Some(value) => drop(all.insert(name, value)),
+                    None => drop(all.remove(&name)),
+                }
+            }
+        });
     }
 
     /// All of them.

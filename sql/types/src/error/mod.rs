@@ -1,18 +1,21 @@
 //! Errors as PostgreSQL's clients know them: a state of five characters that programs look at, and words for people.
 
 pub mod state;
+mod wire;
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// What went wrong with a statement.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SqlError(Box<Fields>);
 
 /// What an error says beside its state and message.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fields {
     /// One of [`state`].
-    pub state: &'static str,
+    #[serde(deserialize_with = "wire::state")]
+    pub state: wire::State,
     /// The SQLSTATE that `RAISE` gave. It has no effect on retries or on the connection.
     raised: Option<String>,
     /// What is wrong.

@@ -5,6 +5,7 @@ mod ranges;
 mod store;
 
 use super::autocommit::Autocommit;
+use super::forwarded::ForwardedCommit;
 use super::snapshots::{Past, Snapshots, StatementSnapshot};
 use super::store::{PAUSE, REQUEST_MAX, Source, timestamp_of, translated};
 use bytes::Bytes;
@@ -49,6 +50,8 @@ pub(crate) struct Transaction {
     /// The transactions of its session, and its own entry among them once it has begun.
     session: Option<TransactionList>,
     listed: Option<TransactionId>,
+    /// Set if it is the transaction of a forwarded statement.
+    forwarded: Option<Arc<ForwardedCommit>>,
 }
 
 impl Drop for Transaction {
@@ -66,6 +69,7 @@ fn named(keyspace: &str, key: Bytes) -> TxnKey {
 impl Transaction {
     pub(crate) fn new(source: Source, begin: Begin) -> Self {
         Self {
+            forwarded: source.worker.as_ref().and_then(|worker| worker.replace_commit(None)),
             source,
             txn: None,
             begin,
@@ -90,7 +94,8 @@ impl Transaction {
             Isolation::Serializable => Level::Serializable,
         };
         let (read_only, at) = (self.begin.read_only, self.begin.at.map(timestamp_of));
-        let (backend, begin) = (&self.source.backend, BeginSession { id: None, isolation, read_only, at });
+        let id = self.forwarded.as_ref().map(|forwarded| forwarded.txn);
+        let (backend, begin) = (&self.source.backend, BeginSession { id, isolation, read_only, at });
         let txn = self.source.ask(REQUEST_MAX, |context| backend.begin_session(begin, context)).await?;
         if let Some(session) = &self.session {
             session.entries().push(*self.listed.insert((txn.id().begin.0, txn.id().node.0)));

@@ -2,6 +2,7 @@
 
 use super::locks::key_mode;
 use super::{Transaction, catalog_lease, condition, lease_end, named, reverse_page_of, scan_of, values};
+use crate::kv::forwarded::logged_result;
 use crate::kv::pushdown;
 use crate::kv::store::{PAUSE, REQUEST_MAX, translated, unexpected};
 use bytes::Bytes;
@@ -246,7 +247,8 @@ impl KvTransaction for Transaction {
 
     fn write_autocommit(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         Box::pin(async move {
-            if self.txn.is_some() || self.begin.read_only {
+            // A write outside of a transaction has no ID, so the origin of a forwarded statement could not ask for its outcome.
+            if self.txn.is_some() || self.begin.read_only || self.source.worker.is_some() {
                 return Ok(None);
             }
             let Put { keyspace, key, value, is_new } = put;
@@ -277,6 +279,11 @@ impl KvTransaction for Transaction {
                 txn.abort().await;
                 return Ok(());
             }
+            let result = match self.source.worker {
+                None => None,
+                Some(_) if self.written == 0 => Some(Bytes::new()),
+                Some(_) => logged_result(self.forwarded.as_deref())?,
+            };
             let refusal = Arc::new(OnceLock::new());
             if let Some(lease) = self.lease.take() {
                 self.source.backend.set_catalog_lease(txn.id(), catalog_lease(lease, refusal.clone()));
@@ -285,7 +292,7 @@ impl KvTransaction for Transaction {
             // A commit can be asked for again: the answer is what became of the first one. Without an answer it may have been done.
             let context = self.source.user.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
             let done = loop {
-                match txn.commit(context).await {
+                match txn.commit(result.clone(), context).await {
                     Err(error)
                         if error.code == ErrorCode::Unavailable
                             && Instant::now() + PAUSE < context.deadline =>

@@ -1,0 +1,163 @@
+//! Decides where the statements of a client's session run, and sends them there.
+
+use super::{Envelope, Identity, decode, encode};
+use crate::kv::store::{User, translated};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::{Backend, ForwardedStatement, Leader};
+use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
+use trandb_sql::session::{Answer, Prepared, Receiver, Session};
+use trandb_sql::value::Value;
+use trandb_sql::{Result, SqlError, state};
+
+/// How long a session trusts its choice of a leader.
+const PLACEMENT_AGE_MAX: Duration = Duration::from_millis(200);
+
+/// After so many conflicts at the leader, a statement continues its retries here.
+const ATTEMPTS_MAX: usize = 8;
+
+/// The statements that a session remembers as declined. At the limit it forgets them all.
+const DECLINED_MAX: usize = 256;
+
+/// The bytes of such a statement's text that are compared.
+const DECLINED_TEXT_BYTES_MAX: usize = 512;
+
+type SettingValues = Arc<BTreeMap<String, String>>;
+
+pub(crate) struct Forwarder {
+    backend: Arc<dyn Backend>,
+    user: User,
+    placement: Option<(Instant, Option<Leader>)>,
+    /// The encoded [`Identity`], and the settings in it.
+    identity: Option<(SettingValues, Bytes)>,
+    /// The texts, without constants, of statements that need the client's own session.
+    declined: BTreeSet<Box<str>>,
+}
+
+fn shape(prepared: &Prepared) -> &str {
+    let text = &prepared.text().text;
+    &text[..text.floor_char_boundary(DECLINED_TEXT_BYTES_MAX)]
+}
+
+impl Forwarder {
+    pub(crate) fn new(backend: Arc<dyn Backend>, user: User) -> Self {
+        Self { backend, user, placement: None, identity: None, declined: BTreeSet::new() }
+    }
+
+    /// [`Session::execute`], here or at the leader. `until` is the end of `statement_timeout`.
+    pub(crate) async fn execute(
+        &mut self,
+        session: &mut Session,
+        (prepared, params): (&Prepared, &[Value]),
+        is_alone: bool,
+        until: Option<Instant>,
+        receiver: Option<&mut dyn Receiver>,
+    ) -> Result<Answer> {
+        let mut forwarded = None;
+        if is_alone
+            && let Some(leader) = self.leader(session, prepared)
+            && let Some(candidate) = session.forwarding_candidate(prepared).await
+        {
+            forwarded = Box::pin(self.forward(session, (prepared, params), candidate, leader, until)).await;
+        }
+        let result = match forwarded {
+            Some(result) => result,
+            None => session.execute(prepared, params, is_alone, receiver).await,
+        };
+        session.end_forwarding();
+        result
+    }
+
+    fn leader(&mut self, session: &Session, prepared: &Prepared) -> Option<Leader> {
+        if !prepared.may_be_forwarded() || !session.can_forward() {
+            return None;
+        }
+        let now = Instant::now();
+        let leader = match self.placement {
+            Some((at, leader)) if now < at + PLACEMENT_AGE_MAX => leader,
+            _ => {
+                let leader =
+                    session.with_keyspaces(|keyspaces| self.backend.sole_leader(keyspaces, self.user.signed));
+                self.placement.insert((now, leader)).1
+            }
+        };
+        leader.filter(|_| !self.declined.contains(shape(prepared)))
+    }
+
+    fn identity(&mut self, session: &Session) -> Bytes {
+        let settings = session.settings().all();
+        match &self.identity {
+            Some((known, identity)) if Arc::ptr_eq(known, settings) => identity.clone(),
+            _ => {
+                let User { signed, from } = self.user;
+                let identity = encode(&Identity {
+                    signed,
+                    from,
+                    statement_bytes_max: session.bytes_max(),
+                    caller: session.caller(),
+                });
+                self.identity.insert((settings.clone(), identity)).1.clone()
+            }
+        }
+    }
+
+    /// None if the statement has had no effect, and must run here.
+    async fn forward(
+        &mut self,
+        session: &mut Session,
+        (prepared, params): (&Prepared, &[Value]),
+        mut candidate: Candidate,
+        leader: Leader,
+        until: Option<Instant>,
+    ) -> Option<Result<Answer>> {
+        let identity = Some(self.identity(session)).filter(|identity| identity.len() <= REQUEST_BYTES_MAX)?;
+        for _ in 0..ATTEMPTS_MAX {
+            let envelope = Envelope {
+                identity: identity.clone(),
+                timeout_micros: until
+                    .map(|until| until.saturating_duration_since(Instant::now()).as_micros() as u64),
+                request: session.forwarding_request(prepared, &candidate, params)?,
+            };
+            let statement = ForwardedStatement {
+                request: encode(&envelope),
+                may_write: candidate.may_write,
+                is_cancelled: session.is_cancelled.clone(),
+            };
+            let report = match self.backend.forward(leader, statement).await.transpose() {
+                Some(Ok(report)) => decode(&report)
+                    .map_err(|error| SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message)),
+                Some(Err(error)) => Err(translated(error)),
+                None => {
+                    self.placement = Some((Instant::now(), None));
+                    return None;
+                }
+            };
+            let report = match report {
+                Ok(report) => report,
+                Err(error) => return Some(Err(error)),
+            };
+
+            match session.receive(&mut candidate, report).await {
+                Received::Ended(result) => return Some(result),
+                Received::Conflict => {}
+                Received::Declined { is_permanent } => {
+                    if is_permanent {
+                        self.remember_declined(prepared);
+                    }
+                    return None;
+                }
+            }
+        }
+        None
+    }
+
+    fn remember_declined(&mut self, prepared: &Prepared) {
+        if self.declined.len() >= DECLINED_MAX {
+            self.declined.clear();
+        }
+        self.declined.insert(shape(prepared).into());
+    }
+}

@@ -1,0 +1,45 @@
+//! Runs autocommit statements at their leader. [`trandb_sql::session::forwarding`] moves the state of their sessions, and the node's
+//! [`Backend`](trandb_backend::Backend) makes sure that they commit at most once.
+
+mod forwarder;
+mod workers;
+
+pub(crate) use forwarder::Forwarder;
+pub(crate) use workers::Workers;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use trandb_cluster::Error;
+use trandb_cluster::access::SignedIn;
+use trandb_sql::session::forwarding::{Caller, Request};
+
+/// Everything that a worker is created from. Sessions with the same encoding of it share their workers.
+#[derive(Serialize, Deserialize)]
+struct Identity {
+    signed: Option<SignedIn>,
+    from: IpAddr,
+    statement_bytes_max: usize,
+    caller: Caller,
+}
+
+/// A forwarded statement.
+#[derive(Serialize, Deserialize)]
+struct Envelope {
+    /// An encoded [`Identity`].
+    identity: Bytes,
+    /// What is left of `statement_timeout`.
+    timeout_micros: Option<u64>,
+    request: Request,
+}
+
+/// Fields are positional, because results are stored in the log. A new field needs a new cluster version.
+fn encode(value: &impl Serialize) -> Bytes {
+    rmp_serde::to_vec(value).expect("plain data always encodes").into()
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
+    rmp_serde::from_slice(bytes)
+        .map_err(|error| Error::invalid(format!("undecodable forwarded statement: {error}")))
+}

@@ -1,0 +1,50 @@
+//! The transaction and the clock of a statement that another node has forwarded.
+
+use bytes::Bytes;
+use std::sync::atomic::AtomicI64;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use trandb_cluster::TxnId;
+use trandb_sql::{Result, SqlError};
+
+/// The only transaction in which a forwarded statement may write.
+pub(crate) struct ForwardedCommit {
+    /// Chosen by the origin, which can therefore ask for the outcome.
+    pub(super) txn: TxnId,
+    /// Set once the origin has the result, or the log entry is to carry it.
+    result: OnceLock<Option<Bytes>>,
+}
+
+impl ForwardedCommit {
+    pub(crate) fn new(txn: TxnId) -> Self {
+        Self { txn, result: OnceLock::new() }
+    }
+
+    /// Permits the commit, with this result in its log entry.
+    pub(crate) fn permit(&self, result: Option<Bytes>) {
+        self.result.get_or_init(|| result);
+    }
+}
+
+/// What the [`Source`](super::store::Source) of a worker knows of its current statement.
+#[derive(Default)]
+pub(super) struct Worker {
+    /// Taken by the statement's first transaction. Later ones only hold locks.
+    commit: Mutex<Option<Arc<ForwardedCommit>>>,
+    /// How far the origin's clock is ahead, in microseconds. A session's time must not depend on where its statements run.
+    pub(super) clock_offset: AtomicI64,
+}
+
+impl Worker {
+    pub(super) fn replace_commit(
+        &self,
+        commit: Option<Arc<ForwardedCommit>>,
+    ) -> Option<Arc<ForwardedCommit>> {
+        std::mem::replace(&mut *self.commit.lock().unwrap_or_else(PoisonError::into_inner), commit)
+    }
+}
+
+/// The result for the log entry of a worker's transaction that writes. Fails if the origin could not recover from a lost reply.
+pub(super) fn logged_result(commit: Option<&ForwardedCommit>) -> Result<Option<Bytes>> {
+    let result = commit.and_then(|commit| commit.result.get());
+    result.cloned().ok_or_else(|| SqlError::internal("a forwarded statement attempted an unexpected commit"))
+}
