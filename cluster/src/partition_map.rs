@@ -269,7 +269,7 @@ mod tests {
         assert_eq!(at(HASH, "a{x}"), at(HASH, "{x}b"));
         assert_eq!(at(PREFIX, "x/1"), at(PREFIX, "x/2/3"));
         assert!((0..50).all(|number| (30..32).contains(&at(OWN_RING, &number.to_string()))));
-        let seen: std::collections::BTreeSet<_> = (0..200).map(|number| at(1, &number.to_string())).collect();
+        let seen: BTreeSet<_> = (0..200).map(|number| at(1, &number.to_string())).collect();
         assert!(seen.into_iter().eq(1..9), "all shared ones have keys");
         assert_eq!(PartitionMap::default().partition_of(&key(1, "a")), None);
     }

@@ -51,7 +51,6 @@ data:
     [node]
     bootstrap = "all"
     join_file = "/etc/trandb/secrets/join-token"
-    partitions = 6
     seeds = ["trandb-0.trandb-nodes.trandb.svc.cluster.local:7401","trandb-1.trandb-nodes.trandb.svc.cluster.local:7401","trandb-2.trandb-nodes.trandb.svc.cluster.local:7401"]
     [peer]
     addr = "0.0.0.0:7401"
@@ -137,7 +136,7 @@ spec:
         app.kubernetes.io/instance: trandb
         app.kubernetes.io/name: trandb
       annotations:
-        checksum/config: 8f53993b41cf8a088c587a36e0f36b907278a9a3d72b525edbb5baa581508713
+        checksum/config: 9269d384198d9379eb4a448fad20acb5c384f60139d1607862185230edaa6c1f
     spec:
       serviceAccountName: trandb
       terminationGracePeriodSeconds: 170

@@ -13,9 +13,8 @@ replicas: 3
 scaleDownGuard: true
 
 # Node settings by section, as in config/node.toml. The schema refuses secrets and those that the chart manages.
+# An upgrade keeps the running `node.partitions` unless it is given here.
 config:
-  node:
-    partitions: 6
   shutdown:
     delay_ms: 5000
     drain_ms: 30000

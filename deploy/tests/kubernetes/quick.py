@@ -67,6 +67,10 @@ class Chart(unittest.TestCase):
     def test_an_unquoted_tls_version_stays_text(self) -> None:
         self.assertIn('min_version = "1.3"', run("helm", "template", "db", CHART, *OPTIONS, "--set-json=config.tls.min_version=1.3"))
 
+    def test_a_new_cluster_has_the_default_placement(self) -> None:
+        self.assertNotIn("partitions", settings()["node"])
+        self.assertEqual(settings("config.node.partitions=6")["node"]["partitions"], 6)
+
     def test_clients_need_tls_and_a_password(self) -> None:
         self.assertEqual(environment()["TRANDB_NODE__INSECURE"], "false")
         self.assertTrue(settings()["tls"]["dir"] and settings()["auth"]["admin_password_file"])

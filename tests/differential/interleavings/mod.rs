@@ -12,7 +12,7 @@
 //!
 //! A difference must occur twice, because a row lock can outlast its transaction by a moment, which `NOWAIT` and `SKIP LOCKED` notice.
 //!
-//! `DIFFERENTIAL_INTERLEAVINGS` is the number of rounds. Each has its own seed.
+//! `DIFFERENTIAL_INTERLEAVINGS` is the number of rounds in each placement. Each has its own seed.
 
 mod server;
 mod statements;

@@ -9,6 +9,14 @@
 {{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "trandb.name" .) | dig "spec" "replicas" 0 }}
 {{- end }}
 
+{{/* The running nodes' number of partitions, as settings. Without it, finalizing an upgrade would change their placement. */}}
+{{- define "trandb.keptSettings" -}}
+{{- $running := lookup "v1" "ConfigMap" .Release.Namespace (include "trandb.name" .) | dig "data" "node.toml" "" }}
+{{- with regexFind "(?m)^partitions = [0-9]+$" $running | trimPrefix "partitions = " }}
+node: {partitions: {{ . }}}
+{{- end }}
+{{- end }}
+
 {{/* The highest ordinal that has a data volume, plus one. */}}
 {{- define "trandb.claimedReplicas" -}}
 {{- $prefix := printf "data-%s-" (include "trandb.name" .) }}

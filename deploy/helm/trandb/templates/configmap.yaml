@@ -28,7 +28,7 @@ metadata:
 data:
   {{- /* toToml would write the integers of a values file as floats. */}}
   node.toml: |
-    {{- range $section, $settings := mergeOverwrite (deepCopy .Values.config) (include "trandb.managedSettings" . | fromYaml) }}
+    {{- range $section, $settings := mergeOverwrite (include "trandb.keptSettings" . | fromYaml) (deepCopy .Values.config) (include "trandb.managedSettings" . | fromYaml) }}
     [{{ $section }}]
     {{- range $key, $value := $settings }}
     {{ $key }} = {{ eq $key "min_version" | ternary (toString $value) $value | toJson }}
