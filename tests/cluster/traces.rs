@@ -106,12 +106,16 @@ impl Collector {
 
     /// Three nodes that send it their spans.
     fn cluster(&self) -> Cluster {
+        // So many that each node leads some that are no anchor.
+        self.cluster_of("16")
+    }
+
+    fn cluster_of(&self, partitions: &str) -> Cluster {
         let environment = vec![
             ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{}", self.addr)),
             ("OTEL_BSP_SCHEDULE_DELAY", "100".into()),
         ];
-        // So many that each node leads some that are no anchor.
-        Cluster::start_with(3, &["--partitions", "16"], environment)
+        Cluster::start_with(3, &["--partitions", partitions], environment)
     }
 }
 
@@ -288,6 +292,28 @@ fn a_statement_span_has_its_round_trips_lock_waits_and_commit_time() {
     assert!(delete["lock_waits"] >= 1.0 && delete["lock_wait_ms"] > 0.0, "{delete:?}");
     assert!(delete["commit_round_trips"] >= 1.0 && delete["commit_ms"] > 0.0, "{delete:?}");
     assert!(delete["round_trips"] >= delete["commit_round_trips"], "{delete:?}");
+}
+
+#[test]
+#[ignore = "ci"]
+fn the_span_of_a_forwarded_statement_includes_its_commit() {
+    let collector = Collector::start();
+    let cluster = collector.cluster_of("1");
+    let mut clients = [0, 1, 2].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    run(&mut clients[0], "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)");
+
+    eventually("a forwarded statement with the hop and the commit", || {
+        clients.iter_mut().for_each(|client| run(client, "UPDATE t SET n = n + 1 WHERE id = 1"));
+        let spans = collector.spans.lock().expect("no panic");
+        let is_forwarded =
+            |root: &&Span| spans.iter().any(|span| span.name == "forwarded" && span.parent == root.id);
+        let has_commit = |root: &Span| {
+            let commit = root.figures.get("commit_round_trips");
+            commit.is_some_and(|commit| *commit >= 1.0 && root.figures["round_trips"] > *commit)
+        };
+        let mut roots = spans.iter().filter(|span| span.name == "update").filter(is_forwarded);
+        roots.any(has_commit).then_some(()).ok_or("not exported")
+    });
 }
 
 #[test]

@@ -279,7 +279,12 @@ impl Database {
         let make = |reply| PartitionMessage::Txn(TxnCall { step: step.clone(), trace: context.trace }, reply);
         let measured = RoundTrips::begin();
         let (applied, _) = self.at_leader(&call, context, make).await?;
-        self.count_entry(measured, partition, true);
+        if measured.is_some() {
+            let is_unstamped =
+                matches!(**step, TxnStep::Prepare(_) | TxnStep::Resolve { .. } | TxnStep::Finish { .. })
+                    && self.context.cluster_version() >= ClusterVersion::V9;
+            self.count_entry(measured, partition, !is_unstamped);
+        }
         Ok(applied)
     }
 }

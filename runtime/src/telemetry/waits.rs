@@ -9,6 +9,7 @@
 //! **Caveats.** A leader does not report its own waits: its caller adds the round trips of replication. A leader's wait for an undecided
 //! transaction, or for the confirmation of an expired lease, is not counted.
 
+use serde::{Deserialize, Serialize};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,7 +23,7 @@ tokio::task_local! {
 }
 
 /// The totals of a [`WaitMeter`].
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waits {
     /// Sequential waits for another node, including those of commits.
     pub round_trips: u32,
@@ -39,6 +40,24 @@ pub struct Waits {
 }
 
 impl Waits {
+    /// The totals of the current work, if it is measured.
+    pub fn current() -> Option<Self> {
+        WaitMeter::current().map(|meter| meter.waits())
+    }
+
+    /// Adds them to the current work, for which another node has measured them.
+    pub fn add_to_current(&self) {
+        let Some(start) = RoundTrips::begin() else { return };
+        start.meter.update(|waits, _| {
+            waits.lock_waits += self.lock_waits;
+            waits.lock_time += self.lock_time;
+            waits.commits += self.commits;
+            waits.commit_round_trips += self.commit_round_trips;
+            waits.commit_time += self.commit_time;
+        });
+        start.end(self.round_trips);
+    }
+
     /// Sets the totals as attributes of a span.
     pub fn record(&self, span: &Span) {
         span.set_attribute("round_trips", i64::from(self.round_trips));

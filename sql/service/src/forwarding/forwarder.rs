@@ -1,6 +1,6 @@
 //! Decides where the statements of a client's session run, and sends them there.
 
-use super::{Envelope, Identity, decode, encode};
+use super::{Envelope, Identity, Response, decode, encode};
 use crate::kv::store::{User, translated};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -135,10 +135,13 @@ impl Forwarder {
                     return None;
                 }
             };
-            let report = match report {
-                Ok(report) => report,
+            let Response { report, waits } = match report {
+                Ok(response) => response,
                 Err(error) => return Some(Err(error)),
             };
+            if let Some(waits) = waits {
+                waits.add_to_current();
+            }
 
             match session.receive(&mut candidate, report).await {
                 Received::Ended(result) => return Some(result),

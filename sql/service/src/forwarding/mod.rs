@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
-use trandb_sql::session::forwarding::{Caller, Request};
+use trandb_runtime::telemetry::Waits;
+use trandb_sql::session::forwarding::{Caller, Report, Request};
 
 /// Everything that a worker is created from. Sessions with the same encoding of it share their workers.
 #[derive(Serialize, Deserialize)]
@@ -32,6 +33,20 @@ struct Envelope {
     /// What is left of `statement_timeout`.
     timeout_micros: Option<u64>,
     request: Request,
+}
+
+/// The result of a forwarded statement.
+#[derive(Serialize, Deserialize)]
+struct Response {
+    report: Report,
+    /// For the statement's span, if it is traced.
+    waits: Option<Waits>,
+}
+
+impl Response {
+    fn of(report: Report) -> Self {
+        Self { report, waits: Waits::current() }
+    }
 }
 
 /// Fields are positional, because results are stored in the log. A new field needs a new cluster version.

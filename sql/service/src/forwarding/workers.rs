@@ -1,6 +1,6 @@
 //! The sessions in which a leader runs forwarded statements. They are reused, with their plans and compiled functions.
 
-use super::{Envelope, Identity, decode, encode};
+use super::{Envelope, Identity, Response, decode, encode};
 use crate::kv::forwarded::ForwardedCommit;
 use crate::kv::sessions::{RunsForwarded, Sessions};
 use crate::kv::store::{Source, User};
@@ -45,8 +45,11 @@ struct Keeper {
 impl ResultKeeper for Keeper {
     fn keep(&self, report: Report) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let logged =
-                self.origin.secure_result(encode(&report)).await.map_err(|_| SqlError::canceled())?;
+            let logged = self
+                .origin
+                .secure_result(encode(&Response::of(report)))
+                .await
+                .map_err(|_| SqlError::canceled())?;
             self.commit.permit(logged);
             Ok(())
         })
@@ -134,7 +137,7 @@ impl Workers {
         }
         match report.unknown_outcome() {
             Some(error) => Err(Error::unknown(error.fields().message.clone())),
-            None => Ok(encode(&report)),
+            None => Ok(encode(&Response::of(report))),
         }
     }
 }
