@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{AccessData, AccessRecord, Catalog, Lockers, Object, ObjectId, Relation};
 use trandb_sql_catalog::privileges::{Authority, Privileges, key_value};
-use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockTarget, LockTimeout};
+use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockTarget};
 use trandb_sql_exec::kv::{Fault, KvTransaction};
 use trandb_sql_exec::locks::{excluded_by, table_keys};
 use trandb_sql_expr::plan::{Change, Expr, Plan};
@@ -18,7 +18,7 @@ use trandb_sql_types::parse::ast::{
     CopyKind, Ddl, LockMode, LockTables, ObjectKind, QualifiedName, Statement,
 };
 
-/// How many times [`LockTimeout::STEP`] a commit waits for a table lock before it fails with `40001`. The holder may be waiting for all
+/// How many times `LockTimeout::STEP` a commit waits for a table lock before it fails with `40001`. The holder may be waiting for all
 /// running commits, and no deadlock detection sees that.
 const COMMIT_STEPS_MAX: usize = 25;
 
