@@ -38,8 +38,11 @@ pub(super) const CALM: Scenario = Scenario {
 /// Each split or merge leaves groups behind, which slow the simulation down.
 const CHANGES: usize = 10;
 
-/// A storm with SQL lasts until the operator has started so many splits and merges of its partitions, or has given up.
+/// The operator starts so many splits and merges of SQL's partitions before any move or drain, which blocks them for many seconds.
 const SQL_RESHAPES_MIN: u64 = 2;
+
+/// How long a storm waits for them after its last fault.
+const SQL_RESHAPES_WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// What is logged for each of them.
 const SQL_RESHAPE: &str = "a split or merge begins under SQL";
@@ -114,7 +117,7 @@ pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoi
 }
 
 async fn await_sql_reshapes(plan: &Plan, board: &Board) {
-    let until = Instant::now() + WORK_MAX;
+    let until = Instant::now() + SQL_RESHAPES_WAIT_MAX;
     while plan.runs("rows") && board.observer.count(SQL_RESHAPE) < SQL_RESHAPES_MIN && Instant::now() < until
     {
         sleep(Duration::from_millis(100)).await;
@@ -182,6 +185,10 @@ async fn operate(clients: &[Client], plan: &Plan, board: &Board) -> Infallible {
         else {
             continue;
         };
+        let is_reshape = matches!(request, LayoutRequest::Split(..) | LayoutRequest::Merge(_));
+        if has_sql && !is_reshape && board.observer.count(SQL_RESHAPE) < SQL_RESHAPES_MIN {
+            continue;
+        }
         let result = client.layout(request.clone()).await.map(drop);
         tracing::info!(?request, ?result, "the operator's request");
         if let LayoutRequest::Split(partition, _) | LayoutRequest::Merge(partition) = request

@@ -22,11 +22,17 @@ pub(super) const INPUTS: [u32; 3] = [1, 2, 3];
 /// Counted runs of each input through each node, after one that warms the caches.
 const COUNTED_RUNS: usize = 3;
 
+/// The runs of each input after which every node allocates sequence values in blocks.
+const SEQUENCE_RUNS: usize = 4;
+
 /// Traffic is counted over multiples of this period, which contain a constant number of heartbeats.
 const PERIOD: Duration = Duration::from_millis(500);
 
 /// Lets the previous run resolve its intents and release its locks.
 const REST: Duration = Duration::from_millis(80);
+
+/// The same after a run that wrote nothing.
+const REST_AFTER_READ: Duration = Duration::from_millis(25);
 
 /// Longer than a node uses its cached catalog.
 const PAUSE: Duration = Duration::from_millis(600);
@@ -95,7 +101,7 @@ impl Meter {
 
     /// The mean traffic of one run, without that of an idle cluster.
     pub(super) async fn count(&mut self, operation: &Operation, idle: Traffic) -> turmoil::Result<Traffic> {
-        self.hold(operation).await?;
+        self.prepare(operation).await?;
         self.repeat(operation, 1).await?;
         sleep(REST).await;
 
@@ -112,11 +118,17 @@ impl Meter {
 
     /// Times one run of each input through each node.
     pub(super) async fn time(&mut self, operation: &Operation) -> turmoil::Result<Timings> {
-        self.hold(operation).await?;
+        self.prepare(operation).await?;
+        let rest = match operation.colocated {
+            _ if operation.follows_pause => PAUSE,
+            (0, _) => REST_AFTER_READ,
+            _ => REST,
+        };
+        sleep(REST).await;
         let mut timings = vec![Vec::new(); NODES];
         for (node, timings) in timings.iter_mut().enumerate() {
             for input in INPUTS {
-                sleep(if operation.follows_pause { PAUSE } else { REST }).await;
+                sleep(rest).await;
                 timings.push(self.run(operation, node, input).await?);
             }
         }
@@ -200,9 +212,14 @@ impl Meter {
         Ok(Timing { round_trips, calls })
     }
 
-    async fn hold(&mut self, operation: &Operation) -> Result<(), String> {
-        let Some(statement) = operation.beside else { return Ok(()) };
-        execute(&mut self.holder, &format!("BEGIN; {statement}")).await.map(drop)
+    async fn prepare(&mut self, operation: &Operation) -> turmoil::Result {
+        if operation.uses_sequence {
+            self.repeat(operation, SEQUENCE_RUNS).await?;
+        }
+        if let Some(statement) = operation.beside {
+            execute(&mut self.holder, &format!("BEGIN; {statement}")).await?;
+        }
+        Ok(())
     }
 
     async fn release(&mut self, operation: &Operation) -> Result<(), String> {

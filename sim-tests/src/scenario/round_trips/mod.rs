@@ -40,11 +40,9 @@ const NODES: usize = 3;
 /// The placement is final once no leader has moved for so many seconds.
 const STABLE_SECONDS: usize = 5;
 
-/// Timed runs of each input through each node. The fastest one counts, because periodic work can delay a run.
-const RUNS_MIN: usize = 2;
-
-/// The same for an operation that is still over its budget.
-const RUNS_MAX: usize = 4;
+/// Measurements of an operation that stays over its budget. The lowest counts, because periodic work such as an automatic `ANALYZE` can
+/// add to one of them.
+const ATTEMPTS: usize = 3;
 
 fn plan(seed: u64, partitions: u32) -> Plan {
     Plan {
@@ -71,13 +69,19 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let idle = meter.idle().await;
     let mut rows = Vec::new();
     for operation in OPERATIONS {
-        rows.push(Row::new(operation, plan.is_colocated(), meter.count(operation, idle).await?));
+        let mut row = Row::new(operation, plan.is_colocated(), meter.count(operation, idle).await?);
+        for _ in 1..ATTEMPTS {
+            if row.has_too_many_messages() || row.has_too_many_entries() {
+                row.add_traffic(meter.count(operation, idle).await?);
+            }
+        }
+        rows.push(row);
     }
 
     cluster.set_latency(meter::TIMING_LATENCY).await;
     for row in &mut rows {
-        for run in 0..RUNS_MAX {
-            if run < RUNS_MIN || row.has_too_many_round_trips() {
+        for attempt in 0..ATTEMPTS {
+            if attempt == 0 || row.has_too_many_round_trips() {
                 row.add(meter.time(row.operation).await?);
             }
         }

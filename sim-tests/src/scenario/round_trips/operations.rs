@@ -74,6 +74,8 @@ pub(super) struct Operation {
     pub(super) rows: u64,
     /// Whether the node is idle before each run for longer than its catalog cache is valid.
     pub(super) follows_pause: bool,
+    /// Whether it draws from a sequence, which is measured in steady use: a lightly used one allocates each value singly.
+    pub(super) uses_sequence: bool,
     /// A statement whose locks another session holds meanwhile.
     pub(super) beside: Option<&'static str>,
 }
@@ -94,7 +96,17 @@ pub(super) enum Work {
 }
 
 const fn operation(name: &'static str, work: Work, colocated: (u32, u32), spread: f64) -> Operation {
-    Operation { name, work, colocated, spread, traffic: None, rows: 1, follows_pause: false, beside: None }
+    Operation {
+        name,
+        work,
+        colocated,
+        spread,
+        traffic: None,
+        rows: 1,
+        follows_pause: false,
+        uses_sequence: false,
+        beside: None,
+    }
 }
 
 /// One exchange with the leader.
@@ -159,7 +171,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     write("update", Work::Sql(&["UPDATE members SET motto = 'motto{n}' WHERE id = {k}"]), 3.4),
     write("update-trigger", Work::Sql(&["UPDATE prices SET price = {n} WHERE id = {k}"]), 6.7),
     write("upsert", Work::Sql(&[UPSERT]), 3.4),
-    write("insert", Work::Sql(&[INSERT]), 5.7),
+    Operation { uses_sequence: true, ..write("insert", Work::Sql(&[INSERT]), 5.7) },
     write("insert-many-keys", Work::Sql(&[INSERT_WITH_KEYS]), 5.7),
     write("dequeue", Work::Sql(&[DEQUEUE]), 7.7),
     Operation { beside: LOCK_TASKS, ..operation("dequeue-past-locks", Work::Sql(&[DEQUEUE]), (1, 2), 7.7) },
@@ -167,7 +179,11 @@ pub(super) const OPERATIONS: &[Operation] = &[
     write("new-order", Work::Sql(&["SELECT sell({k})"]), 26.0),
     operation("hot-row", Work::Contended(&[INCREMENT]), (1, 1), 2.7),
     // Whole transaction blocks.
-    Operation { traffic: Some((15, 1)), ..operation("orm", Work::Sql(ORM), (1, 5), 7.0) },
+    Operation {
+        traffic: Some((15, 1)),
+        uses_sequence: true,
+        ..operation("orm", Work::Sql(ORM), (1, 5), 7.0)
+    },
     Operation { traffic: Some((18, 1)), ..operation("tpc-b", Work::Sql(TRANSFER), (1, 7), 6.7) },
     operation("block-hot-row", Work::Contended(&["BEGIN", INCREMENT, "COMMIT"]), (1, 2), 2.7),
     // Single statements of a transaction block.

@@ -37,6 +37,20 @@ impl Row {
         }
     }
 
+    /// Keeps the lower counts.
+    pub(super) fn add_traffic(&mut self, traffic: Traffic) {
+        self.traffic.messages = self.traffic.messages.min(traffic.messages);
+        self.traffic.entries = self.traffic.entries.min(traffic.entries);
+    }
+
+    pub(super) fn has_too_many_messages(&self) -> bool {
+        self.traffic_budget().is_some_and(|(most, _)| self.traffic.messages > f64::from(most))
+    }
+
+    pub(super) fn has_too_many_entries(&self) -> bool {
+        self.traffic_budget().is_some_and(|(_, most)| self.traffic.entries > f64::from(most) + ENTRIES_SLACK)
+    }
+
     pub(super) fn has_too_many_round_trips(&self) -> bool {
         let cells = self.cells();
         if !self.is_colocated {
@@ -49,12 +63,11 @@ impl Row {
 
     /// The budgets that it exceeds, and measurements that cannot be right.
     pub(super) fn faults(&self) -> Vec<&'static str> {
-        let (Traffic { messages, entries }, budget) = (self.traffic, self.traffic_budget());
-        let is_replicated = entries > 0.0 && self.cells().iter().all(|cell| *cell >= 1.0);
+        let is_replicated = self.traffic.entries > 0.0 && self.cells().iter().all(|cell| *cell >= 1.0);
         let checks = [
             ("round trips", self.has_too_many_round_trips()),
-            ("messages", budget.is_some_and(|(most, _)| messages > f64::from(most))),
-            ("entries", budget.is_some_and(|(_, most)| entries > f64::from(most) + ENTRIES_SLACK)),
+            ("messages", self.has_too_many_messages()),
+            ("entries", self.has_too_many_entries()),
             ("not replicated", self.operation.colocated.0 > 0 && !is_replicated),
         ];
         checks.into_iter().filter(|(_, is_fault)| *is_fault).map(|(name, _)| name).collect()

@@ -39,10 +39,10 @@ pub(in crate::workload) const KIND: Kind = Kind {
 pub const ROWS_READY: &str = "the hot SQL rows exist";
 
 /// The longest pause of a session between two transactions, on top of that of every workload. It bounds the cost of a storm.
-const THINK_MS_MAX: u64 = 60;
+const THINK_MS_MAX: u64 = 200;
 
 /// The same between two races.
-const RACE_PAUSE_MS_MAX: u64 = 600;
+const RACE_PAUSE_MS_MAX: u64 = 1_000;
 
 struct Rows {
     board: Board,
