@@ -7,7 +7,7 @@ use crate::optimize::estimate::{cost, rows_read_by_limit};
 use crate::optimize::join_graph::{Goal, Graph, is_reorderable};
 use crate::optimize::predicate::{try_substitute, uses_only};
 use crate::optimize::spatial::{is_ordered_by_distance, projected_distance};
-use trandb_sql_expr::plan::{Plan, Scan, SortKey, returns_sets};
+use trandb_sql_expr::plan::{LockWait, Plan, Scan, SortKey, returns_sets};
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     visit(plan, context.row_goal, context);
@@ -58,9 +58,15 @@ fn for_each_input_with_goal(
     }
 }
 
+/// The rows that other workers are assumed to hold in front of a queue's first free one.
+const SKIPPED_ROWS: f64 = 31.0;
+
 fn size_first_pages(plan: &mut Plan, goal: Option<f64>) {
     match plan {
         Plan::Scan(scan) => scan.first_page = goal.map(|rows| rows as usize),
+        Plan::Lock { input, tables, .. } if tables.iter().any(|table| table.wait == LockWait::Skip) => {
+            size_first_pages(input, goal.map(|rows| rows + SKIPPED_ROWS))
+        }
         _ => for_each_input_with_goal(plan, goal, &mut size_first_pages),
     }
 }
