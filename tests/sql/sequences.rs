@@ -1,7 +1,8 @@
 //! The blocks of sequence values that nodes hold.
 
-use crate::harness::eventually;
+use crate::harness::{Cluster, eventually};
 use crate::sql::row_locks::{ask, run, start};
+use crate::sql::statements::connect;
 
 const DRAW: &str = "SELECT max(nextval('s')) FROM generate_series(1, 500)";
 
@@ -43,4 +44,16 @@ fn nodes_continue_without_a_gap_after_a_large_insert_and_after_a_pause() {
         if last == "500" { Ok(()) } else { Err(last) }
     });
     assert_eq!([&mut b, &mut a].map(|client| ask(client, "SELECT nextval('s')")), ["501", "502"]);
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_value_from_before_a_restart_causes_no_gap() {
+    let cluster = Cluster::start(1, &[]);
+    let [mut a, mut b] = [(); 2].map(|()| connect(&cluster.nodes[0].ports.postgres));
+    run(&mut a, "CREATE SEQUENCE s");
+    assert_eq!(ask(&mut a, DRAW), "500");
+    run(&mut b, "ALTER SEQUENCE s RESTART");
+    assert_eq!(ask(&mut b, "SELECT max(nextval('s')) FROM generate_series(1, 20)"), "20");
+    assert_eq!(ask(&mut a, "SELECT nextval('s')"), "21");
 }

@@ -218,7 +218,8 @@ impl Exec<'_> {
                     Some(spare) => spare,
                     None => {
                         // The session may have drawn its last value on another node.
-                        let last = self.given().last_of(id);
+                        let given = self.given();
+                        let last = given.last_of(id).filter(|_| given.has_forwarded);
                         if last.is_some_and(|last| self.sequences.skip_past(&sequence, last)) {
                             self.given().note_skip(id);
                         }

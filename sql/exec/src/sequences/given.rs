@@ -21,12 +21,14 @@ pub struct Given {
     spares: BTreeMap<ObjectId, VecDeque<i64>>,
     /// A sequence for each time that a node has discarded values because this session was ahead of them.
     pub skips: Vec<ObjectId>,
+    /// A statement of the session has run on another node, so its values may be ahead of this node's.
+    pub has_forwarded: bool,
 }
 
 impl Given {
     /// The state for a forwarded statement, from that of its session.
     pub fn of_origin(values: &[(ObjectId, i64)], spares: Vec<(ObjectId, i64)>, skips: Vec<ObjectId>) -> Self {
-        let mut given = Self { drawn: Some(Vec::new()), skips, ..Self::default() };
+        let mut given = Self { drawn: Some(Vec::new()), skips, has_forwarded: true, ..Self::default() };
         values.iter().for_each(|&(id, number)| given.gave(id, number));
         given.set_spares(spares);
         given

@@ -186,7 +186,7 @@ impl Session {
     ) -> BoxFuture<'f, Received> {
         Box::pin(async move {
             let Report { outcome, notices, sequences, skips, settings, notifications, now } = report;
-            self.given.skips = skips;
+            (self.given.skips, self.given.has_forwarded) = (skips, true);
             let result = match outcome {
                 Outcome::Conflict => {
                     self.given.set_spares(sequences);
