@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use trandb_cluster::TxnId;
-use trandb_sql::{Result, SqlError};
+use trandb_sql::{Result, SqlError, state};
 
 /// The only transaction in which a forwarded statement may write.
 pub(crate) struct ForwardedCommit {
@@ -44,7 +44,28 @@ impl Worker {
 }
 
 /// The result for the log entry of a worker's transaction that writes. Fails if the origin could not recover from a lost reply.
+///
+/// That happens when a commit has to mark a new automatic index in a second transaction. The origin retries such a statement, in the end in
+/// its own session.
 pub(super) fn logged_result(commit: Option<&ForwardedCommit>) -> Result<Option<Bytes>> {
     let result = commit.and_then(|commit| commit.result.get());
-    result.cloned().ok_or_else(|| SqlError::internal("a forwarded statement attempted an unexpected commit"))
+    result.cloned().ok_or_else(|| {
+        SqlError::new(state::SERIALIZATION_FAILURE, "a forwarded statement needs a second transaction")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use trandb_cluster::{NodeId, Timestamp};
+
+    #[test]
+    fn a_commit_that_the_origin_cannot_recover_is_retried() {
+        let commit = ForwardedCommit::new(TxnId { begin: Timestamp(1), node: NodeId(1) });
+        for refused in [None, Some(&commit)] {
+            assert!(logged_result(refused).is_err_and(|error| error.is_retryable()));
+        }
+        commit.permit(None);
+        assert_eq!(logged_result(Some(&commit)), Ok(None));
+    }
 }
