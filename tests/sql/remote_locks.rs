@@ -1,8 +1,9 @@
 //! Lock requests that carry a filter, candidates or several keys. Each test runs its statements on every node, so on the leader and away
 //! from it. The expected answers are those of PostgreSQL 15.
 
-use crate::harness::{Cluster, Placement, eventually};
-use crate::sql::row_locks::{ask, ask_blocked, run};
+use crate::backups::cli;
+use crate::harness::{Cluster, Node, Placement, eventually};
+use crate::sql::row_locks::{ask, ask_blocked, pid, run};
 use crate::sql::statements::connect;
 use postgres::Client;
 
@@ -107,4 +108,40 @@ fn an_insert_that_waits_holds_none_of_its_later_locks() {
         }
         assert_eq!(ask(other, "COMMIT; SELECT count(*) FROM child"), "1");
     });
+}
+
+#[test]
+#[ignore = "ci"]
+fn statements_on_the_same_rows_wait_in_the_same_order_on_all_nodes() {
+    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    let mut holder = connect(&cluster.nodes[0].ports.postgres);
+    run(&mut holder, "CREATE TABLE t (id int PRIMARY KEY, n int)");
+    run(&mut holder, "INSERT INTO t SELECT n, 0 FROM generate_series(1, 8) n");
+    cli(&cluster, "setting set placement.mode colocate");
+    let leads_all = |node: &Node| {
+        (1..=4).all(|id| node.metric("trandb_raft_is_leader", &[&format!("partition=\"p{id}\"")]) > 0.0)
+    };
+    let leader = eventually("one node leads", || cluster.nodes.iter().position(leads_all).ok_or("none"));
+
+    let mut waiters = [leader, (leader + 1) % 3].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    let update = "BEGIN; UPDATE t SET n = n + 1 WHERE id IN (1, 2, 3, 4, 5, 6, 7, 8); COMMIT";
+    for held in 1..=8 {
+        run(&mut holder, &format!("BEGIN; SELECT FROM t WHERE id = {held} FOR UPDATE"));
+        std::thread::scope(|scope| {
+            let mut answers = Vec::new();
+            for waiter in &mut waiters {
+                let is_blocked = format!("SELECT cardinality(pg_blocking_pids({})) > 0", pid(waiter));
+                answers.push(scope.spawn(move || ask(waiter, update)));
+                eventually("the session waits", || match ask(&mut holder, &is_blocked) {
+                    found if found == "t" => Ok(()),
+                    found => Err(found),
+                });
+            }
+            run(&mut holder, "COMMIT");
+            for answer in answers {
+                assert_eq!(answer.join().expect("no panic"), "", "row {held} was held");
+            }
+        });
+    }
+    assert_eq!(ask(&mut holder, "SELECT DISTINCT n FROM t"), "16");
 }

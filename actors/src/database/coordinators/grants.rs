@@ -81,13 +81,15 @@ impl Database {
         };
         let values = read(Some(at)).await?;
         let passing = self.passing(locks, &values, filter.as_ref()).await;
-        let wanted = locks.iter().zip(&passing).filter(|(_, passes)| **passes);
-        let wanted: Vec<KeyLock> = wanted.map(|(lock, _)| lock.clone()).collect();
+
+        // Other requests wait in the order of their partitions too, so two statements on the same rows do not deadlock.
+        let mut order: Vec<usize> = (0..locks.len()).filter(|&position| passing[position]).collect();
+        order.sort_by_key(|&position| self.partition_of(&locks[position].key));
+        let wanted: Vec<KeyLock> = order.iter().map(|&position| locks[position].clone()).collect();
         let reply = self.lock_and_read(request, &wanted, request.when_busy, context).await?;
 
-        let mut outcomes = reply.keys.into_iter();
-        let outcome = |passes: bool| passes.then(|| outcomes.next()).flatten().unwrap_or_default();
-        let keys = passing.into_iter().map(outcome).collect();
+        let mut keys = vec![KeyOutcome::default(); locks.len()];
+        order.into_iter().zip(reply.keys).for_each(|(position, outcome)| keys[position] = outcome);
         Ok(LockReply { keys, seen: Some(SeenRows { at: Some(at), values }), ..reply })
     }
 
