@@ -61,9 +61,17 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let probes = probes.stop();
     let tasks = [
         tokio::spawn(serve_native(listeners.native, backend.clone(), sql.clone(), gateway, node.closing())),
-        tokio::spawn(serve_http(http, backend, sql, http_options, node.closing())),
+        tokio::spawn(serve_http(http, backend, sql.clone(), http_options, node.closing())),
     ];
-    node.set_serving(tasks.into_iter().chain(postgres).chain(grpc).chain([probes]).collect());
+    let protocols: Vec<_> = tasks.into_iter().chain(postgres).chain(grpc).collect();
+    let drained = tokio::spawn(async move {
+        for protocol in protocols {
+            // A listener that panicked has nothing left to drain.
+            let _ = protocol.await;
+        }
+        sql.return_sequence_values().await;
+    });
+    node.set_serving(vec![drained, probes]);
     Ok(node)
 }
 

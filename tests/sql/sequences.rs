@@ -57,3 +57,15 @@ fn a_value_from_before_a_restart_causes_no_gap() {
     assert_eq!(ask(&mut b, "SELECT max(nextval('s')) FROM generate_series(1, 20)"), "20");
     assert_eq!(ask(&mut a, "SELECT nextval('s')"), "21");
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_node_that_stops_returns_its_unused_values() {
+    let (mut cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE SEQUENCE s");
+    assert_eq!(ask(&mut a, &format!("BEGIN; {DRAW}; COMMIT")), "500");
+    drop(a);
+    cluster.nodes[0].sigterm();
+    assert_eq!(cluster.nodes[0].wait_exit(), Some(0));
+    assert_eq!(ask(&mut b, "SELECT nextval('s')"), "501");
+}

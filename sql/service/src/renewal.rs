@@ -21,6 +21,20 @@ const LINGER: Duration = Duration::from_secs(15);
 /// How often idle sequences are looked for.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a node that stops tries to return its unused values.
+const FINAL_RELEASE_MAX: Duration = Duration::from_secs(3);
+
+impl SqlEngine {
+    /// Returns the unused values of all sequences, so that a node that stops leaves no gap. Its sessions should have ended.
+    pub async fn return_sequence_values(&self) {
+        let Some(shared) = shared(self) else { return };
+        let result = timeout(FINAL_RELEASE_MAX, shared.release_all_sequences()).await;
+        if !matches!(result, Ok(Ok(()))) {
+            tracing::debug!(?result, "cannot return the unused values of sequences");
+        }
+    }
+}
+
 /// Runs until it is aborted. It sets no timer while the node has no SQL clients.
 pub(crate) async fn run(engine: SqlEngine) {
     loop {

@@ -140,6 +140,15 @@ impl Shared {
         Box::pin(async move { self.sequences.release_idle(&catalog, &*self.database).await })
     }
 
+    /// Returns the unused values of all sequences.
+    ///
+    /// # Errors
+    /// Those of the database.
+    pub fn release_all_sequences(&self) -> BoxFuture<'_, Result<()>> {
+        let catalog = self.copy().catalog.clone();
+        Box::pin(async move { self.sequences.release_all(&catalog, &*self.database).await })
+    }
+
     /// Reads the latest version of the catalog together with the generations of some sequences.
     async fn check_latest(
         &self,

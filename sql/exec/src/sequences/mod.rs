@@ -2,7 +2,8 @@
 //!
 //! The state of a sequence is a counter in the catalog's keyspace: the distance of the next value from [`Sequence::origin`]. A node takes single
 //! values from it, and blocks of values while the sequence is busy ([`cache`]). So values from different nodes are not in the order of time, and
-//! some are skipped when a node stops. After a pause, a node returns its unused values unless another node has allocated later ones.
+//! some are skipped when a node crashes. After a pause and before it stops, a node returns its unused values unless another node has
+//! allocated later ones.
 //!
 //! `setval` raises the sequence's generation and expires the catalog copies of all nodes. A node uses a block only while its copy of the
 //! generation is valid, like that of the catalog, and renews both together.
@@ -195,6 +196,20 @@ impl Sequences {
         });
         for sequence in idle {
             self.release(sequence, database).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the unused values of all sequences.
+    ///
+    /// # Errors
+    /// Those of the database.
+    pub async fn release_all(&self, catalog: &Catalog, database: &dyn Database) -> Result<()> {
+        let cached: Vec<ObjectId> = self.caches().keys().copied().collect();
+        for id in cached {
+            if let Some(sequence) = catalog.sequence(id) {
+                self.release(sequence, database).await?;
+            }
         }
         Ok(())
     }
