@@ -470,3 +470,24 @@ fn a_restarted_node_does_not_use_old_rights() {
     assert_eq!(status(first, &rita, "GET", &paths[0], ""), 403);
     assert_eq!(status(first, &will, "GET", &paths[0], ""), 200);
 }
+
+#[test]
+#[ignore = "ci"]
+fn renewals_of_the_catalog_do_not_count_against_an_administrator() {
+    let (cluster, ada) = start();
+    let node = &cluster.nodes[0];
+    let (host, port) = node.ports.postgres.rsplit_once(':').expect("an address");
+    let mut config = postgres::Config::new();
+    config.host(host).port(port.parse().expect("a port")).user("ada").password(PASSWORD).dbname("trandb");
+    let mut client = config.connect(postgres::NoTls).expect("connects");
+
+    // Each renewal then reads 31 keys.
+    let each = |sql: &str| (0..30).map(|n| sql.replace('#', &n.to_string())).collect::<String>();
+    client.batch_execute(&each("CREATE SEQUENCE s#;")).expect("creates");
+    client.batch_execute(&format!("BEGIN; {} COMMIT", each("SELECT nextval('s#');"))).expect("draws");
+    let limits = json!({ "limits": { "requests_per_second": 25 } }).to_string();
+    assert_eq!(status(node, &ada, "PUT", "/admin/users/ada", &limits), 204);
+
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    assert_eq!([(); 10].map(|()| status(node, &ada, "GET", "/keys/a", "")), [404; 10]);
+}

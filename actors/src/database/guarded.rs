@@ -9,6 +9,7 @@ use std::sync::Arc;
 use trandb_backend::{KeyLocks, SessionOp, SessionReply};
 use trandb_cluster::access::{Need, Rules, UserId};
 use trandb_cluster::feed::FeedChange;
+use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::KEYSPACE_BYTES_MAX;
 use trandb_cluster::system::DEFAULT_KEYSPACE;
 use trandb_cluster::txn::{LockMode, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
@@ -78,7 +79,8 @@ impl Database {
             .iter()
             .zip(&asked)
             .map(|(op, asked)| {
-                self.allow_op(&rules, user, op).and_then(|()| self.pay(&rules, user, from_ref(asked))).err()
+                let payer = self.payer(user, asked.keyspace, context);
+                self.allow_op(&rules, user, op).and_then(|()| self.pay(&rules, payer, from_ref(asked))).err()
             })
             .collect();
         let allowed = ops.into_iter().zip(&refused).filter(|(_, refused)| refused.is_none());
@@ -95,7 +97,8 @@ impl Database {
                     None => replies.next().unwrap_or_else(missing),
                 };
                 if let Ok(KeyResult::Value(Some(found))) = &reply.result {
-                    self.pay_for_answer(&rules, user, asked.keyspace, found.value.len());
+                    let payer = self.payer(user, asked.keyspace, context);
+                    self.pay_for_answer(&rules, payer, asked.keyspace, found.value.len());
                 }
                 let error = reply.result.as_ref().err();
                 if !self.note_asked(&rules, context, asked, error) && !was_noted {
@@ -122,9 +125,10 @@ impl Database {
         let (user, asked) = (self.user(&rules, context), Asked::of(get));
         self.allow_op(&rules, user, get).ok()?;
         let found = self.get_here(get, context)?;
-        self.pay(&rules, user, from_ref(&asked)).ok()?;
+        let payer = self.payer(user, asked.keyspace, context);
+        self.pay(&rules, payer, from_ref(&asked)).ok()?;
         if let Some(found) = &found {
-            self.pay_for_answer(&rules, user, asked.keyspace, found.value.len());
+            self.pay_for_answer(&rules, payer, asked.keyspace, found.value.len());
         }
         self.note_asked(&rules, context, &asked, None);
         Some(found)
@@ -369,6 +373,13 @@ impl Database {
             }),
         };
         one.map(|one| vec![one])
+    }
+
+    /// The user whose limits an operation on a key counts against. None if SQL renews its catalog, for which it only borrows a user.
+    fn payer(&self, user: Option<UserId>, keyspace: KeyspaceId, context: &RequestContext) -> Option<UserId> {
+        let has_no_client = self.is_sql && context.from.is_some_and(|from| from.is_unspecified());
+        let is_exempt = has_no_client && self.keyspace(Some(SQL_CATALOG)).is_ok_and(|id| id == keyspace);
+        user.filter(|_| !is_exempt)
     }
 
     /// Counts operations that are done together against what their keyspaces and their user may ask for in a second.
