@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Volatility};
 use trandb_sql_catalog::store::Once;
-use trandb_sql_expr::plan::{Expr, Kind, Plan, SubplanKind};
+use trandb_sql_expr::plan::{Expr, Kind, Plan, RowsSource, SubplanKind};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::Statement;
@@ -140,7 +140,7 @@ impl Session {
             is_local |= matches!(node, Plan::System(_));
             uses_data = uses_data
                 || matches!(node, Plan::Scan(_) | Plan::Change(_) | Plan::Traverse(_))
-                || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()))
+                || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
                 || node.parts().0.into_iter().any(calls_routine);
         });
         if is_local || !uses_data {
