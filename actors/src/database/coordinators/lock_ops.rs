@@ -93,9 +93,10 @@ pub(super) async fn lock(
         let (key, Some(found)) = (&wanted.0, found) else { continue };
         let (value, is_kept) = record(core, wanted, &found)?;
         values[position] = value;
-        if is_kept && reuses && asked.len() <= KNOWN_VALUES_MAX {
+        if is_kept {
+            // This also replaces a value that came with a weaker lock.
             core.remember_locked(key, &found, false);
-        } else if !is_kept && grant.is_some() {
+        } else if grant.is_some() {
             unwanted.push((key.clone(), core.lock_of(key)));
         }
     }

@@ -115,6 +115,9 @@ impl Forwarder {
     ) -> Option<Result<Answer>> {
         let identity = Some(self.identity(session)).filter(|identity| identity.len() <= REQUEST_BYTES_MAX)?;
         for _ in 0..ATTEMPTS_MAX {
+            if session.is_cancelled.load(std::sync::atomic::Ordering::Relaxed) {
+                return Some(Err(SqlError::canceled()));
+            }
             let envelope = Envelope {
                 identity: identity.clone(),
                 timeout_micros: until

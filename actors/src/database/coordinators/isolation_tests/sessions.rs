@@ -140,6 +140,15 @@ fn rows_that_are_locked_ahead_keep_both_versions() {
 }
 
 #[test]
+fn a_stronger_lock_replaces_a_value_that_was_locked_ahead() {
+    let mut session = Session::begin(Isolation::Statements);
+    session.run(SessionOp::LockTogether(&[FIRST, SECOND].map(|keys| locks(keys, LockMode::KeyShare))));
+    commit_other(&mut session.memory, &[(0, "new")]);
+    session.run(SessionOp::Lock { locks: locks(FIRST, LockMode::Update), wait: NO_WAIT, verifies: true });
+    assert_eq!(session.lock(FIRST, LockMode::Update), value("new"));
+}
+
+#[test]
 fn a_rollback_and_a_weak_lock_forget_their_values() {
     let mut session = Session::begin(Isolation::Statements);
     session.run(SessionOp::Other(&TxnOp::Sql(SqlOp::Savepoints(1))));
