@@ -64,7 +64,7 @@ fn nodes_in_fragments_show_their_own_row_counts() {
             &["Aggregate 1 -0", "Hash Join 1000 -0", "child 2000 -2000", "kinds 3 -0"],
         ),
         (
-            "SELECT c.id, k.name FROM child c JOIN kinds k ON k.id = c.kind WHERE upper(c.name) = 'C1'",
+            "SELECT c.id, k.name FROM child c JOIN kinds k ON k.id = c.kind WHERE upper(c.name) <> 'C2'",
             &["Hash Join 1000 -0", "child 2000 -2000", "kinds 3 -0"],
         ),
         (
