@@ -4,7 +4,7 @@ use super::predicate::{
     after_prefix, against_value, has_subqueries, is_row_independent, like_prefix, strip_casts,
 };
 use std::sync::Arc;
-use trandb_sql_expr::plan::{Bound, Expr, KeyValues, Kind, Scan, SubplanKind, Test};
+use trandb_sql_expr::plan::{Bound, Expr, KeyValues, Kind, Scan, Subplan, SubplanKind, Test};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
@@ -59,6 +59,16 @@ pub(super) fn is_key(expr: &Expr) -> bool {
     is_row_independent(expr) && !has_subqueries(expr, SUBQUERY_DEPTH_MAX)
 }
 
+/// Whether an expression is a volatile scalar subquery that the executor runs only once, such as one that takes a job from a queue.
+fn is_volatile_key(expr: &Expr) -> bool {
+    let runs_once = |subplan: &Subplan| {
+        !subplan.is_correlated && matches!(&subplan.what, SubplanKind::Scalar(plan) if !plan.reaches(1))
+    };
+    matches!(&strip_casts(expr).kind, Kind::Subplan(subplan) if runs_once(subplan))
+        && expr.is_volatile()
+        && !has_subqueries(expr, SUBQUERY_DEPTH_MAX)
+}
+
 /// The restrictions that follow from a predicate.
 pub fn restrictions<'a>(scan: &Scan, predicate: &'a Expr) -> impl Iterator<Item = Restriction<'a>> + use<'a> {
     let found = restrict(scan, predicate).unwrap_or_default();
@@ -69,6 +79,12 @@ fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(usize, Keys)>> {
     let values = |tested: &Expr, values| Some(vec![(key_column(scan, tested)?, Keys::Values(values))]);
     let boolean = |value| KeyValues::One(Expr::value(Value::Bool(value), Type::Bool));
     match &predicate.kind {
+        Kind::Compare { op: Comparison::Equal, left, right }
+            if let Some((tested, value)) =
+                [(left, right), (right, left)].into_iter().find(|(_, value)| is_volatile_key(value)) =>
+        {
+            values(tested, KeyValues::One((**value).clone()))
+        }
         Kind::Compare { .. } => {
             let (tested, op, value) = against_value(predicate).filter(|(.., value)| is_key(value))?;
             compared(scan, tested, op, value)
