@@ -8,7 +8,7 @@ use crate::cursors::Unfetched;
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::Once;
-use trandb_sql_exec::exec::dml::run;
+use trandb_sql_exec::exec::dml::{lock_single_row, run};
 use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
@@ -261,11 +261,16 @@ impl Session {
 
         let mut exec = self.exec(environment, params);
         let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
-        let (rows, taken) = match (SingleRowQuery::of(&query.plan), receiver) {
+        let locked = match summary.locks_rows && !is_cursor {
+            true => Box::pin(lock_single_row(&query.plan, &mut exec)).await?,
+            false => None,
+        };
+        let (rows, taken) = match (locked, SingleRowQuery::of(&query.plan), receiver) {
             _ if unfetched.is_some() => (Vec::new(), 0),
-            (Some(single), _) => (single.run(&mut exec).await?, 0),
-            (None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
-            (None, Some((receiver, taken))) => {
+            (Some(rows), ..) => (rows, 0),
+            (None, Some(single), _) => (single.run(&mut exec).await?, 0),
+            (None, None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
+            (None, None, Some((receiver, taken))) => {
                 let names = summary.shows_names.then_some(&**environment);
                 (Box::pin(hand_on(&mut exec, query, names, receiver, taken)).await?, *taken)
             }

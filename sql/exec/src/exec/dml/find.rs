@@ -1,19 +1,17 @@
 //! Finds and locks the rows of `UPDATE` and `DELETE`.
 
-use super::lock_ahead::{is_by_primary_key, lock_remote_rows};
+use super::lock_ahead::lock_by_key;
 use super::member::{Member, locate};
 use super::part::Part;
 use super::recheck::{is_touched, lock_newest, recheck_target};
 use super::writer::Locked;
-use crate::exec::{Exec, Outer, key_of, place_of};
+use crate::exec::{Exec, Outer};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::slice::from_ref;
 use std::sync::Arc;
-use std::time::Duration;
-use trandb_sql_catalog::store::{LockAhead, LockMode, LockedAhead};
-use trandb_sql_catalog::stored::{StoredRow, read_row};
-use trandb_sql_expr::plan::{Expr, LockWait, Plan, Scan, TargetKind};
+use trandb_sql_catalog::store::LockMode;
+use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_expr::plan::{Expr, LockWait, Plan, TargetKind};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -54,7 +52,9 @@ impl ToChange {
         if let Plan::Scan(scan) = plan
             && part.change.target == TargetKind::Table
             && part.is_whole_statement
-            && let Some(row) = lock_by_key(scan, mode, part, exec).await?
+            && let Some(row) =
+                lock_by_key(scan, mode, !part.change.exprs().into_iter().any(Expr::needs_database), exec)
+                    .await?
         {
             locked.extend(row.map(|(found, newest)| Candidate {
                 member: part.writer.members.root.clone(),
@@ -130,56 +130,4 @@ async fn candidates(plan: &Plan, part: &mut Part<'_>, exec: &mut Exec<'_>) -> Re
         all.push(Candidate { member, key, found, alternatives: Vec::new(), newest: None });
     }
     Ok(all)
-}
-
-/// Locks the rows that a statement names by their primary keys.
-///
-/// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns the result of its scan, with
-/// the stored row. Otherwise the statement still has to run its plan.
-async fn lock_by_key(
-    scan: &Scan,
-    mode: LockMode,
-    part: &Part<'_>,
-    exec: &mut Exec<'_>,
-) -> Result<Option<Option<(Row, StoredRow)>>> {
-    let began = exec.measuring_time();
-    let tries_latest = !exec.store.has_single_snapshot()
-        && scan.reads_one_key()
-        && !part.change.exprs().into_iter().any(Expr::needs_database);
-    let (key, locked) = if tries_latest && scan.tests_only_key() {
-        let Some(key) = key_of(scan, &Outer::default(), exec).await? else { return Ok(None) };
-        exec.check()?;
-        let (keyspace, keys) = (&scan.table.rows.keyspace, from_ref(&key));
-        let ahead = LockAhead::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
-        let locked = exec.store.lock_ahead(ahead).await?;
-        (Some(key), locked)
-    } else if exec.database.is_distributed() && is_by_primary_key(scan) {
-        let how = (mode, LockWait::Wait);
-        let (mut keys, locked) =
-            Box::pin(lock_remote_rows(scan, how, tries_latest, &Outer::default(), exec)).await?;
-        (keys.pop(), locked)
-    } else {
-        return Ok(None);
-    };
-    let (Some(key), LockedAhead::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
-
-    let (mut result, exists) = (None, value.is_some());
-    if let Some(value) = value {
-        let row = read_row(&scan.table, key, value)?;
-        let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
-        result = exec.is_met(scan.filter.as_ref(), &found).await?.then_some((found, row));
-    }
-    if result.is_some() && !is_locked {
-        // The leader could not evaluate the filter.
-        return Ok(None);
-    }
-    if let Some((began, ended)) = began.zip(exec.measuring_time()) {
-        exec.note(place_of(scan), |node| {
-            node.runs += 1;
-            node.rows += u64::from(result.is_some());
-            node.left_out += u64::from(exists && result.is_none());
-            node.time += ended - began;
-        });
-    }
-    Ok(Some(result))
 }

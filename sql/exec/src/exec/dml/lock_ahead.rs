@@ -4,12 +4,15 @@
 
 use crate::exec::keys::{Keys, keys_of};
 use crate::exec::pushdown::row_filter;
-use crate::exec::{Exec, Outer, table_access};
+use crate::exec::{Exec, Outer, key_of, place_of, table_access};
 use bytes::Bytes;
+use std::slice::from_ref;
 use std::time::Duration;
 use trandb_sql_catalog::store::{LockAhead, LockMode, LockedAhead};
+use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Row;
 
 /// Whether a scan reads rows by their whole primary keys, and needs nothing else to find and to filter them.
 pub(super) fn is_by_primary_key(scan: &Scan) -> bool {
@@ -51,4 +54,54 @@ pub(super) async fn lock_remote_rows(
     let ahead = LockAhead::Rows { keyspace, keys: &keys, mode, filter: filter.as_ref(), wait, tries_latest };
     let locked = exec.store.lock_ahead(ahead).await?;
     Ok((keys, locked))
+}
+
+/// Locks the rows that a statement names by their primary keys.
+///
+/// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns the result of its scan, with
+/// the stored row. Otherwise the statement still has to run its plan.
+pub(super) async fn lock_by_key(
+    scan: &Scan,
+    mode: LockMode,
+    is_only_read: bool,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Option<(Row, StoredRow)>>> {
+    let began = exec.measuring_time();
+    let tries_latest = !exec.store.has_single_snapshot() && scan.reads_one_key() && is_only_read;
+    let (key, locked) = if tries_latest && scan.tests_only_key() {
+        let Some(key) = key_of(scan, &Outer::default(), exec).await? else { return Ok(None) };
+        exec.check()?;
+        let (keyspace, keys) = (&scan.table.rows.keyspace, from_ref(&key));
+        let ahead = LockAhead::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
+        let locked = exec.store.lock_ahead(ahead).await?;
+        (Some(key), locked)
+    } else if exec.database.is_distributed() && is_by_primary_key(scan) {
+        let how = (mode, LockWait::Wait);
+        let (mut keys, locked) =
+            Box::pin(lock_remote_rows(scan, how, tries_latest, &Outer::default(), exec)).await?;
+        (keys.pop(), locked)
+    } else {
+        return Ok(None);
+    };
+    let (Some(key), LockedAhead::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
+
+    let (mut result, exists) = (None, value.is_some());
+    if let Some(value) = value {
+        let row = read_row(&scan.table, key, value)?;
+        let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
+        result = exec.is_met(scan.filter.as_ref(), &found).await?.then_some((found, row));
+    }
+    if result.is_some() && !is_locked {
+        // The leader could not evaluate the filter.
+        return Ok(None);
+    }
+    if let Some((began, ended)) = began.zip(exec.measuring_time()) {
+        exec.note(place_of(scan), |node| {
+            node.runs += 1;
+            node.rows += u64::from(result.is_some());
+            node.left_out += u64::from(exists && result.is_none());
+            node.time += ended - began;
+        });
+    }
+    Ok(Some(result))
 }
