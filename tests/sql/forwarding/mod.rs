@@ -16,7 +16,7 @@ fn start(environment: Vec<(&'static str, String)>) -> Cluster {
 
 /// The position of the partition's leader among the nodes.
 fn leader(cluster: &Cluster) -> usize {
-    let leads = |node: &Node| node.metric("trandb_raft_is_leader", &["partition=\"p1\""]) > 0.0;
+    let leads = |node: &Node| node.metric("trandb_raft_is_leader", &["partition=\"1\""]) > 0.0;
     eventually("a leader", || cluster.nodes.iter().position(leads).ok_or("none"))
 }
 
