@@ -29,7 +29,7 @@ fn round_trips_follow_the_distance_to_the_leaders() {
     // Leaders may move, and a node may have to renew its catalog first.
     for (node, client) in clients.iter_mut().enumerate() {
         eventually("the round trips of a read and a write", || {
-            let (data, oracle) = leader(&cluster, "p1").zip(leader(&cluster, "p0")).ok_or("no leader")?;
+            let (data, oracle) = leader(&cluster, "1").zip(leader(&cluster, "0")).ok_or("no leader")?;
             let read = explained(client, "SELECT n FROM t WHERE id = 1");
             let write = explained(client, "UPDATE t SET n = n + 1 WHERE id = 1");
             assert!(read["Commit Time"].is_null() && write["Commit Time"].is_number(), "{read} {write}");

@@ -119,7 +119,7 @@ fn statements_on_the_same_rows_wait_in_the_same_order_on_all_nodes() {
     run(&mut holder, "INSERT INTO t SELECT n, 0 FROM generate_series(1, 8) n");
     cli(&cluster, "setting set placement.mode colocate");
     let leads_all = |node: &Node| {
-        (1..=4).all(|id| node.metric("trandb_raft_is_leader", &[&format!("partition=\"p{id}\"")]) > 0.0)
+        (1..=4).all(|id| node.metric("trandb_raft_is_leader", &[&format!("partition=\"{id}\"")]) > 0.0)
     };
     let leader = eventually("one node leads", || cluster.nodes.iter().position(leads_all).ok_or("none"));
 

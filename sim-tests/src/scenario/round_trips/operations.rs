@@ -14,15 +14,15 @@ pub(super) const SCHEMA: [&str; 5] = [
          good int REFERENCES goods, code text UNIQUE, token text UNIQUE);
      CREATE TABLE lines (shop int, sale int, line int, price int, PRIMARY KEY (shop, sale, line));
      CREATE TABLE visits (page int PRIMARY KEY, n int);
-     CREATE TABLE tasks (id int PRIMARY KEY, state text);
-     CREATE INDEX ON tasks (state, id);
+     CREATE TABLE tasks (id int PRIMARY KEY, state text, due int);
+     CREATE INDEX ON tasks (state, due);
      CREATE TABLE journal (member int, shop int, made timestamptz);
      CREATE TABLE prices (id int PRIMARY KEY, price int, changes int);
      CREATE TABLE files (id int PRIMARY KEY, owner text, size int)",
     "INSERT INTO members SELECT n, 'handle' || n, '', 0 FROM generate_series(1, 400) n;
      INSERT INTO shops SELECT n, 0 FROM generate_series(1, 200) n;
      INSERT INTO goods SELECT n, n % 9 + 1, n, 100000 FROM generate_series(1, 400) n;
-     INSERT INTO tasks SELECT n, 'ready' FROM generate_series(1, 600) n;
+     INSERT INTO tasks SELECT n, 'ready', n FROM generate_series(1, 600) n;
      INSERT INTO prices SELECT n, 0, 0 FROM generate_series(1, 200) n;
      INSERT INTO files SELECT n, 'clerk', 0 FROM generate_series(1, 200) n",
     "ALTER TABLE files ENABLE ROW LEVEL SECURITY;
@@ -130,6 +130,12 @@ const ONE_KEY: f64 = 0.7;
 /// Requests to several leaders at once.
 const SEVERAL_KEYS: f64 = 1.0;
 
+/// A filtered lock is one request, or one for a timestamp if this node leads the row.
+const FILTERED_KEY: f64 = 1.0;
+
+/// The locked rows of [`LOCK_TASKS`] are tried in order, with one request for each change of leader.
+const PAST_LOCKS: f64 = 8.0;
+
 /// A timestamp, and then requests to several leaders at once.
 const SNAPSHOT: f64 = 2.0;
 
@@ -139,13 +145,13 @@ const INSERT_WITH_KEYS: &str = "INSERT INTO receipts VALUES ({n}, {k}, 1{k}, 2{k
 const UPSERT: &str = "INSERT INTO visits VALUES ({k}, 1) ON CONFLICT (page) DO UPDATE SET n = visits.n + 1";
 const INCREMENT: &str = "UPDATE members SET notes = notes + 1 WHERE id = {k}";
 const NEXT_TASK: &str =
-    "SELECT id FROM tasks WHERE state = 'ready' ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
+    "SELECT id FROM tasks WHERE state = 'ready' ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED";
 const DEQUEUE: &str = "UPDATE tasks SET state = 'taken' WHERE id = \
-    (SELECT id FROM tasks WHERE state = 'ready' ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id";
+    (SELECT id FROM tasks WHERE state = 'ready' ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id";
 
 /// More rows than any budget has round trips.
 const LOCK_TASKS: Option<&str> =
-    Some("SELECT id FROM tasks WHERE state = 'ready' ORDER BY id LIMIT 12 FOR UPDATE");
+    Some("SELECT id FROM tasks WHERE state = 'ready' ORDER BY due LIMIT 12 FOR UPDATE");
 
 const ORM: &[&str] = &["BEGIN", READ, INSERT, INCREMENT, "COMMIT"];
 const TRANSFER: &[&str] = &[
@@ -162,7 +168,8 @@ const JOIN: &str = "SELECT price, sales FROM goods JOIN shops ON shops.id = shop
 pub(super) const OPERATIONS: &[Operation] = &[
     write("kv-put", Work::Put, 2.7),
     read("kv-get", Work::Get, ONE_KEY),
-    Operation { traffic: Some((28, 3)), ..operation("kv-batch", Work::Batch, (2, 3), 4.4) },
+    // The client library gives each batch an ID. Such a batch is not forwarded, so both phases of its commit start at the client's node.
+    Operation { traffic: Some((28, 3)), ..operation("kv-batch", Work::Batch, (2, 4), 4.4) },
     // Autocommit statements.
     read("point-read", Work::Sql(&[READ]), ONE_KEY),
     Operation { follows_pause: true, ..read("read-after-pause", Work::Sql(&[READ]), ONE_KEY) },
@@ -174,7 +181,10 @@ pub(super) const OPERATIONS: &[Operation] = &[
     Operation { uses_sequence: true, ..write("insert", Work::Sql(&[INSERT]), 5.7) },
     write("insert-many-keys", Work::Sql(&[INSERT_WITH_KEYS]), 5.7),
     write("dequeue", Work::Sql(&[DEQUEUE]), 7.7),
-    Operation { beside: LOCK_TASKS, ..operation("dequeue-past-locks", Work::Sql(&[DEQUEUE]), (1, 2), 7.7) },
+    Operation {
+        beside: LOCK_TASKS,
+        ..operation("dequeue-past-locks", Work::Sql(&[DEQUEUE]), (1, 2), 7.7 + PAST_LOCKS)
+    },
     write("payment", Work::Sql(&["SELECT pay({k}, 'handle{k}')"]), 8.0),
     write("new-order", Work::Sql(&["SELECT sell({k})"]), 26.0),
     operation("hot-row", Work::Contended(&[INCREMENT]), (1, 1), 2.7),
@@ -191,12 +201,16 @@ pub(super) const OPERATIONS: &[Operation] = &[
     simple("block-select", READ, ONE_KEY),
     simple("block-for-update", "SELECT * FROM members WHERE id = {k} FOR UPDATE", ONE_KEY),
     simple("block-update", INCREMENT, ONE_KEY),
-    simple("block-update-filter", "UPDATE goods SET stock = stock - 1 WHERE id = {k} AND stock > 0", ONE_KEY),
+    simple(
+        "block-update-filter",
+        "UPDATE goods SET stock = stock - 1 WHERE id = {k} AND stock > 0",
+        FILTERED_KEY,
+    ),
     operation(
         "block-update-policy",
         Work::InBlock("BEGIN; SET LOCAL ROLE clerk", "UPDATE files SET size = {n} WHERE id = {k}"),
         (0, 1),
-        ONE_KEY,
+        FILTERED_KEY,
     ),
     simple("block-delete", "DELETE FROM files WHERE id = {k}", ONE_KEY),
     Operation {
@@ -205,7 +219,11 @@ pub(super) const OPERATIONS: &[Operation] = &[
     },
     Operation {
         rows: 3,
-        ..simple("block-update-in", "UPDATE goods SET stock = 9 WHERE id IN ({k}, 1{k}, 2{k})", SNAPSHOT)
+        ..simple(
+            "block-update-in",
+            "UPDATE goods SET stock = 9 WHERE id IN ({k}, 1{k}, 2{k})",
+            SNAPSHOT + SEVERAL_KEYS,
+        )
     },
     Operation {
         rows: 5,
@@ -217,6 +235,6 @@ pub(super) const OPERATIONS: &[Operation] = &[
     // The index, its rows, and their locks.
     Operation {
         beside: LOCK_TASKS,
-        ..operation("block-skip-locked", Work::InBlock("BEGIN", NEXT_TASK), (0, 3), 3.7)
+        ..operation("block-skip-locked", Work::InBlock("BEGIN", NEXT_TASK), (0, 3), 3.7 + PAST_LOCKS)
     },
 ];
