@@ -48,7 +48,8 @@ enum Failure {
 }
 
 fn plan(seed: u64) -> Plan {
-    Plan { partitions: 1, clients: 1, workloads: places(&["register"]), ..Plan::calm(seed, NODES) }
+    // Nodes listen for SQL only with an SQL workload.
+    Plan { partitions: 1, clients: 1, workloads: places(&["rows"]), ..Plan::calm(seed, NODES) }
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
