@@ -3,7 +3,6 @@
 //! It runs on the node that leads the keys, where each of these steps is local. On any other node it is still correct, and takes a round
 //! trip for each step. It records nothing about the transaction: that is for the coordinator's node (`locks.rs`).
 
-use super::trace::phase;
 use crate::database::{Database, RequestContext, restore_value};
 use crate::mailboxes::{LockAnswer, LockAsk};
 use bytes::Bytes;
@@ -231,10 +230,9 @@ impl Database {
         let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
         let ask =
             LockAsk::Lock { key: key.clone(), mode: *mode, within_ms: within.as_millis() as u64, keep_ms };
-        let (_span, context) = phase("txn lock wait", self.node(), Some(txn), context);
         let answer = tokio::select! {
             biased;
-            answer = self.lock_call(partition, txn, &ask, &context) => answer?,
+            answer = self.lock_call(partition, txn, &ask, context) => answer?,
             () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => return Ok(None),
         };
         match answer {

@@ -1,6 +1,7 @@
 //! Locks from the coordinator's side: requested from the nodes that lead their keys, kept alive every second, released at the end.
 
 use super::grants::{MARGIN, no_map};
+use super::trace::phase;
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
@@ -92,9 +93,10 @@ impl Database {
         request: LockRequest,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
+        let (_span, context) = phase("txn lock wait", self.node(), Some(request.txn), context);
         match self.lock_here(&request) {
             Some(reply) => Ok(reply),
-            None => Box::pin(self.lock_at_leaders(request, context)).await,
+            None => Box::pin(self.lock_at_leaders(request, &context)).await,
         }
     }
 
