@@ -121,14 +121,20 @@ fn deadlocks_are_found_among_all_kinds_of_locks() {
         [&mut a, &mut b].into_iter().for_each(|client| run(client, "ROLLBACK"));
     }
 
-    // Two upgrades. The later holder is the victim, and the server does not retry its statement.
+    // Two upgrades. The server does not retry the victim's statement.
     run(&mut a, "SELECT pg_advisory_lock_shared(1)");
     run(&mut b, "SELECT pg_advisory_lock_shared(1)");
     let (a_pid, b_pid) = (pid(&mut a), pid(&mut b));
+    let upgrade = |client: &mut Client| {
+        let answer = ask(client, "SELECT 'granted' FROM (SELECT pg_advisory_lock(1)) locked");
+        assert_eq!(ask(client, "SELECT pg_advisory_unlock_shared(1)"), "t");
+        answer
+    };
     std::thread::scope(|scope| {
-        scope.spawn(|| run(&mut a, "SELECT pg_advisory_lock(1)"));
+        let first = scope.spawn(|| upgrade(&mut a));
         wait_for_blockers(&mut b, &a_pid, &[&b_pid]);
-        assert_eq!(ask(&mut b, "SELECT pg_advisory_lock(1)"), "40P01");
-        assert_eq!(ask(&mut b, "SELECT pg_advisory_unlock_shared(1)"), "t");
+        let mut answers = [upgrade(&mut b), first.join().expect("no panic")];
+        answers.sort();
+        assert_eq!(answers, ["40P01", "granted"]);
     });
 }

@@ -79,6 +79,11 @@ pub(crate) fn ask_blocked(
     })
 }
 
+/// Makes the next transaction younger than the open ones. On different nodes, their ages are only exact to a second.
+fn let_transactions_age() {
+    std::thread::sleep(std::time::Duration::from_millis(1100));
+}
+
 #[test]
 #[ignore = "ci"]
 fn a_limit_locks_only_the_rows_that_it_answers() {
@@ -116,6 +121,7 @@ fn a_wait_ends_with_a_timeout_a_cancellation_or_a_deadlock() {
         let cancel = || token.cancel_query(NoTls).expect("is sent");
         assert_eq!(ask_waiting(&cluster, &mut b, waits, cancel), "57014", "{waits}");
     }
+    let_transactions_age();
     run(&mut b, "BEGIN; UPDATE t SET n = 0 WHERE id = 2");
     let close_cycle = || run(&mut a, "UPDATE t SET n = 0 WHERE id = 2");
     assert_eq!(ask_waiting(&cluster, &mut b, "UPDATE t SET n = 5 WHERE id = 1", close_cycle), "40P01");
@@ -260,6 +266,7 @@ fn a_delete_conflicts_only_with_its_own_children() {
 fn a_savepoint_releases_locks_and_survives_a_deadlock() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; SELECT FROM t WHERE id = 1 FOR SHARE");
+    let_transactions_age();
     run(&mut b, "BEGIN; UPDATE t SET n = 22 WHERE id = 2; SAVEPOINT one");
     run(&mut b, "INSERT INTO t VALUES (4, 0); SELECT FROM t WHERE id = 1 FOR SHARE");
     let other = || run(&mut a, "UPDATE t SET n = 11 WHERE id = 1; INSERT INTO t VALUES (4, 44); COMMIT");
