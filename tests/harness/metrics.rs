@@ -13,7 +13,12 @@ impl Node {
 
     /// The samples of that name: what is said of each, in braces, and its value.
     pub(crate) fn samples(&self, name: &str) -> Vec<(String, f64)> {
-        let text = self.http("GET", "/metrics", &[], b"").text();
+        self.samples_with(&[], name)
+    }
+
+    /// The same, with these headers in the request.
+    pub(crate) fn samples_with(&self, headers: &[(&str, &str)], name: &str) -> Vec<(String, f64)> {
+        let text = self.http("GET", "/metrics", headers, b"").text();
         let sample = |line: &str| {
             let rest = line.strip_prefix(name).filter(|rest| rest.starts_with(['{', ' ']))?;
             let (labels, value) = rest.rsplit_once(' ').expect("a sample has a value");

@@ -9,7 +9,7 @@ use std::time::Duration;
 /// A node under memory pressure reads its meter and evicts at least once in this time.
 const EVICTION: Duration = Duration::from_millis(220);
 
-const PASSWORD: &str = "a password for tests";
+pub(crate) const PASSWORD: &str = "a password for tests";
 
 /// A cluster whose nodes evict every key that a checkpoint has written.
 pub(crate) fn evicting_cluster(nodes: usize) -> Cluster {

@@ -5,6 +5,9 @@ mod session;
 
 use crate::harness::{Cluster, Node, eventually};
 use crate::sql::row_locks::{ask, run};
+use crate::sql::states::PASSWORD;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use postgres::Client;
 
 /// Three nodes with one partition.
@@ -14,14 +17,28 @@ fn start(environment: Vec<(&'static str, String)>) -> Cluster {
     cluster
 }
 
+/// The sum of a metric's samples with these labels. A cluster that has users shows them to its superuser.
+fn metric(node: &Node, name: &str, labels: &[&str]) -> f64 {
+    let mut samples = node.samples(name);
+    if samples.is_empty() {
+        let basic = format!("Basic {}", STANDARD.encode(format!("ada:{PASSWORD}")));
+        samples = node.samples_with(&[("Authorization", &basic)], name);
+    }
+    samples
+        .iter()
+        .filter(|(all, _)| labels.iter().all(|label| all.contains(label)))
+        .map(|(_, value)| value)
+        .sum()
+}
+
 /// The position of the partition's leader among the nodes.
 fn leader(cluster: &Cluster) -> usize {
-    let leads = |node: &Node| node.metric("trandb_raft_is_leader", &["partition=\"1\""]) > 0.0;
+    let leads = |node: &Node| metric(node, "trandb_raft_is_leader", &["partition=\"1\""]) > 0.0;
     eventually("a leader", || cluster.nodes.iter().position(leads).ok_or("none"))
 }
 
 fn forwarded(node: &Node, kind: &str) -> f64 {
-    node.metric("trandb_txn_forwarded_total", &[&format!("kind=\"{kind}\""), "outcome=\"answered\""])
+    metric(node, "trandb_txn_forwarded_total", &[&format!("kind=\"{kind}\""), "outcome=\"answered\""])
 }
 
 /// Opens a session on a node that forwards its statements. The database must have the table `probe`.

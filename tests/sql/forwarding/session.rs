@@ -172,8 +172,12 @@ fn a_forwarded_statement_can_be_found_and_stopped() {
         run(&mut client, &format!("RESET {setting}"));
     }
 
+    // A wait is listed after its first interval.
     let inspect = format!(
-        "SELECT count(*) FROM pg_stat_activity WHERE pid = {own}; SELECT locktype FROM pg_locks WHERE pid = {own} AND NOT granted;
+        "DO $$ BEGIN FOR i IN 1..600 LOOP
+             EXIT WHEN EXISTS (SELECT FROM pg_locks WHERE pid = {own} AND NOT granted); PERFORM pg_sleep(0.05);
+         END LOOP; END $$;
+         SELECT count(*) FROM pg_stat_activity WHERE pid = {own}; SELECT locktype FROM pg_locks WHERE pid = {own} AND NOT granted;
          SELECT pg_cancel_backend({own})"
     );
     while_forwarded(node, || {
