@@ -108,7 +108,8 @@ fn restores_to_random_moments_equal_the_source_under_transfers_schema_changes_an
             });
         }
     });
-    cli(&source, &format!("backup create {destination}"));
+    // A scheduled backup may finish first.
+    eventually("a last backup", || super::try_cli(&source.addrs(), &format!("backup create {destination}")));
     assert!(cli(&source, &format!("backup verify {destination}")).contains("are intact"));
     let fulls =
         listed(&source, &format!("backup list {destination}")).into_iter().filter(|it| it["kind"] == "full");

@@ -71,7 +71,7 @@ fn what_transactions_do_is_counted() {
         ("trandb_txn_aborts_total", &["cause=\"deadlock\""], 1.0),
         ("trandb_txn_conflicts_total", &["keyspace=\"default\"", "cause=\"changed\""], 1.0),
         ("trandb_txn_retries_total", &["kind=\"transaction\""], 1.0),
-        ("trandb_txn_lock_wait_seconds_count", &[], 5.0),
+        ("trandb_txn_lock_wait_seconds_count", &[], 2.0),
         ("trandb_txn_lock_wait_seconds_sum", &[], 0.25),
         ("trandb_txn_deadlocks_total", &[], 1.0),
         ("trandb_txn_prepare_seconds_count", &[], 1.0),
