@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, Placement, eventually};
 use crate::sql::statements::connect;
 use postgres::{Client, NoTls, SimpleQueryMessage};
+use std::net::TcpStream;
 
 /// Three nodes with a table of three rows, and two sessions.
 pub(crate) fn start() -> (Cluster, Client, Client) {
@@ -39,7 +40,9 @@ pub(crate) fn ask_waiting(
     statements: &str,
     meanwhile: impl FnOnce(),
 ) -> String {
-    let waits = || cluster.nodes[1].metric("trandb_txn_lock_wait_seconds_count", &[]);
+    // A forwarded statement waits on another node.
+    let running = || cluster.nodes.iter().filter(|node| TcpStream::connect(&node.ports.http).is_ok());
+    let waits = || running().map(|node| node.metric("trandb_txn_lock_wait_seconds_count", &[])).sum::<f64>();
     // The first one may be for a lock whose release was on its way.
     let enough = waits() + 2.0;
     std::thread::scope(|scope| {

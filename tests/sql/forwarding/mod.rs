@@ -10,10 +10,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use postgres::Client;
 
-/// Three nodes with one partition.
+/// Three nodes with one partition, whose leader has reached its final node.
 fn start(environment: Vec<(&'static str, String)>) -> Cluster {
     let cluster = Cluster::start_with(3, &["--partitions", "1"], environment);
     cluster.wait_voters(3);
+    cluster.wait_spread();
     cluster
 }
 
