@@ -214,7 +214,8 @@ def main():
     pairs = [chance.sample(connected, 2) for _ in range(3 if options.mode == "quick" else 30)]
     print(f"{len(graph)} vertices, {graph.number_of_edges()} edges")
 
-    with Cluster(options.node) as cluster, Postgres() as server, server.connect() as postgres:
+    # Traversals cross nodes only if the tables are spread.
+    with Cluster(options.node, flags=["--partitions", "3"]) as cluster, Postgres() as server, server.connect() as postgres:
         dbs = [cluster.enter_context(cluster.connect(node)) for node in range(3)]
         load(dbs[0], graph, GRAPH)
         load(postgres, graph, "CREATE INDEX ON pointer (target, source)")
