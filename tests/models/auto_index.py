@@ -198,10 +198,11 @@ def regression_is_reverted(program):
 
 
 def quick(program):
-    shared = [clients_do_not_notice, schema_changes_overtake_a_build, removal_fails_no_serializable_writer]
-    shared += [recommends_from_all_nodes, writes_build_nothing]
+    shared = [clients_do_not_notice, schema_changes_overtake_a_build, removal_fails_no_serializable_writer, writes_build_nothing]
     separate = [regression_is_reverted, entries_do_not_use_up_the_size_limit]
     with Cluster(program) as cluster, ThreadPoolExecutor(len(shared + separate)) as pool:
+        # It counts executions, and a concurrent schema change makes statements run again.
+        recommends_from_all_nodes(cluster)
         for check in [pool.submit(check, cluster if check in shared else program) for check in shared + separate]:
             check.result()
 
