@@ -113,7 +113,18 @@ impl PartitionState {
         value: Option<Bytes>,
         ends: Option<Timestamp>,
     ) {
-        let place = self.keys.find(key.as_bytes());
+        self.install_found(self.keys.find(key.as_bytes()), key, timestamp, value, ends);
+    }
+
+    /// The same where the key is or belongs.
+    pub(super) fn install_found(
+        &mut self,
+        place: Result<Place, Place>,
+        key: EncodedKey,
+        timestamp: Timestamp,
+        value: Option<Bytes>,
+        ends: Option<Timestamp>,
+    ) {
         let lives = place.is_ok_and(|place| self.keys.at(place).newest().lives_at(timestamp));
         if value.is_some() || lives {
             let ends = ends.filter(|_| value.is_some());

@@ -14,8 +14,7 @@
 //!
 //! Each leaf records how much of its range is in memory ([`coverage`]).
 //!
-//! **Caveat:** a new leaf moves all leaves behind it, which have 96 bytes each. With ten million keys in one partition this
-//! costs some eight microseconds per new key.
+//! **Caveat:** a new leaf moves 24 bytes for each leaf behind it, so inserts become slower as a partition grows.
 
 mod coverage;
 
@@ -53,7 +52,8 @@ fn tag(key: &[u8]) -> u8 {
 #[derive(Debug)]
 pub(super) struct Keys {
     /// The first is from the empty key.
-    leaves: Vec<Leaf>,
+    #[allow(clippy::vec_box, reason = "a split moves all later elements")]
+    leaves: Vec<Box<Leaf>>,
     heads: Heads,
     /// Leaves that are not complete.
     partial: usize,
@@ -65,7 +65,12 @@ impl Default for Keys {
     fn default() -> Self {
         let (coverage, used) = (Coverage::ALL, Used::default());
         let first = Leaf { from: Box::default(), tags: Vec::new(), chains: Vec::new(), coverage, used };
-        Self { leaves: vec![first], heads: Heads::default(), partial: 0, floor_max: Timestamp::ZERO }
+        Self {
+            leaves: vec![Box::new(first)],
+            heads: Heads::default(),
+            partial: 0,
+            floor_max: Timestamp::ZERO,
+        }
     }
 }
 
@@ -79,16 +84,24 @@ pub(super) struct Place {
 impl Keys {
     /// The key's place, or as an error the one where it belongs.
     pub(super) fn find(&self, key: &[u8]) -> Result<Place, Place> {
+        self.look_up(key).map_err(|leaf| {
+            let chains = &self.leaves[leaf].chains;
+            // Each step of a search misses the processor's cache, and many new keys are ascending.
+            let nth = match chains.last().is_none_or(|last| last.key() < key) {
+                true => chains.len(),
+                false => chains.partition_point(|chain| chain.key() < key),
+            };
+            Place { leaf, nth }
+        })
+    }
+
+    /// The key's place, or as an error the number of the leaf where it belongs.
+    fn look_up(&self, key: &[u8]) -> Result<Place, usize> {
         let candidates = self.heads.candidates(key);
         let leaf = candidates.start + self.leaves[candidates].partition_point(|leaf| *leaf.from <= *key) - 1;
-        let Leaf { tags, chains, .. } = &self.leaves[leaf];
-        if let Some(nth) = memchr_iter(tag(key), tags).find(|&nth| chains[nth].key() == key) {
-            return Ok(Place { leaf, nth });
-        }
-        match chains.binary_search_by(|chain| chain.key().cmp(key)) {
-            Ok(nth) => Ok(Place { leaf, nth }),
-            Err(nth) => Err(Place { leaf, nth }),
-        }
+        let Leaf { tags, chains, .. } = &*self.leaves[leaf];
+        let nth = memchr_iter(tag(key), tags).find(|&nth| chains[nth].key() == key);
+        nth.map(|nth| Place { leaf, nth }).ok_or(leaf)
     }
 
     pub(super) fn at(&self, place: Place) -> &Chain {
@@ -100,11 +113,11 @@ impl Keys {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&Chain> {
-        self.find(key).ok().map(|place| self.at(place))
+        self.look_up(key).ok().map(|place| self.at(place))
     }
 
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut Chain> {
-        self.find(key).ok().map(|place| self.at_mut(place))
+        self.look_up(key).ok().map(|place| self.at_mut(place))
     }
 
     /// Adds a key that is not there, where [`Self::find`] said that it belongs.
@@ -116,7 +129,7 @@ impl Keys {
                 (leaf, nth) = (leaf + 1, nth - LEAF_MAX / 2);
             }
         }
-        let Leaf { tags, chains, .. } = &mut self.leaves[leaf];
+        let Leaf { tags, chains, .. } = &mut *self.leaves[leaf];
         if chains.len() == chains.capacity() {
             chains.reserve_exact(LEAF_GROWTH);
             tags.reserve_exact(LEAF_GROWTH);
@@ -133,12 +146,12 @@ impl Keys {
         lower.chains.shrink_to_fit();
         let (coverage, used) = (lower.coverage, lower.used.clone());
         self.partial += usize::from(!coverage.is_complete);
-        self.leaves.insert(leaf + 1, Leaf { from, tags, chains, coverage, used });
+        self.leaves.insert(leaf + 1, Box::new(Leaf { from, tags, chains, coverage, used }));
         self.heads.insert(leaf + 1, |leaf| &*self.leaves[leaf].from);
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Chain> {
-        let Place { leaf, nth } = self.find(key).ok()?;
+        let Place { leaf, nth } = self.look_up(key).ok()?;
         self.leaves[leaf].tags.remove(nth);
         let removed = self.leaves[leaf].chains.remove(nth);
         self.join_small(leaf);
@@ -154,7 +167,7 @@ impl Keys {
         {
             return;
         }
-        let second = self.leaves.remove(leaf + 1);
+        let second = *self.leaves.remove(leaf + 1);
         self.heads.remove(leaf + 1);
         self.partial -= usize::from(!second.coverage.is_complete);
         let first = &mut self.leaves[leaf];
@@ -247,11 +260,11 @@ mod tests {
                 let is_right = |leaf: &Leaf| {
                     leaf.chains.len() <= LEAF_MAX && leaf.chains.iter().map(|chain| tag(chain.key())).eq(leaf.tags.iter().copied())
                 };
-                prop_assert!(keys.leaves.iter().all(is_right));
+                prop_assert!(keys.leaves.iter().all(|leaf| is_right(leaf)));
             }
             prop_assert!(keys.iter().map(Chain::to_key).eq(twin.iter().cloned()));
             let pairs = keys.leaves.windows(2);
-            let joined = |pair: &[Leaf]| pair[0].chains.len() + pair[1].chains.len() >= LEAF_MAX / 2;
+            let joined = |pair: &[Box<Leaf>]| pair[0].chains.len() + pair[1].chains.len() >= LEAF_MAX / 2;
             prop_assert!(pairs.into_iter().all(joined), "{} leaves for {} keys", keys.leaves.len(), twin.len());
             for (kinds, start, end) in ranges {
                 let (start, end) = (key(start), key(end));

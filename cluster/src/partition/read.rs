@@ -45,7 +45,7 @@ impl PartitionState {
     }
 
     fn visible(&self, key: &EncodedKey, at: Timestamp) -> Result<Option<VersionView<'_>>, NotInMemory> {
-        match self.keys.find(key.as_bytes()) {
+        match self.keys.find_resident(key.as_bytes()) {
             Ok(place) => {
                 self.keys.touch(place);
                 match self.keys.at(place).visible(at) {
@@ -53,7 +53,7 @@ impl PartitionState {
                     version => Ok(version),
                 }
             }
-            Err(place) if self.keys.coverage(place).answers(at) => Ok(None),
+            Err(coverage) if coverage.answers(at) => Ok(None),
             Err(_) => Err(NotInMemory),
         }
     }

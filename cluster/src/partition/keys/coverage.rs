@@ -94,9 +94,14 @@ impl Keys {
         self.leaves[place.leaf].coverage
     }
 
+    /// The place of a key that is in memory, or as an error the coverage of the leaf where it belongs.
+    pub(in crate::partition) fn find_resident(&self, key: &[u8]) -> Result<Place, Coverage> {
+        self.look_up(key).map_err(|leaf| self.leaves[leaf].coverage)
+    }
+
     /// Marks a key as recently used.
     pub(in crate::partition) fn touch(&self, Place { leaf, nth }: Place) {
-        let Leaf { tags, used, .. } = &self.leaves[leaf];
+        let Leaf { tags, used, .. } = &*self.leaves[leaf];
         let (word, bit) = used.bit(tags[nth]);
         Used::set(word, bit);
     }
@@ -120,7 +125,7 @@ impl Keys {
     /// Makes a leaf begin at `key`, unless the leaf that contains it is already as complete or partial as wanted.
     pub(in crate::partition) fn split_unless(&mut self, key: &[u8], is_complete: bool) {
         let place = self.place(key);
-        let Leaf { from, coverage, .. } = &self.leaves[place.leaf];
+        let Leaf { from, coverage, .. } = &*self.leaves[place.leaf];
         if **from != *key && coverage.is_complete != is_complete {
             self.split(place, key.into());
         }
@@ -158,7 +163,7 @@ impl Keys {
     ) -> impl DoubleEndedIterator<Item = LeafPart<'a, 'b>> {
         let (first, last) = (self.place(start), self.place(end));
         self.leaves_between(first, last, end).map(move |number| {
-            let Leaf { from, chains, coverage, used, .. } = &self.leaves[number];
+            let Leaf { from, chains, coverage, used, .. } = &*self.leaves[number];
             let (start, low) = if number == first.leaf { (start, first.nth) } else { (&**from, 0) };
             let (end, high) = match number == last.leaf {
                 true => (end, last.nth),
@@ -173,7 +178,7 @@ impl Keys {
     pub(in crate::partition) fn sweep(&mut self, hand: &[u8]) -> (Vec<EncodedKey>, Option<Box<[u8]>>) {
         let Place { leaf, nth } = self.place(hand);
         let next = self.leaves.get(leaf + 1).map(|next| next.from.clone());
-        let Leaf { tags, chains, used, .. } = &mut self.leaves[leaf];
+        let Leaf { tags, chains, used, .. } = &mut *self.leaves[leaf];
         let used = std::mem::take(used);
         let unused = tags.iter().zip(chains.iter()).skip(nth).filter(|(tag, _)| !used.contains(**tag));
         let unused = unused.map(|(_, chain)| chain.to_key()).collect();

@@ -302,9 +302,11 @@ impl PartitionState {
             self.mark_referred_to(&read.key, at);
         }
         for TxnPut { key, value, lifetime, .. } in effects.writes {
-            if self.may_install(&key, at) && !self.is_dropped(&key) {
+            let place = self.keys.find(key.as_bytes());
+            let has_newer = place.is_ok_and(|place| self.keys.at(place).newest().timestamp >= at);
+            if !has_newer && !self.is_dropped(&key) {
                 let ends = lifetime.and_then(|lifetime| lifetime.end(at));
-                self.install_ending(key, at, value, ends);
+                self.install_found(place, key, at, value, ends);
             }
         }
     }
