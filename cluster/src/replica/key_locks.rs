@@ -10,6 +10,7 @@
 //! A node that does not answer loses its locks. That is safe: a transaction that relied on one is checked when it commits.
 
 use super::answer::{Answer, LockAnswer, LockAsk, Refusal, Reply};
+use super::wait_reports::WaitReports;
 use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
 use crate::command::Write;
@@ -30,6 +31,7 @@ pub(super) struct KeyLocks<C> {
     gathering: Option<Vec<(TxnId, LockAsk, C)>>,
     core: Locks,
     waiting: BTreeMap<(EncodedKey, TxnId), C>,
+    reports: WaitReports,
     /// The number of grants in this term.
     grants: u64,
     /// Grants of this turn.
@@ -45,6 +47,7 @@ impl<C> Default for KeyLocks<C> {
             gathering: None,
             core: Locks::default(),
             waiting: BTreeMap::new(),
+            reports: WaitReports::default(),
             grants: 0,
             granted: Vec::new(),
             unconfirmed: Vec::new(),
@@ -64,7 +67,8 @@ impl<C> KeyLocks<C> {
         if self.waiting.is_empty() {
             None
         } else {
-            self.core.next_due_ms().map(|ms| Duration::from_millis(ms + 1))
+            let expiry = self.core.next_due_ms().map(|ms| Duration::from_millis(ms + 1));
+            expiry.into_iter().chain(self.reports.next_due()).min()
         }
     }
 
@@ -143,7 +147,10 @@ impl<C: Caller> Replica<C> {
                 match self.locks.core.ask(&key, txn, mode, now_ms, now_ms + within_ms) {
                     Ok(events) => {
                         self.locks.core.keep_place(&key, txn, keep_ms);
-                        end_wait(self.locks.waiting.insert((key, txn), caller), effects);
+                        match self.locks.waiting.insert((key, txn), caller) {
+                            None => self.locks.reports.begin(txn, now.time),
+                            earlier => end_wait(earlier, effects),
+                        }
                         return self.lock_events(events, effects);
                     }
                     Err(error) => answer = Answer::Failed(error),
@@ -280,6 +287,7 @@ impl<C: Caller> Replica<C> {
         for event in events {
             match event {
                 LockEvent::Granted { key, txn } => {
+                    self.locks.reports.end(txn);
                     if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
                         let grant = self.locks.grant(1);
                         self.locks.granted.push((caller, grant));
@@ -290,7 +298,9 @@ impl<C: Caller> Replica<C> {
                         effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::TimedOut { holder })));
                     }
                 }
-                LockEvent::Behind { txn, behind, tickets } => effects.lock_waits.push((txn, behind, tickets)),
+                LockEvent::Behind { txn, behind, tickets } => {
+                    effects.lock_waits.extend(self.locks.reports.update((txn, behind, tickets), self.me));
+                }
             }
         }
     }
@@ -341,5 +351,8 @@ impl<C: Caller> Replica<C> {
         self.forget_old_locks(effects);
         let events = self.locks.core.expire(now.time.as_millis() as u64);
         self.lock_events(events, effects);
+
+        let KeyLocks { reports, core, .. } = &mut self.locks;
+        effects.lock_waits.extend(reports.take_due(now.time).filter(|(txn, ..)| core.is_waiting(*txn)));
     }
 }

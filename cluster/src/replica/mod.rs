@@ -44,6 +44,7 @@ mod reads;
 mod stamping;
 mod turn;
 mod unstamped;
+mod wait_reports;
 mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};

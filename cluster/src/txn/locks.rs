@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use serde::{Deserialize, Serialize};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a lock is held without a word from its holder's coordinator, in milliseconds.
@@ -197,6 +198,11 @@ impl Locks {
         self.keys.get(&txn).is_some_and(|(_, keys)| keys.iter().any(|key| self.queues.contains_key(key)))
     }
 
+    /// Whether a transaction has a place in the queue of a key.
+    pub fn is_waiting(&self, txn: TxnId) -> bool {
+        self.queues.values().flatten().any(|waiter| waiter.txn == txn)
+    }
+
     /// The transaction's coordinator is alive.
     pub fn keep(&mut self, txn: TxnId, now_ms: u64) {
         if let Some((alive_ms, _)) = self.keys.get_mut(&txn) {
@@ -207,7 +213,18 @@ impl Locks {
     /// Lets go of all that a transaction holds or waits for.
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
         let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
-        keys.into_iter().flat_map(|key| self.lower(&key, txn, None)).collect()
+        let mut events = Vec::new();
+        for key in keys {
+            if self.queues.contains_key(&key) {
+                events.extend(self.lower(&key, txn, None));
+            } else if let Entry::Occupied(mut holders) = self.holders.entry(key) {
+                holders.get_mut().0.retain(|&(holder, _)| holder != txn);
+                if holders.get().0.is_empty() {
+                    holders.remove();
+                }
+            }
+        }
+        events
     }
 
     /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`. Also returns the number

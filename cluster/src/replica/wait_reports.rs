@@ -1,0 +1,93 @@
+//! Decides when a waiter's node learns whom it waits for, which starts the search for a deadlock.
+//!
+//! Between nodes that search takes several messages, and most waits for a busy row end before it does. So the first report of such a wait
+//! is delayed. Once a wait has been reported, each change follows at once: a stale edge could close a cycle that does not exist.
+
+use crate::ids::NodeId;
+use crate::txn::{Tickets, TxnId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a wait that involves another node lasts before it is reported.
+const DELAY: Duration = Duration::from_millis(20);
+
+/// A waiter, the transactions that must go first, and its place in the queue.
+pub(super) type Report = (TxnId, Vec<TxnId>, Tickets);
+
+/// The waits that have not been reported yet, each with the time at which it is due. An entry ends by then.
+#[derive(Debug, Default)]
+pub(super) struct WaitReports(BTreeMap<TxnId, (Duration, Option<Report>)>);
+
+impl WaitReports {
+    pub(super) fn begin(&mut self, txn: TxnId, now: Duration) {
+        self.0.entry(txn).or_insert((now + DELAY, None));
+    }
+
+    pub(super) fn end(&mut self, txn: TxnId) {
+        self.0.remove(&txn);
+    }
+
+    /// Returns the report unless it is delayed.
+    pub(super) fn update(&mut self, report: Report, here: NodeId) -> Option<Report> {
+        let (txn, behind, _) = &report;
+        let is_local = behind.iter().chain([txn]).all(|txn| txn.node == here);
+        match self.0.get_mut(txn) {
+            Some((_, delayed)) if !is_local => {
+                *delayed = Some(report);
+                None
+            }
+            _ => {
+                self.end(*txn);
+                Some(report)
+            }
+        }
+    }
+
+    pub(super) fn take_due(&mut self, now: Duration) -> impl Iterator<Item = Report> {
+        self.0.extract_if(.., move |_, (due, _)| *due <= now).filter_map(|(_, (_, report))| report)
+    }
+
+    pub(super) fn next_due(&self) -> Option<Duration> {
+        self.0.values().map(|(due, _)| *due).min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Timestamp;
+
+    const HERE: NodeId = NodeId(1);
+
+    fn txn(number: u64, node: u64) -> TxnId {
+        TxnId { begin: Timestamp(number), node: NodeId(node) }
+    }
+
+    fn report(waiter: TxnId, holder: TxnId) -> Report {
+        (waiter, vec![holder], Tickets::default())
+    }
+
+    #[test]
+    fn only_the_first_report_of_a_wait_between_nodes_is_delayed() {
+        let (mut reports, waiter) = (WaitReports::default(), txn(1, 2));
+        reports.begin(waiter, Duration::ZERO);
+        assert_eq!(reports.update(report(waiter, txn(2, 1)), HERE), None);
+        assert_eq!(reports.update(report(waiter, txn(3, 1)), HERE), None);
+        assert_eq!((reports.take_due(DELAY / 2).count(), reports.next_due()), (0, Some(DELAY)));
+
+        assert_eq!(reports.take_due(DELAY).collect::<Vec<_>>(), [report(waiter, txn(3, 1))]);
+        assert_eq!(reports.update(report(waiter, txn(4, 1)), HERE), Some(report(waiter, txn(4, 1))));
+    }
+
+    #[test]
+    fn a_local_wait_is_reported_at_once_and_a_short_one_never() {
+        let (mut reports, local, short) = (WaitReports::default(), txn(1, 1), txn(2, 1));
+        reports.begin(local, Duration::ZERO);
+        reports.begin(short, Duration::ZERO);
+        assert_eq!(reports.update(report(local, txn(3, 1)), HERE), Some(report(local, txn(3, 1))));
+        assert_eq!(reports.update(report(short, txn(4, 2)), HERE), None);
+
+        reports.end(short);
+        assert_eq!(reports.next_due(), None);
+    }
+}
