@@ -52,12 +52,13 @@ fn column(row: &[Value], index: usize) -> Result<&Value> {
 /// The value of an expression, where it stands if it stands anywhere.
 fn look<'a>(
     expr: &'a Expr,
-    row: &'a [Value],
+    (row, params): (&'a [Value], &'a [Value]),
     value: &impl Fn(&Expr) -> Result<Value>,
 ) -> Result<Cow<'a, Value>> {
     Ok(match &expr.kind {
         Kind::Const(value) => Cow::Borrowed(value),
         Kind::Column { level: 0, index } => Cow::Borrowed(column(row, *index)?),
+        Kind::Param(number) if let Some(param) = params.get(*number) => Cow::Borrowed(param),
         _ => Cow::Owned(value(expr)?),
     })
 }
@@ -138,7 +139,7 @@ fn apply(
     context: Context<'_>,
     value: &impl Fn(&Expr) -> Result<Value>,
 ) -> Result<Value> {
-    let look = |expr| look(expr, row, value);
+    let look = |expr| look(expr, (row, context.params), value);
     Ok(match &expr.kind {
         Kind::Const(value) => value.clone(),
         Kind::Param(number) => context.params.get(*number).cloned().ok_or_else(|| {
@@ -163,6 +164,10 @@ fn apply(
             }
             call(function, &[left, right], context.environment)?
         }
+        Kind::Call { function, args } if let [only] = &args[..] => match value(only)? {
+            Value::Null if function.strict => Value::Null,
+            only => call(function, &[only], context.environment)?,
+        },
         Kind::Call { function, args } => {
             let mut values = Vec::with_capacity(args.len());
             for arg in args {

@@ -282,7 +282,14 @@ impl Expr {
     pub fn conjuncts_of(expr: Option<&Self>) -> Vec<&Self> {
         match expr {
             Some(Self { kind: Kind::And(parts), .. }) => {
-                parts.iter().flat_map(|part| Self::conjuncts_of(Some(part))).collect()
+                let mut all = Vec::with_capacity(parts.len());
+                for part in parts {
+                    match part.kind {
+                        Kind::And(_) => all.extend(Self::conjuncts_of(Some(part))),
+                        _ => all.push(part),
+                    }
+                }
+                all
             }
             other => other.into_iter().collect(),
         }

@@ -175,11 +175,21 @@ impl Expr {
 
     /// Whether `is` is true of it or of anything in it, subqueries left out.
     pub fn any(&self, is: &mut dyn FnMut(&Expr) -> bool) -> bool {
-        let mut found = is(self);
-        if !found {
-            self.for_each_child(&mut |child| found = found || child.any(is));
+        if is(self) {
+            return true;
         }
-        found
+        // The executor asks for each expression of each statement, so the usual kinds need no visitor.
+        match &self.kind {
+            Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => false,
+            Kind::Call { args: parts, .. } | Kind::And(parts) => parts.iter().any(|part| part.any(is)),
+            Kind::Cast { expr, .. } => expr.any(is),
+            Kind::Compare { left, right, .. } => left.any(is) || right.any(is),
+            _ => {
+                let mut found = false;
+                self.for_each_child(&mut |child| found = found || child.any(is));
+                found
+            }
+        }
     }
 
     /// Tells `visit` all columns that it needs of the query that is `level` around it, subqueries included.

@@ -39,6 +39,16 @@ pub fn cast(
     if value.is_null() && modifier.domain().is_none() {
         return Ok(value);
     }
+    // Most casts in keys and assignments only check the range of an integer.
+    if let Value::Int(number) = value
+        && from.is_integer()
+        && to.is_integer()
+        && modifier == Modifier::NONE
+        && let (least, greatest) = bounds(to)
+        && (least..=greatest).contains(&number)
+    {
+        return Ok(value);
+    }
     reserve(value.weight())?;
 
     let length = || environment.map_or(modifier, |environment| environment.catalog.base_modifier(modifier));
