@@ -34,7 +34,7 @@ impl Database {
         Ok(())
     }
 
-    /// The voters of the system group: its leader first, and those that are down last.
+    /// The voters of the system group: its leader first, and those that are down last. Other members follow if more replicas are needed.
     pub(super) fn nodes_for_group(&self) -> Vec<NodeId> {
         let routes = self.routes.borrow().clone();
         let (oracle, mut nodes) = (
@@ -42,6 +42,17 @@ impl Database {
             routes.voters(PartitionId::SYSTEM).unwrap_or_default().to_vec(),
         );
         nodes.sort_by_key(|node| (!self.context.is_node_up(*node), Some(*node) != oracle));
+
+        let system = self.context.system();
+        let mut others: Vec<NodeId> =
+            system.members().map(|(node, _)| node).filter(|node| !nodes.contains(node)).collect();
+        others.sort_by_key(|node| !self.context.is_node_up(*node));
+        others.truncate(if nodes.is_empty() {
+            0
+        } else {
+            (system.replication as usize).saturating_sub(nodes.len())
+        });
+        nodes.append(&mut others);
         nodes
     }
 
