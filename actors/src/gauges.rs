@@ -19,6 +19,9 @@ pub(crate) struct Gauges {
     commit_seconds: Histogram,
     /// By [`CommitKind`].
     commits: [OnceLock<(Counter, Histogram)>; 3],
+    client_aborts: OnceLock<Counter>,
+    lock_waits: OnceLock<Histogram>,
+    scan_partitions: OnceLock<Histogram>,
 }
 
 impl Default for Gauges {
@@ -27,6 +30,9 @@ impl Default for Gauges {
             batch_writes: histogram!("trandb_raft_batch_writes"),
             commit_seconds: histogram!("trandb_raft_commit_seconds"),
             commits: Default::default(),
+            client_aborts: OnceLock::new(),
+            lock_waits: OnceLock::new(),
+            scan_partitions: OnceLock::new(),
         }
     }
 }
@@ -106,7 +112,19 @@ impl Gauges {
 
     /// A page of a scan was read from so many partitions.
     pub(crate) fn scanned(&self, partitions: usize) {
-        histogram!("trandb_scan_partitions").record(partitions as f64);
+        self.scan_partitions.get_or_init(|| histogram!("trandb_scan_partitions")).record(partitions as f64);
+    }
+
+    /// A client has ended its transaction without a commit.
+    pub(crate) fn aborted_by_client(&self) {
+        self.client_aborts
+            .get_or_init(|| counter!("trandb_txn_aborts_total", "cause" => "client"))
+            .increment(1);
+    }
+
+    /// A transaction has waited this long for a key's lock.
+    pub(crate) fn waited_for_lock(&self, took: Duration) {
+        self.lock_waits.get_or_init(|| histogram!("trandb_txn_lock_wait_seconds")).record(took);
     }
 
     /// A checkpoint was committed.

@@ -11,6 +11,25 @@ use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::replica::Replica;
 use trandb_runtime::raft::Journal;
 
+/// The attempts to take a replica's lock, and the pauses after each: 5 to 20 microseconds in all.
+const ATTEMPTS_MAX: usize = 32;
+const SPINS: usize = 12;
+
+struct LongUse<'a>(&'a AtomicU32);
+
+impl<'a> LongUse<'a> {
+    fn begin(count: &'a AtomicU32) -> Self {
+        count.fetch_add(1, Ordering::Relaxed);
+        Self(count)
+    }
+}
+
+impl Drop for LongUse<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// See the module.
 pub(crate) struct ReplicaState {
     /// The leader's last read index, and when it was requested.
@@ -18,6 +37,8 @@ pub(crate) struct ReplicaState {
     /// The group's log.
     pub(crate) journal: Journal,
     core: RwLock<Option<Replica<Asker>>>,
+    /// The calls of [`Self::core`] that have the lock or wait for it. They may take long; other holders only look up or lock some keys.
+    long_uses: AtomicU32,
     /// Where its inputs wait; none while its actor is being started.
     seat: ArcSwapOption<Seat>,
     /// The last two checkpoints, newest last. The log may go up to the first.
@@ -40,6 +61,7 @@ impl ReplicaState {
             read_index: Default::default(),
             journal,
             core: RwLock::new(None),
+            long_uses: AtomicU32::new(0),
             seat: ArcSwapOption::empty(),
             durable: Mutex::new([None, None]),
             generation: AtomicU32::new(1),
@@ -77,17 +99,30 @@ impl ReplicaState {
 
     /// Looks at the replica, or changes it. None while its actor is being started.
     pub(crate) fn core<T>(&self, look: impl FnOnce(&mut Replica<Asker>) -> T) -> Option<T> {
+        let _counted = LongUse::begin(&self.long_uses);
         self.core.write().ok()?.as_mut().map(look)
     }
 
     /// Looks at the replica beside others who do. None as well while a turn is under way, or somebody waits for one.
     pub(crate) fn core_now<T>(&self, look: impl FnOnce(&Replica<Asker>) -> T) -> Option<T> {
-        self.core.try_read().ok()?.as_ref().map(look)
+        self.try_briefly(|| self.core.try_read().ok())?.as_ref().map(look)
     }
 
     /// Changes the replica, unless it is in use.
     pub(crate) fn change_now<T>(&self, change: impl FnOnce(&mut Replica<Asker>) -> T) -> Option<T> {
-        self.core.try_write().ok()?.as_mut().map(change)
+        self.try_briefly(|| self.core.try_write().ok())?.as_mut().map(change)
+    }
+
+    /// Waits for another session to release the lock. That is quicker than the alternative, a request for the next turn.
+    fn try_briefly<G>(&self, try_lock: impl Fn() -> Option<G>) -> Option<G> {
+        for _ in 0..ATTEMPTS_MAX {
+            let guard = try_lock();
+            if guard.is_some() || self.long_uses.load(Ordering::Relaxed) > 0 {
+                return guard;
+            }
+            (0..SPINS).for_each(|_| std::hint::spin_loop());
+        }
+        None
     }
 
     pub(crate) fn generation(&self) -> u16 {

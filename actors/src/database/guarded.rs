@@ -261,10 +261,11 @@ impl Database {
         op: &SessionOp<'_>,
         context: &RequestContext,
     ) -> Result<Option<Admitted>, Error> {
-        let rules = self.current_rules()?;
-        if rules.are_silent() {
+        self.context.check_caught_up()?;
+        if self.routes.borrow().table.rules().are_silent() {
             return Ok(None);
         }
+        let rules = self.rules();
         let user = self.user(&rules, context);
         let only_reads = matches!(op, SessionOp::Get { .. } | SessionOp::Snapshot | SessionOp::Other(_));
         let allowed = rules

@@ -9,8 +9,7 @@ use crate::mailboxes::{
     SessionRequest, TxnAsk, TxnCall,
 };
 use ractor::rpc::CallResult;
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -183,8 +182,13 @@ impl Database {
         let routes = self.routes.borrow().clone();
         let map = routes.table.map();
         let no_map = || Error::unavailable("the partition map is not loaded yet");
-        let used = RefCell::new(BTreeSet::new());
-        let note = |key: &EncodedKey| used.borrow_mut().insert(key.keyspace());
+        let (last, has_dropped) = (Cell::new(None), Cell::new(false));
+        let note = |key: &EncodedKey| {
+            let keyspace = key.keyspace();
+            if last.replace(Some(keyspace)) != Some(keyspace) && !routes.table.has_keyspace(keyspace) {
+                has_dropped.set(true);
+            }
+        };
         let plan = core.plan(
             |key| {
                 note(key);
@@ -198,7 +202,7 @@ impl Database {
         let plan = plan.ok_or_else(no_map)?;
 
         // Once its own partitions are removed, the keys of a dropped keyspace map to shared ones, which know nothing of the drop.
-        if !used.take().into_iter().all(|used| routes.table.has_keyspace(used)) {
+        if has_dropped.get() {
             return Err(Error::conflict(Conflict::Dropped.to_string()));
         }
 

@@ -7,7 +7,7 @@ use crate::context::Fatal;
 use crate::context::{NodeContext, watch_exits};
 use crate::control::NodeControl;
 use crate::controller::ControllerActor;
-use crate::database::CoordinatorsActor;
+use crate::database::{CoordinatorsActor, coordinators};
 use crate::jobs::JobsActor;
 use crate::mailboxes::{COORDINATORS, RootMessage, RouterMessage};
 use crate::oracle::OracleActor;
@@ -263,7 +263,12 @@ impl Root {
                 let (actor, _task) =
                     Actor::spawn_linked(None, CoordinatorsActor, context.clone(), supervisor).await?;
                 context.coordinators.store(Arc::new(Some(actor.clone())));
-                context.hub.register(COORDINATORS, actor.clone());
+                let (node, supervisor) = (Arc::downgrade(&context), actor.clone());
+                context.hub.register_with(COORDINATORS, actor.get_cell(), move |message| {
+                    if let Some(context) = node.upgrade() {
+                        coordinators::deliver(&context, &supervisor, message);
+                    }
+                });
                 actor.get_cell()
             }
             Child::Jobs => Actor::spawn_linked(None, JobsActor, context, supervisor).await?.0.get_cell(),

@@ -1,5 +1,5 @@
 //! The way of requests and of other replicas' messages to a partition. They pass no mailbox: they wait in the partition's seat for its
-//! next turn.
+//! next turn. A leader that has a lease answers short reads without one.
 
 use super::{ReplicaState, trace};
 use crate::context::{NodeContext, Rejection};
@@ -12,6 +12,10 @@ use trandb_cluster::replica::Input;
 use trandb_cluster::wire::{KeyOp, RangeScan};
 use trandb_cluster::{EncodedKey, Epoch, Error, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
+
+/// The keys of a get, and the entries of a scan, that are read without a turn. Later messages of the same peer wait meanwhile.
+const KEYS_AT_ONCE_MAX: usize = 16;
+const ENTRIES_AT_ONCE_MAX: u32 = 256;
 
 /// Hands a message to this node's replica of a partition. False, and the message is dropped, if the partition's actor does not run.
 pub(crate) fn deliver(
@@ -34,6 +38,16 @@ pub(crate) fn deliver(
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
+            if !is_write && call.ops.len() <= KEYS_AT_ONCE_MAX {
+                let (now, lease) = (context.now(), context.granted_lease());
+                if let Some(results) =
+                    replica.core_now(|core| core.read_at_once(&call.ops, now, lease)).flatten()
+                {
+                    drop(span("partition read", call.trace.as_ref()));
+                    reply.send(Answer::Done(results));
+                    return true;
+                }
+            }
             let refused = match admit(context, id, replica, &call.ops) {
                 Some(Rejection { error, is_transient: true }) => {
                     // The caller repeats the call.
@@ -52,7 +66,17 @@ pub(crate) fn deliver(
                 return true;
             }
             replica.load().read(1, Some(&scan.start));
-            let caller = Asker::new(Port::Page(reply), span("partition scan", trace.as_ref()));
+            let span = span("partition scan", trace.as_ref());
+            if scan.limit <= ENTRIES_AT_ONCE_MAX {
+                let (now, lease) = (context.now(), context.granted_lease());
+                let page = replica.core_now(|core| core.state_for_scan(&scan, now, lease)?.scan(&scan));
+                if let Some(page) = page.flatten() {
+                    drop(span);
+                    reply.send(Answer::Done(page));
+                    return true;
+                }
+            }
+            let caller = Asker::new(Port::Page(reply), span);
             Input::Scan { scan, caller }
         }
         PartitionMessage::History(scan, reply) => {

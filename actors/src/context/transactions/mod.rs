@@ -15,6 +15,7 @@ pub(crate) use locking::{find_deadlocks, gather_locks, own_claims};
 pub(crate) use snapshots::OpenSnapshot;
 
 use crate::mailboxes::SessionMessage;
+use metrics::Gauge;
 use ractor::{ActorRef, ActorStatus};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -93,6 +94,13 @@ struct State {
     forgotten: Timestamp,
     /// Some point in time since which this list has been kept.
     since: Option<Timestamp>,
+    open_gauge: Option<Gauge>,
+}
+
+impl State {
+    fn report_open(&mut self) {
+        self.open_gauge.get_or_insert_with(|| metrics::gauge!("trandb_txn_open")).set(self.open.len() as f64);
+    }
 }
 
 /// What a node knows of one of its transactions.
@@ -193,14 +201,14 @@ impl Transactions {
         let mut state = self.lock();
         state.beginning -= 1;
         state.open.extend(txn);
-        metrics::gauge!("trandb_txn_open").set(state.open.len() as f64);
+        state.report_open();
     }
 
     pub(crate) fn end(&self, txn: TxnId, outcome: Option<TxnOutcome>) {
         let mut state = self.lock();
         state.open.remove(&txn);
         state.leases.remove(&txn);
-        metrics::gauge!("trandb_txn_open").set(state.open.len() as f64);
+        state.report_open();
         let Some(outcome) = outcome else { return };
         if state.ended.insert(txn, outcome).is_none() {
             state.order.push_back(txn);

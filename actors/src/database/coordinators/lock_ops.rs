@@ -206,5 +206,8 @@ pub(super) async fn lock_rows(
 
 /// Values without their versions.
 pub(super) fn values_of(values: Vec<Option<Versioned>>) -> SessionReply {
-    SessionReply::Values(values.into_iter().map(|found| found.map(|found| found.value)).collect())
+    // `collect` would reuse the allocation and shrink it, which is slower than a new one.
+    let mut bare = Vec::with_capacity(values.len());
+    bare.extend(values.into_iter().map(|found| found.map(|found| found.value)));
+    SessionReply::Values(bare)
 }

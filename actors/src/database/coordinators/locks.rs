@@ -249,13 +249,13 @@ impl Database {
 
             let reply = result.inspect_err(|error| {
                 if may_wait {
-                    metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed());
+                    node.gauges.waited_for_lock(began.elapsed());
                 }
                 if may_wait && !(is_queued && error.code == ErrorCode::Unavailable) {
                     self.give_up_waits(&request);
                 }
             })?;
-            measure_waits(&reply);
+            measure_waits(node, &reply);
             match self.record_grants(txn, &request.keys, &reply) {
                 Err(error) if is_moved(&error) && Instant::now() < context.deadline => executor = None,
                 Err(error) => return Err(error),
@@ -380,10 +380,10 @@ impl Database {
 }
 
 /// Reports the waits of a request to the metrics, `EXPLAIN ANALYZE` and traces.
-fn measure_waits(reply: &LockReply) {
+fn measure_waits(node: &NodeContext, reply: &LockReply) {
     for (number, (key, micros)) in (1..).zip(&reply.waits) {
         let elapsed = Duration::from_micros(*micros);
-        metrics::histogram!("trandb_txn_lock_wait_seconds").record(elapsed);
+        node.gauges.waited_for_lock(elapsed);
         let Some(wait) = LockWait::begin(key).map(|wait| wait.earlier_by(elapsed)) else { continue };
         if number < reply.waits.len() || !reply.has_timed_out {
             wait.granted();

@@ -19,6 +19,7 @@ mod lock_ops;
 mod locks;
 mod ops;
 mod outcome;
+mod peers;
 mod queued_lock;
 mod reads;
 mod scan;
@@ -33,18 +34,12 @@ use crate::context::{IDLE_TICK, NodeContext, find_deadlocks};
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{CoordinatorsMessage, RouterMessage, SessionMessage, SessionRequest};
 pub(crate) use actor::begin;
+pub(crate) use peers::deliver;
+use peers::{Start, answer_peer, peer_request};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::Instant;
-use trandb_cluster::Error;
-use trandb_cluster::wire::{Message, TraceContext};
 use trandb_runtime::fault::pace;
-use trandb_runtime::rpc::Reply;
-
-/// Requests of other nodes that may be under way at once; beyond it `overloaded`.
-const FROM_PEERS_MAX: usize = 16_384;
 
 /// The supervisor of a node's coordinators. See the module.
 pub(crate) struct CoordinatorsActor;
@@ -73,24 +68,12 @@ impl Actor for CoordinatorsActor {
         match message {
             CoordinatorsMessage::Ask(ask, reply) => {
                 let request = RequestContext { user: ask.user, ..peer_request(ask.within_ms, ask.trace) };
-                answer_peer(context, reply, |database| async move {
+                answer_peer(context, reply, Start::InTask, |database| async move {
                     database.txn_here(&ask.request, &request).await
                 });
             }
-            CoordinatorsMessage::LockAndRead(call, reply) => {
-                let request = peer_request(call.within_ms, call.trace);
-                answer_peer(context, reply, |database| async move {
-                    database.context.check_caught_up()?;
-                    database.grant_locks(&call.request, &request).await
-                });
-            }
-            CoordinatorsMessage::SnapshotRead(call, reply) => {
-                let request = peer_request(call.within_ms, call.trace);
-                answer_peer(context, reply, |database| async move {
-                    database.context.check_caught_up()?;
-                    database.serve_snapshot_read(call.target, &request).await
-                });
-            }
+            CoordinatorsMessage::LockAndRead(call, reply) => peers::lock_and_read(context, call, reply),
+            CoordinatorsMessage::SnapshotRead(call, reply) => peers::read_snapshot(context, call, reply),
             CoordinatorsMessage::Left((txns, user), reply) => {
                 context.transactions.leave_alone(&txns, user, context.uptime_ms());
                 reply.send(());
@@ -165,30 +148,4 @@ fn end_orphans(context: &Arc<NodeContext>) {
         context.transactions.end(txn, None);
         Database::new(context.clone()).release_locks(txn);
     }
-}
-
-fn peer_request(within_ms: u64, trace: Option<TraceContext>) -> RequestContext {
-    RequestContext { trace, ..RequestContext::until(Instant::now() + Duration::from_millis(within_ms)) }
-}
-
-/// Answers a request of another node beside the mailbox, which must not wait for it.
-fn answer_peer<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
-    context: &Arc<NodeContext>,
-    reply: Reply<Result<T, Error>>,
-    work: impl FnOnce(Database) -> F,
-) where
-    Result<T, Error>: Message,
-{
-    let under_way = &context.transactions.from_peers;
-    if under_way.fetch_add(1, Ordering::Relaxed) >= FROM_PEERS_MAX {
-        under_way.fetch_sub(1, Ordering::Relaxed);
-        reply.send(Err(Error::overloaded(format!("{FROM_PEERS_MAX} requests of peers, the limit"))));
-        return;
-    }
-    let (work, context) = (work(Database::new(context.clone())), context.clone());
-    tokio::spawn(async move {
-        let answer = work.await;
-        context.transactions.from_peers.fetch_sub(1, Ordering::Relaxed);
-        reply.send(answer);
-    });
 }

@@ -115,7 +115,7 @@ impl SessionTransaction for SessionHandle {
             }
             let mut slot = self.slot.lock().await;
             if slot.as_ref().is_some_and(|session| session.txn() == self.txn) {
-                metrics::counter!("trandb_txn_aborts_total", "cause" => "client").increment(1);
+                self.database.context.gauges.aborted_by_client();
                 Session::end(&mut slot, None).await;
             }
         })

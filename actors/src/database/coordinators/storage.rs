@@ -101,8 +101,9 @@ fn count_conflict(cause: &'static str, error: &Error) {
 
 impl Storage for ClusterStorage<'_> {
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
+        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.database.routes.borrow().table);
         let current = self.database.keyspace(name)?;
-        if let Some(name) = name {
+        if let Some(name) = name.filter(|_| !self.keyspaces.at_begin.as_ref().is_some_and(is_unchanged)) {
             self.keyspaces.check(name, current).inspect_err(|error| count_conflict("dropped", error))?;
         }
         if let Some(at) = self.keyspaces.past {
