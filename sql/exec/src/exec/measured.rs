@@ -24,6 +24,8 @@ pub struct Measured {
     pub unmatched: u64,
     /// Of a scan: the rows that the runtime filters of its fragment removed. They are included in `rows`.
     pub runtime_filtered: u64,
+    /// Of a scan: the rows that all steps of its fragment removed.
+    pub removed_in_fragment: u64,
     /// Of a scan: the number of hash joins in its fragment.
     pub hash_joins: usize,
 }

@@ -57,8 +57,8 @@ use crate::sequences::Sequences;
 use futures_util::future::BoxFuture;
 use spill::{Gathering, Shared};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use trandb_sql_expr::eval::{Context, Slot, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
@@ -80,6 +80,9 @@ pub type Outer = Arc<[Arc<[Value]>]>;
 
 /// Rows that are handed on together.
 const BATCH: usize = 1024;
+
+/// For expressions without an enclosing query. Each `Outer::default()` would update one reference count that all threads share.
+static NO_OUTER: LazyLock<Outer> = LazyLock::new(Outer::default);
 
 /// What a statement runs with.
 pub struct Exec<'a> {

@@ -56,7 +56,7 @@ pub(crate) struct ScanState<'p> {
     nearest: Option<Box<NearestScan<'p>>>,
     page_size: usize,
     pages: usize,
-    /// The scan's filter with its constant parts evaluated, from the second page on.
+    /// The scan's filter with its constant parts evaluated, once there are many rows.
     filter: Option<Expr>,
     pub(super) how: Reading,
     /// Of a union: the keys of the rows returned so far.
@@ -286,7 +286,7 @@ impl<'p> ScanState<'p> {
     async fn filter(&mut self, rows: Vec<StoredRow>, exec: &mut Exec<'_>) -> Result<Vec<StoredRow>> {
         let Some(filter) = &self.scan.filter else { return Ok(rows) };
         let filter = match self.pages {
-            0 | 1 if self.searches.is_empty() => filter,
+            0 | 1 if self.searches.is_empty() && rows.len() <= PAGE_MIN => filter,
             _ => self.filter.get_or_insert_with(|| exec.computed_once(filter)),
         };
         let filter = Each::new([filter]);

@@ -1,6 +1,6 @@
 //! Runs a fragment: at the partition leaders, or here if its scan must go through the transaction.
 
-use super::keys::{Keys, keys_of};
+use super::keys::{Keys, keys_in_range, keys_of};
 use super::measured::FragmentNodes;
 use super::pushdown::{Groups, Pipeline};
 use super::{Exec, Outer, place_of};
@@ -17,6 +17,9 @@ const WAIT_MICROS: u64 = 50_000;
 
 /// The entries of a page that is read here.
 const PAGE: usize = 4096;
+
+/// A range that is known to have fewer keys is read here, without asking the store how long it is.
+const SHORT_RANGE_KEYS: usize = 256;
 
 /// A running fragment.
 pub(super) struct Sent<'p> {
@@ -48,7 +51,9 @@ impl<'p> Sent<'p> {
         let mut keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?;
         match keys.pop() {
             Some(Keys::Range(start, end)) if keys.is_empty() => {
-                let sent = Self::of_range(pipeline, groups, (start, end), exec).await?;
+                let is_short = keys_in_range(&scan.table, &scan.access, outer, exec)
+                    .is_some_and(|keys| keys < SHORT_RANGE_KEYS);
+                let sent = Self::of_range(pipeline, groups, (start, end), is_short, exec).await?;
                 sent.parent_nodes.iter().chain([&sent.nodes]).for_each(|nodes| nodes.note_start(exec));
                 Ok(Some(sent))
             }
@@ -62,13 +67,14 @@ impl<'p> Sent<'p> {
         range: (Bytes, Option<Bytes>),
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
-        Ok(Self { is_rest: true, ..Self::of_range(pipeline, None, range, exec).await? })
+        Ok(Self { is_rest: true, ..Self::of_range(pipeline, None, range, false, exec).await? })
     }
 
     async fn of_range(
         mut pipeline: Pipeline<'p>,
         groups: Option<Groups>,
         (start, end): (Bytes, Option<Bytes>),
+        is_short: bool,
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
         let fragment = pipeline.take_fragment(groups, exec)?;
@@ -78,10 +84,10 @@ impl<'p> Sent<'p> {
             keyspace: scan.access.index_of(&scan.table).keyspace.clone(),
             start,
             end,
-            limit: PAGE,
+            limit: if is_short { SHORT_RANGE_KEYS } else { PAGE },
             how: Reading::Snapshot,
         };
-        let answers = exec.store.send(range.clone(), fragment.clone()).await?;
+        let answers = if is_short { None } else { exec.store.send(range.clone(), fragment.clone()).await? };
         exec.note(place_of(scan), |scan| {
             scan.is_colocated |= fragment.joined_keyspace().is_some() && answers.is_some();
             scan.hash_joins = fragment.steps.iter().filter(|step| matches!(step, Step::HashJoin(_))).count();
@@ -116,6 +122,9 @@ impl<'p> Sent<'p> {
         } else {
             self.nodes.note_rows(&count.steps, time, exec);
         }
+        exec.note(place_of(self.nodes.scan), |scan| {
+            scan.removed_in_fragment += count.read.saturating_sub(count.kept)
+        });
         self.nodes.note_joins(&self.fragment.steps, &count.steps, exec);
         if let Some(parent) = &self.parent_nodes {
             // The fragment's time is shown on the child's side.
@@ -151,7 +160,7 @@ async fn run_page(run: &mut Run, unread: &mut Option<Range>, exec: &mut Exec<'_>
         None => PackedPage::default(),
     };
     let (mut rows, next) = run.take(&page, &parents)?;
-    exec.pause(PAGE).await?;
+    exec.pause(range.limit).await?;
     *unread = next.map(|start| Range { start, ..range });
     if unread.is_none() {
         rows.append(&mut run.groups());

@@ -1,7 +1,7 @@
 //! Runs a query that returns at most one row without an operator tree: a lookup by primary key, or a `SELECT` without `FROM`.
 
 use super::fetch::{decode, key_of};
-use super::{Exec, Outer};
+use super::{Exec, NO_OUTER, Outer};
 use trandb_sql_catalog::store::Reading;
 use trandb_sql_expr::plan::{Expr, Plan, Scan, returns_sets};
 use trandb_sql_types::error::Result;
@@ -42,14 +42,14 @@ impl<'p> SingleRowQuery<'p> {
     /// # Errors
     /// Those of its expressions and of the database.
     pub async fn run(self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
-        let outer = Outer::default();
+        let outer = &*NO_OUTER;
         exec.check()?;
         let found = match self.scan {
-            Some(scan) => look_up(scan, &outer, exec).await?,
+            Some(scan) => look_up(scan, outer, exec).await?,
             None => Some(Row::new()),
         };
         let rows = match (found, self.outputs) {
-            (Some(row), Some(outputs)) => vec![exec.compute_all(outputs, &row, &outer).await?],
+            (Some(row), Some(outputs)) => vec![exec.compute_all(outputs, &row, outer).await?],
             (found, _) => Vec::from_iter(found),
         };
         exec.pause(rows.len()).await?;

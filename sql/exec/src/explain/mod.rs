@@ -103,8 +103,9 @@ impl<'a> Explain<'a> {
         let suggestion = suggested_index(scan, self.estimator).filter(|_| access.is_unbounded());
         node.properties.extend(suggestion.clone().map(|statement| ("Suggested Index", statement)));
 
+        let measured = self.measured(scan).unwrap_or_default();
         let Measured { is_colocated, hash_joins, left_out: removed, unmatched, runtime_filtered, .. } =
-            self.measured(scan).unwrap_or_default();
+            measured;
         if removed > 0 {
             node.add_count("Rows Removed by Filter", removed);
             let returned = node.measured.map_or(0, |measured| measured.rows);
@@ -120,6 +121,8 @@ impl<'a> Explain<'a> {
         }
         if is_colocated {
             node.add("Co-located Join", format!("{unmatched} rows removed"));
+        } else if hash_joins > 0 {
+            node.add_count("Rows Removed by Filters and Joins", measured.removed_in_fragment);
         }
         node
     }

@@ -67,12 +67,12 @@ impl ParentChange {
 pub(super) async fn run_actions(exec: &mut Exec<'_>) -> Result<()> {
     let mut writers = Writers::new();
     for _ in 0..STEPS_MAX {
-        for (keyspace, keys) in std::mem::take(&mut exec.pending().foreign_keys.rekeyed) {
+        for (keyspace, keys) in std::mem::take(&mut exec.pending().foreign_keys().rekeyed) {
             for keys in keys.chunks(ROWS_AT_ONCE) {
                 exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
             }
         }
-        let Some(change) = exec.pending().foreign_keys.parents.pop_front() else { return Ok(()) };
+        let Some(change) = exec.pending().foreign_keys().parents.pop_front() else { return Ok(()) };
         exec.pause(1).await?;
         if change.old.iter().any(Value::is_null) {
             continue;

@@ -121,7 +121,7 @@ pub fn catch_up<'f>(
                     old: reference.values(&before.values),
                     new: None,
                 };
-                exec.pending().foreign_keys.parents.extend(references.iter().map(deletion));
+                exec.pending().foreign_keys().parents.extend(references.iter().map(deletion));
             }
             if has_new_keys {
                 for row in rows(&mut *exec.store, table, keys).await? {

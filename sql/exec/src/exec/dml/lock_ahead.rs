@@ -4,7 +4,7 @@
 
 use crate::exec::keys::{Keys, keys_of};
 use crate::exec::pushdown::row_filter;
-use crate::exec::{Exec, Outer, key_of, place_of, table_access};
+use crate::exec::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
@@ -69,7 +69,7 @@ pub(super) async fn lock_by_key(
     let began = exec.measuring_time();
     let tries_latest = !exec.store.has_single_snapshot() && scan.reads_one_key() && is_only_read;
     let (key, locked) = if tries_latest && scan.tests_only_key() {
-        let Some(key) = key_of(scan, &Outer::default(), exec).await? else { return Ok(None) };
+        let Some(key) = key_of(scan, &NO_OUTER, exec).await? else { return Ok(None) };
         exec.check()?;
         let (keyspace, keys) = (&scan.table.rows.keyspace, from_ref(&key));
         let ahead = LockAhead::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
@@ -77,8 +77,7 @@ pub(super) async fn lock_by_key(
         (Some(key), locked)
     } else if exec.database.is_distributed() && is_by_primary_key(scan) {
         let how = (mode, LockWait::Wait);
-        let (mut keys, locked) =
-            Box::pin(lock_remote_rows(scan, how, tries_latest, &Outer::default(), exec)).await?;
+        let (mut keys, locked) = Box::pin(lock_remote_rows(scan, how, tries_latest, &NO_OUTER, exec)).await?;
         (keys.pop(), locked)
     } else {
         return Ok(None);

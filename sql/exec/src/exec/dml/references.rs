@@ -139,7 +139,7 @@ pub(super) fn note_child(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec:
             && (is_new || has_moved && may_be_pending())
             && !is_disabled(table, key, exec)
         {
-            let children = exec.pending().foreign_keys.children.entry((table.id, position));
+            let children = exec.pending().foreign_keys().children.entry((table.id, position));
             children
                 .or_insert_with(|| (table.clone(), Vec::new()))
                 .1
@@ -166,7 +166,7 @@ pub(super) fn note_parent(
         if new.as_ref().is_none_or(|new| !reference.is_unchanged(&old, new))
             && !is_disabled(table, &reference.key, exec)
         {
-            exec.pending().foreign_keys.parents.push_back(ParentChange {
+            exec.pending().foreign_keys().parents.push_back(ParentChange {
                 reference: reference.clone(),
                 old,
                 new,
@@ -181,7 +181,7 @@ pub(super) fn note_parent(
     };
     if table.all_indexes().any(is_rekeyed) {
         exec.pending()
-            .foreign_keys
+            .foreign_keys()
             .rekeyed
             .entry(table.rows.keyspace.clone())
             .or_default()
@@ -219,7 +219,9 @@ pub(super) async fn still_refers(
 
 /// Locks the parents of a few queued rows ahead, together with the statement's new keys.
 pub(super) async fn lock_parents_ahead(exec: &mut Exec<'_>) -> Result<()> {
-    let Some(queue) = exec.written.as_ref().map(|written| &written.foreign_keys) else { return Ok(()) };
+    let Some(queue) = exec.written.as_ref().and_then(|written| written.foreign_keys.as_deref()) else {
+        return Ok(());
+    };
     let count: usize = queue.children.values().map(|(_, children)| children.len()).sum();
     // An action may change or remove a child before it is checked.
     if !(1..=CHILDREN_AHEAD_MAX).contains(&count) || !queue.parents.is_empty() {
@@ -238,7 +240,7 @@ pub(super) async fn lock_parents_ahead(exec: &mut Exec<'_>) -> Result<()> {
 
 /// Checks that the queued rows have their parents. Unless this `is_final`, those without one stay queued.
 pub(super) async fn check_children(is_final: bool, exec: &mut Exec<'_>) -> Result<()> {
-    let queue = &mut exec.pending().foreign_keys;
+    let queue = exec.pending().foreign_keys();
     let mut groups = if is_final { std::mem::take(&mut queue.orphans) } else { Vec::new() };
     groups.extend(
         std::mem::take(&mut queue.children)
@@ -252,7 +254,7 @@ pub(super) async fn check_children(is_final: bool, exec: &mut Exec<'_>) -> Resul
             report_orphans(&table, key, orphans, exec).await?;
         } else if !orphans.is_empty() {
             orphans.iter().try_for_each(|orphan| exec.charge_queued(&orphan.wanted))?;
-            exec.pending().foreign_keys.orphans.push((table, position, orphans));
+            exec.pending().foreign_keys().orphans.push((table, position, orphans));
         }
     }
     Ok(())

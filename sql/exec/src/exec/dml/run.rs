@@ -70,10 +70,10 @@ pub fn run_copy_batch<'f>(
 /// Changes the rows, between the statement triggers.
 async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     let change = part.change;
-    let events: Vec<_> = EVENTS
-        .into_iter()
-        .filter(|event| !change.table.triggers.is_empty() && change.performs(*event))
-        .collect();
+    let events: Vec<_> = match change.table.triggers.is_empty() {
+        true => Vec::new(),
+        false => EVENTS.into_iter().filter(|event| change.performs(*event)).collect(),
+    };
     for event in &events {
         Box::pin(part.writer.firing.before_statement(&part.writer.members.root, *event, exec)).await?;
     }

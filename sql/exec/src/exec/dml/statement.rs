@@ -3,11 +3,11 @@
 use super::references::ForeignKeyQueue;
 use super::triggers::TriggerQueue;
 use super::{actions, references, triggers, unique};
-use crate::exec::{ACCESS_METHODS, Exec, Outer, WRITE_OBSERVERS};
+use crate::exec::{ACCESS_METHODS, Exec, NO_OUTER, WRITE_OBSERVERS};
 use bytes::Bytes;
 use std::any::Any;
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
@@ -16,8 +16,9 @@ use trandb_sql_types::value::{Row, Value};
 /// The state that all changes of one statement share.
 #[derive(Debug, Default)]
 pub struct Written {
-    pub(super) foreign_keys: ForeignKeyQueue,
-    pub(super) triggers: TriggerQueue,
+    /// Most statements queue nothing, so both are created on first use.
+    pub(super) foreign_keys: Option<Box<ForeignKeyQueue>>,
+    pub(super) triggers: Option<Box<TriggerQueue>>,
     /// New values of deferrable unique constraints, each with the position of its index.
     pub(super) unique: Vec<(Arc<Table>, usize, Row)>,
     /// The state of access methods and write observers, at most one value of each type.
@@ -34,10 +35,18 @@ pub struct Written {
 
 impl Written {
     fn is_empty(&self) -> bool {
-        self.foreign_keys.is_empty()
-            && self.triggers.is_empty()
+        self.foreign_keys.as_deref().is_none_or(ForeignKeyQueue::is_empty)
+            && self.triggers.as_deref().is_none_or(TriggerQueue::is_empty)
             && self.unique.is_empty()
             && !ACCESS_METHODS.iter().any(|method| method.has_queued_checks(self))
+    }
+
+    pub(super) fn foreign_keys(&mut self) -> &mut ForeignKeyQueue {
+        self.foreign_keys.get_or_insert_default()
+    }
+
+    pub(super) fn triggers(&mut self) -> &mut TriggerQueue {
+        self.triggers.get_or_insert_default()
     }
 
     pub(in crate::exec) fn state<T: Any>(&self) -> Option<&T> {
@@ -64,8 +73,7 @@ impl Exec<'_> {
 
     /// Evaluates an expression of a change, which has no enclosing query.
     pub(super) async fn of_row(&mut self, expr: &Expr, row: &[Value]) -> Result<Value> {
-        static NONE: LazyLock<Outer> = LazyLock::new(Outer::default);
-        self.compute(expr, row, &NONE).await
+        self.compute(expr, row, &NO_OUTER).await
     }
 
     /// Whether a condition is true, or absent.

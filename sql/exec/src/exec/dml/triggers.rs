@@ -128,7 +128,7 @@ impl Firing {
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         if target.table().triggers.is_empty()
-            || !exec.pending().triggers.begun.insert((target.table().id, event))
+            || !exec.pending().triggers().begun.insert((target.table().id, event))
         {
             return Ok(());
         }
@@ -156,7 +156,7 @@ impl Firing {
             let Some(cause) = self.cause(target, position, event, (None, None), exec).await? else {
                 continue;
             };
-            let queue = &mut exec.pending().triggers;
+            let queue = exec.pending().triggers();
             if let Some(earlier) = queue.statements.insert((cause.trigger().id, event), queue.causes.len()) {
                 queue.causes[earlier] = None;
             }
@@ -221,7 +221,7 @@ impl Firing {
                 Box::pin(self.cause(member, position, event_of(&old, &new), (old, new), exec)).await?
             {
                 old.into_iter().chain(new).try_for_each(|row| exec.charge_queued(row))?;
-                exec.pending().triggers.causes.push(Some(cause));
+                exec.pending().triggers().causes.push(Some(cause));
             }
         }
         Ok(())
@@ -240,7 +240,7 @@ pub(super) fn capture(
     if let Some((layout, old)) = old.filter(|_| triggers().any(|trigger| trigger.old_table.is_some())) {
         exec.charge_queued(old)?;
         exec.pending()
-            .triggers
+            .triggers()
             .transitions
             .entry(operation)
             .or_default()
@@ -249,14 +249,14 @@ pub(super) fn capture(
     }
     if let Some(new) = new.filter(|_| triggers().any(|trigger| trigger.new_table.is_some())) {
         exec.charge_queued(new)?;
-        exec.pending().triggers.transitions.entry(operation).or_default().1.push(visible(target, new));
+        exec.pending().triggers().transitions.entry(operation).or_default().1.push(visible(target, new));
     }
     Ok(())
 }
 
 /// Fires the statement's `AFTER` triggers, or defers them.
 pub(super) async fn fire_queued(exec: &mut Exec<'_>) -> Result<()> {
-    let TriggerQueue { causes, transitions, .. } = std::mem::take(&mut exec.pending().triggers);
+    let TriggerQueue { causes, transitions, .. } = *exec.pending().triggers.take().unwrap_or_default();
     let transitions: BTreeMap<Operation, Transition<Arc<Vec<Row>>>> = transitions
         .into_iter()
         .map(|(operation, (old, new))| (operation, (old.into(), new.into())))
