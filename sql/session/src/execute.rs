@@ -3,6 +3,7 @@
 use super::explain::{analyzed, with_waits};
 use super::{Answer, Planned, Prepared, Receiver, Session, failed};
 use futures_util::future::BoxFuture;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::store::Once;
 use trandb_sql_types::error::{Result, SqlError};
@@ -43,6 +44,7 @@ impl Session {
             {
                 Box::pin(self.begin(None, None, true, None)).await?;
             }
+            let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
                 _ => Box::pin(self.control(statement)).await,
@@ -71,7 +73,12 @@ impl Session {
             };
             self.follow_zone();
             self.routines.environments.clear();
-            self.follow_role();
+            // Within a block, a plain statement can change the role only through the settings.
+            let is_plain =
+                matches!(statement, Statement::Query(_) | Statement::Dml(_)) && self.open.is_some();
+            if !is_plain || settings.is_none_or(|before| !Arc::ptr_eq(&before, self.settings.all())) {
+                self.follow_role();
+            }
             self.note_failure(result)
         })
     }

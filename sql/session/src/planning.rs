@@ -13,7 +13,7 @@ use super::routines::Demand;
 use std::sync::{Arc, OnceLock};
 use trandb_sql_catalog::store::Once;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{AggregateKind, Change, Expr, Kind, Plan, Scan};
+use trandb_sql_expr::plan::{AggregateKind, Change, Expr, Kind, Plan, Scan, TargetKind};
 use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
 use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
@@ -134,12 +134,19 @@ fn has_pattern_parameter(plan: &Plan) -> bool {
         || plan.parts().1.into_iter().any(|(input, _)| has_pattern_parameter(input))
 }
 
-/// Whether a plan only reads a range of a primary key that no other index could serve. It is then the best one for all bounds.
+/// Whether a plan only reads ranges of primary keys that no other index could serve. It is then the best one for all bounds.
 fn reads_only_key_range(plan: &Plan) -> bool {
     let is_range = match plan {
         Plan::Scan(scan) => is_key_range(scan),
         Plan::Project { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
             reads_only_key_range(input)
+        }
+        Plan::With { rows, input, .. } => reads_only_key_range(rows) && reads_only_key_range(input),
+        Plan::Named { .. } => true,
+        Plan::Change(change) => {
+            change.target == TargetKind::Table
+                && reads_only_key_range(change.source())
+                && !change.exprs().into_iter().any(Expr::needs_database)
         }
         // For a wide range, an index may find an extreme value sooner.
         Plan::Aggregate(grouping) => {
@@ -157,11 +164,14 @@ fn reads_only_key_range(plan: &Plan) -> bool {
 fn is_key_range(Scan { table, access, filter, .. }: &Scan) -> bool {
     let conjuncts = Expr::conjuncts_of(filter.as_ref());
     let is_key = |id: u32| table.rows.columns.iter().any(|part| part.column == id);
+    let bounds = match (&access.lower, &access.upper) {
+        (Some(_), Some(_)) => 2,
+        (None, None) if !access.prefix.is_empty() => 0,
+        _ => return false,
+    };
     access.index.is_none()
-        && access.lower.is_some()
-        && access.upper.is_some()
         && !access.is_combined()
-        && conjuncts.len() == access.prefix.len() + 2
+        && conjuncts.len() == access.prefix.len() + bounds
         && conjuncts.iter().all(|conjunct| matches!(conjunct.kind, Kind::Compare { .. }))
         && table.hypertable.is_none()
         && table.indexes.iter().all(|index| index.only_if.is_none() && !index.needs().any(is_key))

@@ -217,23 +217,25 @@ impl<'a> Activation<'a> {
     }
 
     pub(super) fn cached(&mut self, sql: &Sql) -> Arc<Cached> {
-        let generation = self.state().1.clone();
+        self.state();
+        let (_, generation) = self.state.as_ref().expect("it was just brought up to date");
+        let fits = |known: &Cached| {
+            Arc::ptr_eq(&known.generation, generation)
+                && known.variables.names.iter().all(|(name, ty)| self.types[name.slot] == *ty)
+        };
         let mut plans = self.code.plans.by_id.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = plans.get(&sql.id).into_iter().flatten().find(|known| fits(known)) {
+            return known.clone();
+        }
+
         let variants = plans.entry(sql.id).or_default();
         variants.retain(|known| known.generation.catalog.ptr_eq(&generation.catalog));
-        find_or_add(
-            variants,
-            |known| {
-                Arc::ptr_eq(&known.generation, &generation)
-                    && known.variables.names.iter().all(|(name, ty)| self.types[name.slot] == *ty)
-            },
-            || Cached {
-                generation: generation.clone(),
-                variables: Arc::new(self.code.variables(sql, &self.types)),
-                simple: OnceLock::new(),
-                prepared: OnceLock::new(),
-            },
-        )
+        find_or_add(variants, fits, || Cached {
+            generation: generation.clone(),
+            variables: Arc::new(self.code.variables(sql, &self.types)),
+            simple: OnceLock::new(),
+            prepared: OnceLock::new(),
+        })
     }
 
     /// Binds something with the variables that an embedded text sees.
