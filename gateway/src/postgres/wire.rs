@@ -8,6 +8,7 @@ use futures_util::FutureExt;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
 use std::borrow::Cow;
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
@@ -15,7 +16,7 @@ use trandb_cluster::Error;
 use trandb_runtime::strangers::{ListenerKind, Opening, Places, Protocol, recognise, turn_away};
 use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::encoding::decode;
-use trandb_sql_service::session::{End, Interrupts};
+use trandb_sql_service::session::{End, Interrupts, Timer};
 
 /// Bytes of one message at the most. One that is longer ends the connection, since nothing behind it can be found.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -42,6 +43,7 @@ pub(super) struct Wire {
     encoding_error: Option<SqlError>,
     pub(super) output: Output,
     pub(super) interrupts: Interrupts,
+    write_timer: Timer,
     /// The client speaks another protocol.
     is_foreign: bool,
 }
@@ -55,6 +57,7 @@ impl Wire {
             encoding_error: None,
             output: Output::default(),
             interrupts: Interrupts::new(close),
+            write_timer: Timer::default(),
             is_foreign: false,
         }
     }
@@ -80,9 +83,9 @@ impl Wire {
                 self.stream.write_all(self.output.bytes()).await?;
                 self.stream.flush().await
             };
-            match tokio::time::timeout(WRITE_MAX, sent).await {
-                Ok(sent) => sent?,
-                Err(_) => {
+            match self.write_timer.limit(|| WRITE_MAX, pin!(sent)).await {
+                Some(sent) => sent?,
+                None => {
                     return Err(io::Error::new(
                         io::ErrorKind::TimedOut,
                         "the client is not reading responses",

@@ -14,7 +14,7 @@ use crate::kv::watch::Limits;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use std::sync::Arc;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 use trandb_backend::Place;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
@@ -270,7 +270,7 @@ impl ClientSession {
         let mut input = std::pin::pin!(input);
         loop {
             let wait = left.unwrap_or(KEEP_ALIVE).min(KEEP_ALIVE);
-            if let Ok(input) = timeout(wait, &mut input).await {
+            if let Some(input) = self.runner.timer.limit(|| wait, &mut input).await {
                 return input;
             }
             left = left.map(|left| left - wait);

@@ -24,6 +24,7 @@ mod portals;
 mod results;
 mod runner;
 mod task;
+mod timer;
 
 pub use admission::{PROTOCOL_EXTENSION, Profile, STARTUP_TIMEOUT, SessionOptions, startup_timed_out};
 pub use client::{Abort, Client, CopyInput, End, RowFormat, report_text};
@@ -31,3 +32,4 @@ pub use client_session::ClientSession;
 pub use interrupts::Interrupts;
 pub use portals::{Binding, Parameter};
 pub use task::{SessionTask, SessionWork, check_no_zero_byte};
+pub use timer::Timer;

@@ -9,6 +9,7 @@ use super::interrupts::check_terminated;
 use super::metrics::Meters;
 use super::notifications::Notifications;
 use super::results::{RowStream, Streaming, send};
+use super::timer::Timer;
 use crate::forwarding::Forwarder;
 use crate::kv::sessions::Registered;
 use crate::kv::store::User;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
@@ -43,6 +44,7 @@ pub(super) struct Runner {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) profile: Profile,
     pub(super) notifications: Notifications,
+    pub(super) timer: Timer,
     trace: Option<TraceContext>,
     meters: Meters,
     forwarder: Forwarder,
@@ -67,6 +69,7 @@ impl Runner {
             backend,
             profile,
             notifications: Notifications::default(),
+            timer: Timer::default(),
             trace,
             meters: Meters::default(),
             saved_settings: None,
@@ -206,11 +209,13 @@ impl Runner {
         let statement =
             pin!(self.forwarder.execute(&mut self.session, (prepared, params), is_alone, until, receiver));
         let mut statement = limits.run(statement);
+        let next_check = || {
+            until.map_or(CONNECTION_CHECK, |until| {
+                until.saturating_duration_since(Instant::now()).min(CONNECTION_CHECK)
+            })
+        };
         loop {
-            let check = Instant::now() + CONNECTION_CHECK;
-            if let Ok(result) =
-                timeout_at(until.map_or(check, |until| until.min(check)), &mut statement).await
-            {
+            if let Some(result) = self.timer.limit(next_check, &mut statement).await {
                 return result;
             }
             let is_late = until.is_some_and(|until| Instant::now() >= until);
