@@ -3,8 +3,9 @@
 //! It runs on the node that leads the keys, where each of these steps is local. On any other node it is still correct, and takes a round
 //! trip for each step. It records nothing about the transaction: that is for the coordinator's node (`locks.rs`).
 
+use crate::context::find_deadlocks;
 use crate::database::{Database, RequestContext, restore_value};
-use crate::mailboxes::{LockAnswer, LockAsk};
+use crate::mailboxes::{DeadlockCall, LockAnswer, LockAsk};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{
-    Grant, KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, WhenBusy,
+    Grant, KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, Tickets,
+    WhenBusy,
 };
 use trandb_cluster::wire::Versioned;
 use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp, TxnId};
@@ -132,6 +134,11 @@ impl Database {
             let waits = matches!(when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue);
             if waits && taken.as_ref().is_ok_and(Vec::is_empty) {
                 // A transaction waits for one lock at a time, so that deadlocks can be found.
+                if !reply.waits.is_empty() {
+                    // The report of this wait may be delayed. The edges of the previous one must not close a cycle meanwhile.
+                    let ended = DeadlockCall::Waits { txn, behind: Vec::new(), tickets: Tickets::default() };
+                    find_deadlocks(self.context(), ended);
+                }
                 let began = Instant::now();
                 let grant = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
                 reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
