@@ -39,6 +39,7 @@ struct State {
     values: Arc<BTreeMap<Key, Bytes>>,
     changed: BTreeMap<Key, u64>,
     numbers: BTreeMap<Bytes, i64>,
+    counters_id: u32,
     version: u64,
     /// Every session is a superuser, as in a cluster without users.
     roles: Roles,
@@ -81,6 +82,13 @@ impl Default for Memory {
 }
 
 impl Memory {
+    /// Replaces all counters with those of a cluster that has not used its sequences, as a standby's resync may.
+    pub(crate) fn replace_counters(&self) {
+        let mut state = self.state();
+        state.numbers.retain(|key, _| !key.starts_with(b"sequence/"));
+        state.counters_id += 1;
+    }
+
     /// The same data in a cluster of version 1.
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn before_upgrade(&self) -> Self {
@@ -421,6 +429,10 @@ impl Keyspaces for Memory {
 }
 
 impl Counters for Memory {
+    fn counters_id(&self) -> Option<u32> {
+        Some(self.state().counters_id)
+    }
+
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
         let mut state = self.state();
         let number = state.numbers.entry(key).or_default();

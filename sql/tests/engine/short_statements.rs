@@ -1,8 +1,9 @@
 //! The shortcuts for short statements and functions give the same results as the general paths.
 
 use crate::harness::{run, shared, shown};
+use crate::memory::Memory;
 use std::sync::Arc;
-use trandb_sql::session::Session;
+use trandb_sql::session::{Session, Shared};
 
 fn session_after(statements: &[&str]) -> Session {
     let mut session = Session::new(Arc::new(shared(64 << 20)), "trandb", 1);
@@ -10,6 +11,18 @@ fn session_after(statements: &[&str]) -> Session {
         run(&mut session, text).expect(text);
     }
     session
+}
+
+#[test]
+fn a_block_of_sequence_values_ends_with_its_counter() {
+    let memory = Memory::default();
+    let shared = Shared::new(Arc::new(memory.clone()), Arc::default(), 64 << 20);
+    let mut session = Session::new(Arc::new(shared), "trandb", 1);
+    run(&mut session, "CREATE SEQUENCE s").expect("is created");
+    assert_eq!(shown(&mut session, "SELECT max(nextval('s')) FROM generate_series(1, 99)"), "99\n");
+
+    memory.replace_counters();
+    assert_eq!(shown(&mut session, "SELECT nextval('s')"), "1\n");
 }
 
 #[test]

@@ -214,7 +214,8 @@ impl Exec<'_> {
                 if self.given().is_pinned(id) {
                     self.store.0.require_own_session()?;
                 }
-                let number = match self.given().take_spare(id) {
+                let catalog_version = self.environment.catalog.version;
+                let number = match self.given().take_spare(id, catalog_version) {
                     Some(spare) => spare,
                     None => {
                         // The session may have drawn its last value on another node.

@@ -95,6 +95,10 @@ pub trait Keyspaces: Send + Sync {
 
 /// Non-transactional counters, for sequences and OIDs.
 pub trait Counters: Send + Sync {
+    /// Changes when a restore or a standby's resync replaces all counters. None while there are none.
+    fn counters_id(&self) -> Option<u32> {
+        None
+    }
     /// Adds to a counter in the catalog's keyspace, outside of any transaction, and returns the sum. Counters start at zero.
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
     /// Sets such a counter.

@@ -19,6 +19,8 @@ pub struct Given {
     drawn: Option<Vec<(ObjectId, i64)>>,
     /// The values of an earlier attempt at the running statement, in order.
     spares: BTreeMap<ObjectId, VecDeque<i64>>,
+    /// The version of the catalog in that attempt. A later one may have restarted their sequences.
+    spares_version: i64,
     /// A sequence for each time that a node has discarded values because this session was ahead of them.
     pub skips: Vec<ObjectId>,
     /// A statement of the session has run on another node, so its values may be ahead of this node's.
@@ -27,10 +29,9 @@ pub struct Given {
 
 impl Given {
     /// The state for a forwarded statement, from that of its session.
-    pub fn of_origin(values: &[(ObjectId, i64)], spares: Vec<(ObjectId, i64)>, skips: Vec<ObjectId>) -> Self {
+    pub fn of_origin(values: &[(ObjectId, i64)], skips: Vec<ObjectId>) -> Self {
         let mut given = Self { drawn: Some(Vec::new()), skips, has_forwarded: true, ..Self::default() };
         values.iter().for_each(|&(id, number)| given.gave(id, number));
-        given.set_spares(spares);
         given
     }
 
@@ -62,17 +63,21 @@ impl Given {
 
     /// The values of a forwarded attempt that was rolled back.
     pub fn drawn(&self) -> Vec<(ObjectId, i64)> {
-        self.drawn.iter().flatten().copied().chain(self.spares()).collect()
+        self.drawn.iter().flatten().copied().chain(self.spares(self.spares_version)).collect()
     }
 
     /// Makes the next attempt draw these values first, so that the sequences have no gaps.
-    pub fn set_spares(&mut self, values: Vec<(ObjectId, i64)>) {
+    pub fn set_spares(&mut self, values: Vec<(ObjectId, i64)>, catalog_version: i64) {
         self.spares.clear();
+        self.spares_version = catalog_version;
         values.into_iter().for_each(|(id, number)| self.spares.entry(id).or_default().push_back(number));
     }
 
-    /// Those that are left.
-    pub fn spares(&self) -> Vec<(ObjectId, i64)> {
+    /// Those that are left for an attempt with this catalog.
+    pub fn spares(&self, catalog_version: i64) -> Vec<(ObjectId, i64)> {
+        if catalog_version != self.spares_version {
+            return Vec::new();
+        }
         self.spares.iter().flat_map(|(id, numbers)| numbers.iter().map(|number| (*id, *number))).collect()
     }
 
@@ -81,7 +86,10 @@ impl Given {
         self.spares.clear();
     }
 
-    pub(crate) fn take_spare(&mut self, id: ObjectId) -> Option<i64> {
+    pub(crate) fn take_spare(&mut self, id: ObjectId, catalog_version: i64) -> Option<i64> {
+        if catalog_version != self.spares_version {
+            self.discard_spares();
+        }
         self.spares.get_mut(&id)?.pop_front()
     }
 

@@ -22,6 +22,7 @@ use futures_util::FutureExt;
 use numbers::{length, number_at, value_before, within};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Sequence};
 use trandb_sql_catalog::privileges::Privileges;
@@ -85,12 +86,25 @@ impl Position {
 #[derive(Default)]
 pub struct Sequences {
     caches: Mutex<BTreeMap<ObjectId, Cache>>,
+    /// The [set of counters](crate::kv::Counters::counters_id) that the caches are from. It changes under their lock.
+    counters_id: AtomicU32,
     pub row_ids: RowIds,
 }
 
 impl Sequences {
     fn caches(&self) -> MutexGuard<'_, BTreeMap<ObjectId, Cache>> {
         self.caches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Discards the values that came from counters which have been replaced since.
+    fn follow_counters(&self, database: &dyn Database) {
+        let Some(id) = database.counters_id() else { return };
+        if id != self.counters_id.load(Ordering::Acquire) {
+            let mut caches = self.caches();
+            if self.counters_id.swap(id, Ordering::AcqRel) != id {
+                caches.clear();
+            }
+        }
     }
 
     /// Works on the cache of this definition of a sequence, if the node has one.
@@ -103,6 +117,7 @@ impl Sequences {
     /// # Errors
     /// `2200H` at the end of a sequence that does not cycle, and those of the database.
     pub async fn next(&self, sequence: &Sequence, wanted: usize, database: &dyn Database) -> Result<i64> {
+        self.follow_counters(database);
         let (epoch, mut generation, mut waits) = (database.catalog_epoch(), None, 0);
         let position = loop {
             let step = {
@@ -219,6 +234,7 @@ impl Sequences {
     /// # Errors
     /// Those of the database.
     pub async fn release(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
+        self.follow_counters(database);
         self.settle(sequence).await;
         if !database.can_add_guarded() || self.with_cache(sequence, |cache| cache.tail()).is_none() {
             return Ok(());
@@ -288,6 +304,7 @@ impl Sequences {
     /// # Errors
     /// Those of the database.
     pub async fn position(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
+        self.follow_counters(database);
         self.settle(sequence).await;
         let counter = database.number(counter_key(sequence)).await?;
         let next = i128::from(sequence.origin()) + i128::from(counter);

@@ -39,6 +39,10 @@ impl Source {
 }
 
 impl Counters for Source {
+    fn counters_id(&self) -> Option<u32> {
+        self.backend.keyspace(Some(CATALOG)).ok().map(|keyspace| keyspace.0)
+    }
+
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
         let source = self.clone();
         Box::pin(async move { source.write(key, None, Some(Change::Increment(Increment { by }))).await })

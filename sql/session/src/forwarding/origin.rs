@@ -173,7 +173,7 @@ impl Session {
             catalog_version: candidate.catalog_version,
             columns: candidate.fields.iter().map(|field| field.ty.oid()).collect(),
             sequences: self.given.changes_since(&[]),
-            spares: self.given.spares(),
+            spares: self.given.spares(candidate.catalog_version),
             skips: self.given.skips.clone(),
         })
     }
@@ -189,11 +189,11 @@ impl Session {
             (self.given.skips, self.given.has_forwarded) = (skips, true);
             let result = match outcome {
                 Outcome::Conflict => {
-                    self.given.set_spares(sequences);
+                    self.given.set_spares(sequences, candidate.catalog_version);
                     return Received::Conflict;
                 }
                 Outcome::Declined { is_permanent } => {
-                    self.given.set_spares(sequences);
+                    self.given.set_spares(sequences, candidate.catalog_version);
                     return Received::Declined { is_permanent };
                 }
                 Outcome::Done(tag) => Ok(Answer::Done(tag)),

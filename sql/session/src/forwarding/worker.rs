@@ -101,7 +101,8 @@ impl Session {
                 pid, text, types, params, catalog_version, columns, sequences, spares, skips, ..
             } = request;
             self.connection = pid;
-            self.given = Given::of_origin(&sequences, spares, skips);
+            self.given = Given::of_origin(&sequences, skips);
+            self.given.set_spares(spares, catalog_version);
             self.follow_zone();
             let settings = self.settings.clone();
             self.forwarded = Some(Box::new(Forwarded {
