@@ -3,7 +3,7 @@
 use super::{create_probe, forwarded, forwarding_session, start, while_forwarded};
 use crate::backups::cli;
 use crate::harness::{Node, eventually};
-use crate::sql::row_locks::{ask, ask_blocked, pid, run, wait_for_blockers};
+use crate::sql::row_locks::{ask, ask_blocked, ask_waiting, pid, run, wait_for_blockers};
 use crate::sql::statements::connect;
 use crate::sql::states::{create_plain_owner, sign_in};
 use postgres::fallible_iterator::FallibleIterator;
@@ -152,6 +152,38 @@ fn the_effects_of_a_forwarded_statement_reach_its_session() {
         run(&mut plain(node), "UPDATE t SET code = 1 WHERE id = 1");
         if forwarded(node, "statement") > before { Err("a statement was") } else { Ok(()) }
     });
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_second_attempt_has_all_of_its_time_and_no_values_from_before_a_restart() {
+    let cluster = start(Vec::new());
+    let (mut holder, mut other) = (plain(&cluster.nodes[0]), plain(&cluster.nodes[0]));
+    create_probe(&mut holder);
+    run(
+        &mut holder,
+        "CREATE TABLE t (id serial PRIMARY KEY); CREATE TABLE g (k int PRIMARY KEY, v int); INSERT INTO g VALUES (1, 0)",
+    );
+    run(
+        &mut holder,
+        "CREATE PROCEDURE slow() LANGUAGE plpgsql AS $$ BEGIN INSERT INTO t DEFAULT VALUES; PERFORM pg_sleep(3); COMMIT; END $$",
+    );
+    let (_, mut client) = forwarding_session(&cluster, plain);
+
+    // The leader hands it back at its COMMIT.
+    run(&mut client, "SET statement_timeout = '5900ms'");
+    run(&mut client, "CALL slow()");
+    run(&mut client, "RESET statement_timeout");
+
+    run(&mut holder, "SELECT setval('t_id_seq', 5000)");
+    run(&mut holder, "BEGIN; UPDATE g SET v = 1");
+    let statement = "WITH new AS (INSERT INTO t DEFAULT VALUES RETURNING id)
+        UPDATE g SET v = (SELECT id FROM new) WHERE k = (SELECT 1 FROM new) RETURNING v";
+    let id = ask_waiting(&cluster, &mut client, statement, || {
+        run(&mut other, "TRUNCATE t RESTART IDENTITY");
+        run(&mut holder, "ROLLBACK");
+    });
+    assert_eq!([id, ask(&mut other, "TABLE t")], ["1", "1"]);
 }
 
 #[test]

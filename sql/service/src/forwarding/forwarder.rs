@@ -35,6 +35,7 @@ pub(crate) struct Forwarder {
     identity: Option<(SettingValues, Bytes)>,
     /// The texts, without constants, of statements that need the client's own session.
     declined: BTreeSet<Box<str>>,
+    is_handed_back: bool,
 }
 
 fn shape(prepared: &Prepared) -> &str {
@@ -44,10 +45,19 @@ fn shape(prepared: &Prepared) -> &str {
 
 impl Forwarder {
     pub(crate) fn new(backend: Arc<dyn Backend>, user: User) -> Self {
-        Self { backend, user, placement: None, identity: None, declined: BTreeSet::new() }
+        Self {
+            backend,
+            user,
+            placement: None,
+            identity: None,
+            declined: BTreeSet::new(),
+            is_handed_back: false,
+        }
     }
 
     /// [`Session::execute`], here or at the leader. `until` is the end of `statement_timeout`.
+    ///
+    /// None if the leader has handed the statement back. The next call then runs it here.
     pub(crate) async fn execute(
         &mut self,
         session: &mut Session,
@@ -55,9 +65,10 @@ impl Forwarder {
         is_alone: bool,
         until: Option<Instant>,
         receiver: Option<&mut dyn Receiver>,
-    ) -> Result<Answer> {
+    ) -> Option<Result<Answer>> {
         let mut forwarded = None;
-        if is_alone
+        if !std::mem::take(&mut self.is_handed_back)
+            && is_alone
             && let Some(leader) = self.leader(session, prepared)
             && let Some(candidate) = session.forwarding_candidate(prepared).await
         {
@@ -65,10 +76,17 @@ impl Forwarder {
         }
         let result = match forwarded {
             Some(result) => result,
+            None if self.is_handed_back => return None,
             None => session.execute(prepared, params, is_alone, receiver).await,
         };
         session.end_forwarding();
-        result
+        Some(result)
+    }
+
+    /// Ends a statement that was handed back, without running it.
+    pub(crate) fn abandon(&mut self, session: &mut Session) {
+        self.is_handed_back = false;
+        session.end_forwarding();
     }
 
     fn leader(&mut self, session: &Session, prepared: &Prepared) -> Option<Leader> {
@@ -153,6 +171,7 @@ impl Forwarder {
                     if is_permanent {
                         self.remember_declined(prepared);
                     }
+                    self.is_handed_back = true;
                     return None;
                 }
             }

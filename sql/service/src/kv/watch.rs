@@ -25,6 +25,11 @@ impl Limits {
     pub(crate) fn of_statement(backend: &Arc<dyn Backend>, session: &Session) -> Self {
         // A cancellation that came earlier was for the statement before.
         session.is_cancelled.store(false, Ordering::Relaxed);
+        Self::of_attempt(backend, session)
+    }
+
+    /// For a statement that starts over. Its time starts again, and a cancellation stays.
+    pub(crate) fn of_attempt(backend: &Arc<dyn Backend>, session: &Session) -> Self {
         let until = session.settings().known().statement_timeout.map(|limit| Instant::now() + limit);
         Self { backend: backend.clone(), is_cancelled: Some(session.is_cancelled.clone()), until }
     }

@@ -198,38 +198,62 @@ impl Runner {
     async fn execute_in_time(
         &mut self,
         client: &Mutex<&mut dyn Client>,
-        limits: Limits,
+        mut limits: Limits,
         prepared: &Prepared,
         params: &[Value],
         is_alone: bool,
-        receiver: Option<&mut dyn Receiver>,
+        mut receiver: Option<&mut dyn Receiver>,
     ) -> Result<Answer> {
-        let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
-        let terminated = self.registered.terminated();
-        let statement =
-            pin!(self.forwarder.execute(&mut self.session, (prepared, params), is_alone, until, receiver));
-        let mut statement = limits.run(statement);
-        let next_check = || {
-            until.map_or(CONNECTION_CHECK, |until| {
-                until.saturating_duration_since(Instant::now()).min(CONNECTION_CHECK)
-            })
-        };
         loop {
-            if let Some(result) = self.timer.limit(next_check, &mut statement).await {
-                return result;
-            }
-            let is_late = until.is_some_and(|until| Instant::now() >= until);
-            // While the client is locked, a send is in progress, which detects a disconnect by itself.
-            if is_late
-                || terminated.is_cancelled()
-                || client.try_lock().is_ok_and(|mut client| client.has_disconnected())
-            {
-                is_cancelled.store(true, Ordering::Relaxed);
-                return statement.await.map_err(|error| match error.state() {
-                    state::QUERY_CANCELED if is_late => timed_out(),
-                    _ => error,
-                });
-            }
+            let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
+            let terminated = self.registered.terminated();
+            let next_check = || {
+                until.map_or(CONNECTION_CHECK, |until| {
+                    until.saturating_duration_since(Instant::now()).min(CONNECTION_CHECK)
+                })
+            };
+            let mut is_late = false;
+            let result = {
+                let receiver = receiver.as_mut().map(|receiver| &mut **receiver as &mut dyn Receiver);
+                let statement = pin!(self.forwarder.execute(
+                    &mut self.session,
+                    (prepared, params),
+                    is_alone,
+                    until,
+                    receiver
+                ));
+                let mut statement = limits.run(statement);
+                loop {
+                    if let Some(result) = self.timer.limit(next_check, &mut statement).await {
+                        break result;
+                    }
+                    is_late = until.is_some_and(|until| Instant::now() >= until);
+                    // While the client is locked, a send is in progress, which detects a disconnect by itself.
+                    if is_late
+                        || terminated.is_cancelled()
+                        || client.try_lock().is_ok_and(|mut client| client.has_disconnected())
+                    {
+                        is_cancelled.store(true, Ordering::Relaxed);
+                        break statement.await;
+                    }
+                }
+            };
+            let result = match result {
+                Some(result) => result,
+                None if is_cancelled.load(Ordering::Relaxed) => {
+                    self.forwarder.abandon(&mut self.session);
+                    Err(SqlError::canceled())
+                }
+                // The run that the leader has discarded does not count against `statement_timeout`.
+                None => {
+                    limits = Limits::of_attempt(&self.backend, &self.session);
+                    continue;
+                }
+            };
+            return result.map_err(|error| match error.state() {
+                state::QUERY_CANCELED if is_late => timed_out(),
+                _ => error,
+            });
         }
     }
 
