@@ -5,7 +5,6 @@ use super::trace::phase;
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
-use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::txn::{KeyLock, KeyOutcome, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, WhenBusy};
+use trandb_cluster::txn::{KeyLock, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, WhenBusy};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
@@ -25,7 +24,7 @@ const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
 
 /// Keys of one request to a node. This bounds the size of the response, like that of a read.
-const KEYS_MAX: usize = 256;
+pub(super) const KEYS_MAX: usize = 256;
 
 /// Keys whose locks are weakened at once.
 const LOWERED_MAX: usize = 1024;
@@ -75,13 +74,7 @@ impl Drop for Siblings<'_> {
 }
 
 /// The node that executes a request for a key. None: this one.
-type Executor = Option<NodeId>;
-
-/// Some keys of a request, by their positions in it.
-fn part_of(request: &LockRequest, positions: &[usize], when_busy: WhenBusy) -> LockRequest {
-    let keys = positions.iter().map(|&position| request.keys[position].clone()).collect();
-    LockRequest { txn: request.txn, floor: request.floor, keys, when_busy, condition: None }
-}
+pub(super) type Executor = Option<NodeId>;
 
 impl Database {
     /// Locks keys and reads them. The locks that an incomplete request has taken before the busy key stay.
@@ -138,7 +131,9 @@ impl Database {
 
         match request.when_busy {
             WhenBusy::Skip(_) => request.keys.truncate(together),
-            _ if request.condition.is_some() && !is_whole => return Ok(LockReply::nothing(places.len())),
+            _ if let Some(condition) = request.condition.as_ref().filter(|_| !is_whole) => {
+                return self.lock_rows_in_parts(&request, condition, &places, context).await;
+            }
             WhenBusy::Stop if is_whole => {}
             _ if is_whole && places.iter().all(|(partition, _)| *partition == first_partition) => {}
             _ if request.condition.is_some() => {}
@@ -147,80 +142,8 @@ impl Database {
         self.request_locks(first, request, context).await
     }
 
-    /// Tries all keys in parallel. After a conflict it gives back the later ones and waits for one after the other, in the order of their
-    /// partitions, so that two statements on the same keys do not deadlock.
-    async fn lock_in_parts(
-        &self,
-        request: &LockRequest,
-        places: &[(PartitionId, Executor)],
-        context: &RequestContext,
-    ) -> Result<LockReply, Error> {
-        let began = Instant::now();
-        let mut order: Vec<usize> = (0..places.len()).collect();
-        if request.when_busy != WhenBusy::Stop {
-            order.sort_by_key(|&position| places[position].0);
-        }
-        let mut reply = LockReply::nothing(places.len());
-        if !matches!(request.when_busy, WhenBusy::Wait { is_resumed: true, .. }) {
-            self.try_in_parallel(request, (&order, places), &mut reply.keys, context).await?;
-        }
-        if request.when_busy == WhenBusy::Stop {
-            return Ok(reply);
-        }
-
-        order.retain(|&position| reply.keys[position].found.is_none());
-        let runs = order.chunk_by(|&left, &right| places[left].1 == places[right].1);
-        for positions in runs.flat_map(|run| run.chunks(KEYS_MAX)) {
-            let when_busy = match request.when_busy {
-                WhenBusy::Wait { ms, is_resumed } => {
-                    WhenBusy::Wait { ms: ms.saturating_sub(began.elapsed().as_millis() as u64), is_resumed }
-                }
-                other => other,
-            };
-            let part = part_of(request, positions, when_busy);
-            let LockReply { keys, has_timed_out, .. } =
-                self.request_locks(places[positions[0]].1, part, context).await?;
-            positions.iter().zip(keys).for_each(|(&position, outcome)| reply.keys[position] = outcome);
-            if has_timed_out {
-                return Ok(LockReply { has_timed_out, ..reply });
-            }
-        }
-        Ok(reply)
-    }
-
-    /// Takes the free locks that precede the first busy one in `order`.
-    async fn try_in_parallel(
-        &self,
-        request: &LockRequest,
-        (order, places): (&[usize], &[(PartitionId, Executor)]),
-        outcomes: &mut [KeyOutcome],
-        context: &RequestContext,
-    ) -> Result<(), Error> {
-        let mut by_executor: BTreeMap<Executor, Vec<usize>> = BTreeMap::new();
-        order.iter().for_each(|&position| by_executor.entry(places[position].1).or_default().push(position));
-        let parts: Vec<&[usize]> = by_executor.values().flat_map(|all| all.chunks(KEYS_MAX)).collect();
-        let mut requests = Vec::with_capacity(parts.len());
-        for positions in &parts {
-            let part = part_of(request, positions, WhenBusy::Stop);
-            requests.push(self.request_locks(places[positions[0]].1, part, context));
-        }
-        for (positions, reply) in parts.into_iter().zip(join_all(requests).await) {
-            positions.iter().zip(reply?.keys).for_each(|(&position, outcome)| outcomes[position] = outcome);
-        }
-
-        let is_busy = |position: &usize| outcomes[*position] == KeyOutcome::default();
-        let Some(busy) = order.iter().position(is_busy) else { return Ok(()) };
-        let mut later = Vec::new();
-        for &position in &order[busy..] {
-            let KeyLock { key, held, .. } = &request.keys[position];
-            later.extend(std::mem::take(&mut outcomes[position]).grant.map(|_| (key.clone(), *held)));
-        }
-        self.lower_locks(request.txn, later, context).await;
-        Ok(())
-    }
-
     /// Has one node execute a request, takes part in deadlock detection meanwhile, and records the grants.
-    async fn request_locks(
+    pub(super) async fn request_locks(
         &self,
         mut executor: Executor,
         request: LockRequest,

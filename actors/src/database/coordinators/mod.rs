@@ -16,6 +16,7 @@ mod grants;
 mod isolation_tests;
 mod left;
 mod lock_ops;
+mod lock_parts;
 mod locks;
 mod ops;
 mod outcome;

@@ -219,11 +219,7 @@ pub(super) const OPERATIONS: &[Operation] = &[
     },
     Operation {
         rows: 3,
-        ..simple(
-            "block-update-in",
-            "UPDATE goods SET stock = 9 WHERE id IN ({k}, 1{k}, 2{k})",
-            SNAPSHOT + SEVERAL_KEYS,
-        )
+        ..simple("block-update-in", "UPDATE goods SET stock = 9 WHERE id IN ({k}, 1{k}, 2{k})", SNAPSHOT)
     },
     Operation {
         rows: 5,
