@@ -157,9 +157,9 @@ fn leaders_probe_broadcast_hash_tables_and_scan_indexes() {
         "SELECT count(*) FROM facts f LEFT JOIN kinds k ON k.id = f.kind GROUP BY k.name ORDER BY k.name";
     let range = "SELECT count(*) FROM facts WHERE day >= 100 AND day < 150";
     assert!(ask(&mut client, &format!("EXPLAIN ANALYZE {join}")).contains("Hash Joins Pushed Down: 1"));
-    let inner = "SELECT count(*) FROM facts f JOIN kinds k ON k.id = f.kind WHERE day % 2 = 1";
+    let inner = "SELECT count(*) FROM facts f JOIN kinds k ON k.id = f.kind WHERE day < 500 GROUP BY k.name";
     let explained = ask(&mut client, &format!("EXPLAIN ANALYZE {inner}"));
-    assert!(explained.contains("Rows Removed by Filters and Joins: 60000"), "{explained}");
+    assert!(explained.contains("Rows Removed by Filters and Joins: 50000"), "{explained}");
     assert!(ask(&mut client, &format!("EXPLAIN {range}")).contains("Index Only Scan"));
 
     let sent = || cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum::<f64>();

@@ -183,7 +183,12 @@ fn a_second_attempt_has_all_of_its_time_and_no_values_from_before_a_restart() {
         run(&mut other, "TRUNCATE t RESTART IDENTITY");
         run(&mut holder, "ROLLBACK");
     });
-    assert_eq!([id, ask(&mut other, "TABLE t")], ["1", "1"]);
+    assert_eq!(ask(&mut other, "TABLE t"), id);
+    assert_eq!(
+        ask(&mut other, &format!("SELECT nextval('t_id_seq') > {id}")),
+        "t",
+        "{id} will be drawn again"
+    );
 }
 
 #[test]
