@@ -70,6 +70,10 @@ async fn handle_messages(wire: &mut Wire, session: &mut ClientSession, is_native
 
 /// The next message. A client that listens receives its notifications meanwhile.
 async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Message>, End> {
+    // The messages of a batch arrive together.
+    if let Some(message) = wire.has_input().then(|| wire.received()).transpose()?.flatten() {
+        return Ok(Some(message));
+    }
     if !session.is_listening() {
         return session.wait(wire.next()).await;
     }

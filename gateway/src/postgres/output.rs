@@ -21,6 +21,8 @@ pub(super) struct Output {
     buffer: BytesMut,
     /// The text of the value that is being written.
     text: String,
+    /// The same in binary format.
+    binary: Vec<u8>,
     encoding: Encoding,
     /// The settings as the client was last told them.
     reported: Option<Settings>,
@@ -199,7 +201,7 @@ impl Output {
     pub(super) fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<()> {
         let start = self.start(b'D');
         self.buffer.put_i16(row.len() as i16);
-        let (mut binary, mut text) = (Vec::new(), std::mem::take(&mut self.text));
+        let (mut binary, mut text) = (std::mem::take(&mut self.binary), std::mem::take(&mut self.text));
         for (at, (value, field)) in row.iter().zip(format.fields).enumerate() {
             let written = if value.is_null() {
                 self.buffer.put_i32(-1);
@@ -213,6 +215,9 @@ impl Output {
         }
         if text.capacity() <= TEXT_BYTES_KEPT {
             self.text = text;
+        }
+        if binary.capacity() <= TEXT_BYTES_KEPT {
+            self.binary = binary;
         }
         self.end(start);
         Ok(())

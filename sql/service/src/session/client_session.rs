@@ -65,7 +65,7 @@ impl ClientSession {
             let (session, pid, _place) = admit(engine, &options).await?;
             let secret = engine.options().random.next_u64() as i32;
             let registered = engine.sessions().register(actor, &session, options.from.to_string(), secret);
-            interrupts.terminated = registered.terminated().clone();
+            interrupts.watch(registered.terminated());
 
             let (backend, user) =
                 (engine.backend().clone(), User { signed: options.user, from: options.from });
@@ -233,11 +233,17 @@ impl ClientSession {
     /// Ends the batch, and commits its implicit transaction.
     #[inline(never)]
     pub fn sync<'a>(&'a mut self, client: &'a mut dyn Client) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        // In a transaction block it runs no SQL.
+        let scope = (self.status() != Status::Open).then(|| self.scope.clone());
+        let work = async move {
             self.runner.check_terminated()?;
             self.end_batch(client).await;
             Ok(())
-        })
+        };
+        match scope {
+            Some(scope) => scope.run(work),
+            None => Box::pin(work),
+        }
     }
 
     /// A prepared statement, with its parameter types and columns.

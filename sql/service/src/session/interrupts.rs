@@ -2,8 +2,9 @@
 
 use super::client::End;
 use crate::kv::sessions::terminated;
+use std::pin::Pin;
 use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use trandb_cluster::Error;
 use trandb_sql::{SqlError, state};
 
@@ -11,13 +12,21 @@ use trandb_sql::{SqlError, state};
 pub struct Interrupts {
     close: oneshot::Receiver<Error>,
     /// Replaced with the session's token once it is open.
-    pub(super) terminated: CancellationToken,
+    terminated: CancellationToken,
+    /// It stays registered between two waits, of which there is one for each message.
+    termination: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
 impl Interrupts {
     /// `close` receives the actor's order to end.
     pub fn new(close: oneshot::Receiver<Error>) -> Self {
-        Self { close, terminated: CancellationToken::new() }
+        let terminated = CancellationToken::new();
+        Self { close, termination: Box::pin(terminated.clone().cancelled_owned()), terminated }
+    }
+
+    pub(super) fn watch(&mut self, terminated: &CancellationToken) {
+        self.terminated = terminated.clone();
+        self.termination.set(terminated.clone().cancelled_owned());
     }
 
     /// Fails once the session has been terminated.
@@ -29,7 +38,7 @@ impl Interrupts {
     pub async fn wait(&mut self) -> End {
         End::Fatal(tokio::select! {
             biased;
-            () = self.terminated.cancelled() => terminated(),
+            () = &mut self.termination => terminated(),
             order = &mut self.close => {
                 let why = order.map_or_else(|_| "the session has ended".to_owned(), |error| error.message);
                 SqlError::new(state::ADMIN_SHUTDOWN, format!("terminating connection: {why}"))

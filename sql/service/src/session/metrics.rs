@@ -20,33 +20,32 @@ impl Default for Meters {
 }
 
 /// Statements of one kind with one outcome.
-#[derive(Clone)]
-pub(super) struct Meter {
+struct Meter {
     number: Counter,
     seconds: Histogram,
 }
 
 impl Meter {
     /// One more.
-    pub(super) fn count(&self, took: Duration) {
+    fn count(&self, took: Duration) {
         self.number.increment(1);
         self.seconds.record(took.as_secs_f64());
     }
 }
 
 impl Meters {
-    /// Those for statements of a kind that ended with this SQLSTATE.
-    pub(super) fn of(&mut self, kind: &'static str, state: &'static str) -> Meter {
+    /// Counts a statement of a kind that ended with this SQLSTATE.
+    pub(super) fn count(&mut self, kind: &'static str, state: &'static str, took: Duration) {
         if let Some((_, meter)) = self.known.iter().find(|(known, _)| *known == (kind, state)) {
-            return meter.clone();
+            return meter.count(took);
         }
         let meter = Meter {
             number: counter!("trandb_sql_statements_total", "kind" => kind, "state" => state),
             seconds: histogram!("trandb_sql_statement_seconds", "kind" => kind),
         };
+        meter.count(took);
         if self.known.len() < KNOWN_MAX {
-            self.known.push(((kind, state), meter.clone()));
+            self.known.push(((kind, state), meter));
         }
-        meter
     }
 }

@@ -87,7 +87,8 @@ impl Portals {
     }
 
     pub(super) fn close_all(&mut self) {
-        self.portals.clear();
+        // Unlike `clear`, this keeps the map's node for the next statement.
+        while self.portals.pop_first().is_some() {}
     }
 
     pub(super) fn statement(&self, session: &Session, name: &str) -> Result<Arc<Prepared>> {
