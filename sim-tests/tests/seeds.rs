@@ -391,7 +391,10 @@ fn a_forwarded_statement_that_runs_twice_is_found() {
     let (ok, report) = simulate(&flags);
     assert!(ok, "{report}");
     let (code, report) = exit_of(&[&flags[..], &["--plant", "forwarded-runs-twice"]].concat());
-    assert!(code == Some(1) && report.contains("of a counter returned"), "{report}");
+    // The scenario and its workload both count their increments.
+    let is_counted_twice =
+        ["of a counter returned", "after at most"].iter().any(|text| report.contains(text));
+    assert!(code == Some(1) && is_counted_twice, "{report}");
 }
 
 /// Only some storms last long enough for an automatic index.
