@@ -13,15 +13,19 @@ pub(crate) enum Placement {
 }
 
 impl Placement {
-    /// The arguments for the nodes.
-    pub(crate) fn flags(self) -> &'static [&'static str] {
-        let placement = match std::env::var(FORCED).as_deref() {
+    /// This placement, unless the environment forces another.
+    pub(crate) fn effective(self) -> Self {
+        match std::env::var(FORCED).as_deref() {
             Err(_) | Ok("") => self,
             Ok("colocated") => Self::Colocated,
             Ok("spread") => Self::Spread,
             Ok(other) => panic!("{FORCED} is {other:?}, it can be colocated or spread"),
-        };
-        match placement {
+        }
+    }
+
+    /// The arguments for the nodes.
+    pub(crate) fn flags(self) -> &'static [&'static str] {
+        match self.effective() {
             Self::Colocated => &[],
             Self::Spread => &["--partitions", "4"],
         }

@@ -280,11 +280,17 @@ fn a_savepoint_releases_locks_and_survives_a_deadlock() {
 #[test]
 #[ignore = "ci"]
 fn locks_outlive_their_leader() {
-    let (mut cluster, mut a, mut b) = start();
-    cluster.wait_spread();
-    run(&mut a, "INSERT INTO t SELECT generate_series(4, 50)");
+    let (mut cluster, mut first, _) = start();
+    if let Placement::Spread = Placement::Spread.effective() {
+        cluster.wait_spread();
+    }
+    run(&mut first, "INSERT INTO t SELECT generate_series(4, 50)");
+    let busiest = cluster.nodes[0].view().nodes.into_iter().max_by_key(|node| node.leads).expect("a node");
+    let leader = cluster.nodes.iter().position(|node| node.ports.http == busiest.http).expect("a member");
+    let [mut a, mut b] = [1, 2].map(|next| connect(&cluster.nodes[(leader + next) % 3].ports.postgres));
+    run(&mut b, "SET statement_timeout = '60s'");
     run(&mut a, "BEGIN; UPDATE t SET n = 1");
-    cluster.nodes[2].kill9();
+    cluster.nodes[leader].kill9();
     assert_eq!(ask(&mut b, "SELECT id FROM t FOR UPDATE SKIP LOCKED"), "");
     let add = "UPDATE t SET n = n + 1; SELECT sum(n) FROM t";
     assert_eq!(ask_waiting(&cluster, &mut b, add, || run(&mut a, "COMMIT")), "100");
