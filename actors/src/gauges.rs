@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use trandb_cluster::{NodeId, PartitionId};
 
-/// What a transaction's commit wrote to: nothing, one log entry, or several.
+/// The size of a transaction's commit: nothing, one log entry, or several.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum CommitKind {
     Read,

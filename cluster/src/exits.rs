@@ -1,4 +1,4 @@
-//! What a node knows about the end of its peers' processes.
+//! A node's knowledge of its peers' process exits.
 //!
 //! | evidence | how it is observed | certain |
 //! |---|---|---|

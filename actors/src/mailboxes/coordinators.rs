@@ -67,7 +67,7 @@ trandb_runtime::wire_message! {
     }
 }
 
-/// What a coordinator is sent. It ignores a message for a transaction that it no longer has.
+/// A coordinator's message. It ignores one for a transaction that it no longer has.
 #[derive(Debug)]
 pub(crate) struct SessionMessage {
     pub(crate) txn: TxnId,

@@ -25,7 +25,7 @@ pub struct ForwardCall {
     pub epoch: Epoch,
     /// The only transaction that the work may commit. None if it must not write.
     pub txn: Option<TxnId>,
-    /// What to run.
+    /// The work to run.
     pub work: Work,
     /// The span that asked.
     pub trace: Option<TraceContext>,

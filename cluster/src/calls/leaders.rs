@@ -34,7 +34,7 @@ pub struct SnapshotReadCall {
     pub trace: Option<TraceContext>,
 }
 
-/// What a [`SnapshotReadCall`] reads.
+/// The target of a [`SnapshotReadCall`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ReadTarget {
     /// The values of keys.

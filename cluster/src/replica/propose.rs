@@ -12,7 +12,7 @@ use crate::timestamp::Timestamp;
 use crate::txn::{Prepare, TxnEntry, TxnStep};
 use crate::wire;
 
-/// What names and lengths add to a write, or to a batch, when it is encoded.
+/// The bytes that names and lengths add to an encoded write or batch.
 const ENCODED_OVERHEAD_BYTES: usize = 64;
 
 impl<C: Caller> Replica<C> {

@@ -28,7 +28,7 @@ impl KeyLock {
     }
 }
 
-/// What a request does at a key that another transaction has locked.
+/// The behavior of a request at a key that another transaction has locked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WhenBusy {
     /// It ends there.

@@ -250,7 +250,7 @@ impl PeerHub {
         self.hub.states.subscribe()
     }
 
-    /// What is known about the end of peers' processes.
+    /// The known exits of peers' processes.
     pub fn exits(&self) -> Exits {
         self.hub.exits.borrow().clone()
     }

@@ -44,7 +44,7 @@ const SQL_RESHAPES_MIN: u64 = 2;
 /// How long a storm waits for them after its last fault.
 const SQL_RESHAPES_WAIT_MAX: Duration = Duration::from_secs(4);
 
-/// What is logged for each of them.
+/// The log message for each of them.
 const SQL_RESHAPE: &str = "a split or merge begins under SQL";
 
 /// How long the operator works.

@@ -46,7 +46,7 @@ impl Actor for CoordinatorActor {
         // Without a reply, the sender looks up how its transaction has ended.
         let Some(session) = slot.as_mut().filter(|session| session.txn() == txn) else { return Ok(()) };
         match request {
-            // Nobody waits for it any more: to do it all the same could surprise whoever asked again.
+            // Its caller has given up and may have repeated it, so it must not run.
             SessionRequest::Op(.., reply) if reply.is_closed() => {}
             SessionRequest::Op(op, request, reply) => {
                 let result = Box::pin(session.run(*op, &request)).await;

@@ -17,7 +17,7 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
 /// The reason that is recorded for an abort by the client.
 pub(super) const ABORTED_BY_CLIENT: &str = "its client aborted it";
 
-/// What a write adds to its key and value, as in [`TxnWrite::weight`].
+/// The weight of a write besides its key and value, as in [`TxnWrite::weight`].
 const WRITE_OVERHEAD_BYTES: usize = 128;
 
 /// See the [module](self).

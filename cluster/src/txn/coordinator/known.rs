@@ -67,7 +67,7 @@ impl Coordinator {
         }
     }
 
-    /// What a request for a lock would return, if the transaction holds that lock and knows the value.
+    /// The result that a lock request would have, if the transaction holds that lock and knows the value.
     pub fn known_lock(&mut self, key: &EncodedKey, mode: LockMode) -> Option<LockedValue> {
         let check = self.check_of(key);
         if check.lock < Some(mode) {

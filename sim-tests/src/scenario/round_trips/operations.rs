@@ -80,7 +80,7 @@ pub(super) struct Operation {
     pub(super) beside: Option<&'static str>,
 }
 
-/// What an operation sends.
+/// The requests of an operation.
 #[derive(Clone, Copy)]
 pub(super) enum Work {
     Get,

@@ -110,7 +110,7 @@ pub enum LockedAhead {
     },
 }
 
-/// What is left of a wait for a lock. A statement waits in short steps, so that it notices a cancellation.
+/// The remaining time of a wait for a lock. A statement waits in short steps, so that it notices a cancellation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockTimeout(Duration);
 

@@ -62,7 +62,7 @@ pub(super) struct Allocation {
     last: Option<i64>,
 }
 
-/// What a session must do for its next value.
+/// A session's next step towards a value.
 pub(super) enum Step {
     /// Use the value at this position.
     Take(i64),

@@ -30,7 +30,7 @@ struct Identity {
 struct Envelope {
     /// An encoded [`Identity`].
     identity: Bytes,
-    /// What is left of `statement_timeout`.
+    /// The remaining `statement_timeout`.
     timeout_micros: Option<u64>,
     request: Request,
 }

@@ -25,7 +25,7 @@ impl ForwardedCommit {
     }
 }
 
-/// What the [`Source`](super::store::Source) of a worker knows of its current statement.
+/// The current statement of a worker, as its [`Source`](super::store::Source) needs it.
 #[derive(Default)]
 pub(super) struct Worker {
     /// Taken by the statement's first transaction. Later ones only hold locks.

@@ -31,7 +31,7 @@ pub struct Candidate {
     fields: Vec<Field>,
 }
 
-/// What a [`Report`] means for the origin.
+/// The meaning of a [`Report`] for the origin.
 pub enum Received {
     /// The statement has ended.
     Ended(Result<Answer>),

@@ -8,7 +8,7 @@ use trandb_cluster::calls::{Forwarded, Work};
 use trandb_cluster::txn::{Conflict, TxnBatch, TxnKey, TxnOp, TxnResponse};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, wire};
 
-/// What an operation counts for, besides its key and its value.
+/// The weight of an operation, besides its key and its value.
 const OP_BYTES: usize = 32;
 
 /// The key of an operation on a single one.

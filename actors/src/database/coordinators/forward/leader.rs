@@ -28,7 +28,7 @@ const UNCONFIRMED_MAX: Duration = Duration::from_millis(200);
 /// How long the origin may take to answer a report. The work is then cancelled.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// What a report counts against a link's budget, besides its result.
+/// The weight of a report in a link's budget, besides its result.
 const REPORT_BYTES: usize = 64;
 
 struct RemoteOrigin {

@@ -30,7 +30,7 @@ pub(super) const SCHEMA: &str = "
 const LEVELS: [&str; 5] =
     ["READ COMMITTED", "READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-/// What clients know of one counter.
+/// The clients' knowledge of one counter.
 #[derive(Debug, Default)]
 struct Known {
     /// The highest value that is known to be committed.

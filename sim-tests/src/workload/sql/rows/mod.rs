@@ -35,7 +35,7 @@ pub(in crate::workload) const KIND: Kind = Kind {
     },
 };
 
-/// What is logged once the tables exist.
+/// The log message once the tables exist.
 pub const ROWS_READY: &str = "the hot SQL rows exist";
 
 /// The longest pause of a session between two transactions, on top of that of every workload. It bounds the cost of a storm.
