@@ -1,7 +1,8 @@
 //! Holds the logs and states of all replicas against each other while they grow, entry by entry.
 //!
 //! 1. **Log matching.** An entry is named by its group, index and term. Under one name every log holds the same content, behind
-//!    an entry of the same term: so two logs that share an entry are the same up to it.
+//!    an entry of the same term: so two logs that share an entry are the same up to it. The sole member of a group is elected before
+//!    its term is durable, so after a crash it may reuse the name of an entry that no other log took and no state applied.
 //! 2. **Applied prefixes agree.** What one replica applied at an index, every other one does, whatever crashed and whoever led
 //!    since; and only what some log took is applied. So an entry that was applied anywhere is never lost.
 
@@ -22,13 +23,31 @@ pub struct Entries(Arc<Mutex<Seen>>);
 /// A transaction: the timestamp that it began at, and its node.
 type Txn = (u64, u64);
 
+/// One run of a node, from its start to its crash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Process {
+    /// The machine's name.
+    pub host: Arc<str>,
+    /// The number of earlier starts there.
+    pub boot: u64,
+}
+
+#[derive(Debug)]
+struct Appended {
+    content: u64,
+    /// The term of the entry before it, where that was known.
+    before: Option<u64>,
+    /// Set while no other process has appended it.
+    sole_writer: Option<Process>,
+}
+
 /// What is looked up for every entry and never listed. The hash is the same in every process.
 type Known<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
 
 #[derive(Debug, Default)]
 struct Seen {
-    /// By group, index and term: content, and the term of the entry before it where that was known.
-    appended: Known<(u64, u64, u64), (u64, Option<u64>)>,
+    /// By group, index and term.
+    appended: Known<(u64, u64, u64), Appended>,
     /// By group and index: the term.
     applied: Known<(u64, u64), u64>,
     /// By transaction: when it was committed, zero if it was aborted.
@@ -40,12 +59,12 @@ struct Seen {
 
 impl Entries {
     /// A log or a state has taken an entry.
-    pub fn event(&self, event: &Event<'_>) {
+    pub fn event(&self, event: &Event<'_>, process: Option<Process>) {
         let mut entry = Entry::default();
         event.record(&mut entry);
         let Entry { group, index, term, before, content, begin, node, held, decided } = entry;
         match (content, begin) {
-            (Some(content), _) => self.seen().appended(group, index, term, content, before),
+            (Some(content), _) => self.seen().appended((group, index, term), content, before, process),
             (None, Some(begin)) => self.seen().stepped(group, index, (begin, node), held, decided),
             (None, None) => self.seen().applied(group, index, term),
         }
@@ -81,13 +100,28 @@ impl Entries {
 }
 
 impl Seen {
-    fn appended(&mut self, group: u64, index: u64, term: u64, content: u64, before: Option<u64>) {
-        let known = self.appended.entry((group, index, term)).or_insert((content, before));
-        let differs =
-            known.0 != content || known.1.zip(before).is_some_and(|(known, before)| known != before);
-        known.1 = known.1.or(before);
+    fn appended(
+        &mut self,
+        name: (u64, u64, u64),
+        content: u64,
+        before: Option<u64>,
+        writer: Option<Process>,
+    ) {
+        let (group, index, term) = name;
+        let entry = || Appended { content, before, sole_writer: writer.clone() };
+        let known = self.appended.entry(name).or_insert_with(entry);
+        let writers = known.sole_writer.as_ref().zip(writer.as_ref());
+        let has_restarted = writers.is_some_and(|(old, new)| old.host == new.host && old.boot < new.boot);
+        if has_restarted && self.applied.get(&(group, index)) != Some(&term) {
+            *known = entry();
+        }
+        known.sole_writer.take_if(|first| Some(&*first) != writer.as_ref());
+
+        let differs = known.content != content
+            || known.before.zip(before).is_some_and(|(known, before)| known != before);
+        known.before = known.before.or(before);
         if differs {
-            let known = *known;
+            let known = (known.content, known.before);
             self.tell(format!(
                 "logs differ: entry {index} of p{group} in term {term} is {known:?} here and {:?} there",
                 (content, before)
@@ -176,12 +210,12 @@ mod tests {
     fn replicas_that_agree_are_fine() {
         let mut seen = Seen::default();
         for _replica in 0..3 {
-            seen.appended(1, 5, 2, 77, Some(1));
-            seen.appended(1, 6, 2, 78, Some(2));
+            seen.appended((1, 5, 2), 77, Some(1), None);
+            seen.appended((1, 6, 2), 78, Some(2), None);
             seen.applied(1, 5, 2);
         }
         // A leader of a later term may replace what was not committed.
-        seen.appended(1, 6, 3, 79, Some(2));
+        seen.appended((1, 6, 3), 79, Some(2), None);
         seen.applied(1, 6, 3);
         assert!(seen.violations.is_empty(), "{:?}", seen.violations);
     }
@@ -189,14 +223,34 @@ mod tests {
     #[test]
     fn other_content_and_another_predecessor_are_found() {
         let mut seen = Seen::default();
-        seen.appended(1, 5, 2, 77, Some(1));
-        seen.appended(1, 5, 2, 70, Some(1));
+        seen.appended((1, 5, 2), 77, Some(1), None);
+        seen.appended((1, 5, 2), 70, Some(1), None);
         assert_eq!(seen.violations.len(), 1);
-        seen.appended(1, 6, 2, 78, None);
-        seen.appended(1, 6, 2, 78, Some(2));
+        seen.appended((1, 6, 2), 78, None, None);
+        seen.appended((1, 6, 2), 78, Some(2), None);
         assert_eq!(seen.violations.len(), 1);
-        seen.appended(1, 6, 2, 78, Some(1));
+        seen.appended((1, 6, 2), 78, Some(1), None);
         assert_eq!(seen.violations.len(), 2);
+    }
+
+    #[test]
+    fn a_restarted_node_may_replace_only_an_entry_that_it_never_shared_or_applied() {
+        let violations = |appends: &[(&str, _, u64)], applies: bool| {
+            let mut seen = Seen::default();
+            for &(host, boot, content) in appends {
+                seen.appended((1, 5, 2), content, Some(1), Some(Process { host: host.into(), boot }));
+                if applies {
+                    seen.applied(1, 5, 2);
+                }
+            }
+            seen.violations.len()
+        };
+        assert_eq!(violations(&[("a", 0, 77), ("a", 1, 70), ("b", 0, 70)], false), 0);
+        assert_eq!(violations(&[("a", 0, 77), ("a", 1, 70)], true), 1);
+        assert_eq!(violations(&[("a", 0, 77), ("a", 0, 70)], false), 1);
+        assert_eq!(violations(&[("a", 0, 77), ("b", 1, 70)], false), 1);
+        assert_eq!(violations(&[("a", 0, 77), ("b", 0, 77), ("a", 1, 70)], false), 1);
+        assert_eq!(violations(&[("a", 0, 77), ("a", 1, 70), ("b", 0, 77)], false), 1);
     }
 
     #[test]
@@ -217,8 +271,8 @@ mod tests {
     #[test]
     fn states_that_part_and_entries_from_nowhere_are_found() {
         let mut seen = Seen::default();
-        seen.appended(1, 5, 2, 77, Some(1));
-        seen.appended(1, 5, 3, 78, Some(1));
+        seen.appended((1, 5, 2), 77, Some(1), None);
+        seen.appended((1, 5, 3), 78, Some(1), None);
         seen.applied(1, 5, 2);
         seen.applied(1, 5, 3);
         assert_eq!(seen.violations.len(), 1);

@@ -365,6 +365,7 @@ impl Host {
         let boot = self.boots.fetch_add(1, Ordering::Relaxed);
         self.panics.store(0, Ordering::Relaxed);
         *self.runtime.lock().unwrap_or_else(PoisonError::into_inner) = Some(Handle::current().id());
+        crate::listen::register(crate::entries::Process { host: self.name().into(), boot });
         if self.founders.start > 0 {
             crate::listen::ignore_this_host();
         }

@@ -2,11 +2,12 @@
 //! them, since who wants an event depends on its target and level alone, and spans are of no use here: a stack of
 //! layers with a filter each took a seventh of a run's time.
 
-use crate::entries::Entries;
+use crate::entries::{Entries, Process};
 use crate::net::READS;
 use crate::observe::Observer;
 use crate::trace::Trace;
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::fmt::{self, Write};
 use tokio::runtime::{self, Handle};
 use tracing::field::{Field, Visit};
@@ -58,6 +59,18 @@ impl Listeners {
 thread_local! {
     /// The runtimes of the hosts of a second cluster.
     static IGNORED: RefCell<Vec<runtime::Id>> = const { RefCell::new(Vec::new()) };
+    /// The process that each host's runtime runs.
+    static PROCESSES: RefCell<HashMap<runtime::Id, Process>> = RefCell::default();
+}
+
+/// Attributes the calling host's log entries to this process.
+pub(crate) fn register(process: Process) {
+    PROCESSES.with_borrow_mut(|processes| processes.insert(Handle::current().id(), process));
+}
+
+fn current_process() -> Option<Process> {
+    let id = Handle::try_current().ok()?.id();
+    PROCESSES.with_borrow(|processes| processes.get(&id).cloned())
 }
 
 /// Keeps the calling host's events from the invariants, which judge one cluster: another one has the same groups and terms.
@@ -104,7 +117,7 @@ impl Subscriber for Listeners {
         let of = event.metadata();
         if is_entry(of) {
             if !is_ignored() {
-                self.entries.event(event);
+                self.entries.event(event, current_process());
             }
             return;
         }

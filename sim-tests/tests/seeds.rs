@@ -46,6 +46,14 @@ fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
     replay(&["--scenario", "partition", "--seed", "7"]);
 }
 
+/// A sole member restarts on a full disk, is elected twice in one term, and proposes different entries that it cannot write.
+#[test]
+#[ignore = "ci/scenarios"]
+fn entries_that_a_sole_member_never_wrote_may_be_replaced() {
+    let (ok, report) = simulate(&["--seed", "436"]);
+    assert!(ok, "{report}");
+}
+
 /// No fault here makes an actor panic: the message would name the thread, which differs between runs.
 #[test]
 #[ignore = "ci/scenarios"]
