@@ -73,7 +73,7 @@ impl Given {
         values.into_iter().for_each(|(id, number)| self.spares.entry(id).or_default().push_back(number));
     }
 
-    /// Those that are left for an attempt with this catalog.
+    /// The unused sequence values, or none if they were drawn under another catalog version.
     pub fn spares(&self, catalog_version: i64) -> Vec<(ObjectId, i64)> {
         if catalog_version != self.spares_version {
             return Vec::new();
