@@ -244,3 +244,7 @@ fn view(system: &SystemState, name: &str, id: KeyspaceId) -> KeyspaceView {
         partitions: own.map(|(partition, _)| partition).collect(),
     }
 }
+
+#[cfg(test)]
+#[path = "keyspaces_tests.rs"]
+mod tests;

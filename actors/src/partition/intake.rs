@@ -35,7 +35,7 @@ pub(crate) fn deliver(
                 false => replica.load().read(call.ops.len(), call.ops.first().map(KeyOp::key)),
             }
             let keys = call.ops.iter().map(KeyOp::key);
-            if let Some(error) = misled(context, id, Some(call.epoch), keys) {
+            if let Some(error) = misled(context, id, replica, Some(call.epoch), keys) {
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
@@ -62,7 +62,7 @@ pub(crate) fn deliver(
             Input::Keys { refused, ops: call.ops, caller }
         }
         PartitionMessage::Scan(ScanCall { scan, epoch, trace }, reply) => {
-            if let Some(error) = misled_scan(context, id, epoch, &scan) {
+            if let Some(error) = misled_scan(context, id, replica, epoch, &scan) {
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
@@ -93,7 +93,7 @@ pub(crate) fn deliver(
             return true;
         }
         PartitionMessage::Txn(call, reply) => {
-            if let Some(error) = misled(context, id, None, call.step.keys()) {
+            if let Some(error) = misled(context, id, replica, None, call.step.keys()) {
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
@@ -126,11 +126,12 @@ pub(crate) fn deliver(
 fn misled<'a>(
     context: &NodeContext,
     id: PartitionId,
+    replica: &ReplicaState,
     epoch: Option<Epoch>,
     mut keys: impl Iterator<Item = &'a EncodedKey>,
 ) -> Option<Error> {
     let table = context.routes.borrow().table.clone();
-    let is_here = |key| table.map().partition_of(key) == Some(id);
+    let is_here = |key| table.map().partition_of(key) == Some(id) || was_dropped(replica, key);
     if epoch == Some(table.epoch())
         || is_planted(Planted::OldMapTaken)
         || keys.all(is_here)
@@ -142,15 +143,30 @@ fn misled<'a>(
 }
 
 /// The same of a part of a range.
-fn misled_scan(context: &NodeContext, id: PartitionId, epoch: Epoch, scan: &RangeScan) -> Option<Error> {
+fn misled_scan(
+    context: &NodeContext,
+    id: PartitionId,
+    replica: &ReplicaState,
+    epoch: Epoch,
+    scan: &RangeScan,
+) -> Option<Error> {
     let table = context.routes.borrow().table.clone();
     let may_have = || match &scan.end {
         Some(end) => table.map().partitions_in(&scan.start, end).contains(&id),
         None => true,
     };
-    let is_here =
-        epoch == table.epoch() || is_planted(Planted::OldMapTaken) || may_have() || table.is_inactive(id);
+    let is_here = epoch == table.epoch()
+        || is_planted(Planted::OldMapTaken)
+        || may_have()
+        || table.is_inactive(id)
+        || was_dropped(replica, &scan.start);
     (!is_here).then(|| other_map(id, table.epoch()))
+}
+
+/// Whether the key's keyspace was dropped from this partition. The map no longer sends such a key here, but only this partition can
+/// answer for it: with the drop, or with the outcome of a commit that it has already decided.
+fn was_dropped(replica: &ReplicaState, key: &EncodedKey) -> bool {
+    replica.core(|core| core.state().is_dropped(key)) == Some(true)
 }
 
 fn other_map(id: PartitionId, epoch: Epoch) -> Error {

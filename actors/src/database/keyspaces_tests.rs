@@ -1,0 +1,66 @@
+//! Commits that are in progress while their keyspace is dropped.
+
+use super::*;
+use crate::testing;
+use trandb_cluster::keyspace::Placement;
+use trandb_cluster::txn::{Effects, Prepare, TxnPut};
+use trandb_cluster::{EncodedKey, Timestamp, TxnId};
+use trandb_runtime::disk::SimDisk;
+
+#[tokio::test]
+async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten() {
+    let disk = SimDisk::new();
+    let options = testing::options(&disk, |config| config.node.partitions = 0);
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    testing::wait_ready(&node).await;
+    let database = node.database();
+    let request = || RequestContext::until(Instant::now() + Duration::from_secs(20));
+    for name in ["sql-1.1", "sql-2.1"] {
+        let new = NewKeyspace {
+            name: name.to_owned(),
+            placement: Placement::Column,
+            keys: Default::default(),
+            compression: Default::default(),
+            bounds: Vec::new(),
+            settings: KeyspaceSettings::default(),
+        };
+        let home = TableHome { database: 1, neighbor: None };
+        database.make_keyspace(new, Some(home), &request()).await.unwrap();
+    }
+    let key = EncodedKey::from_parts(database.context.system().keyspaces["sql-1.1"], b"k");
+    let partition = database.partition_of(&key).unwrap();
+    let put = TxnPut {
+        key: key.clone(),
+        value: Some("v".into()),
+        since: Timestamp::MAX,
+        lifetime: None,
+        is_locked: false,
+    };
+    let effects = Effects { writes: vec![put], ..Effects::default() };
+    let begin =
+        async || TxnId { begin: database.timestamp(&request()).await.unwrap(), node: database.node() };
+    let commit = |txn| TxnStep::Commit {
+        txn,
+        participants: Vec::new(),
+        effects: effects.clone(),
+        before: None,
+        is_replicated: false,
+        result: None,
+    };
+    let step = async |step: TxnStep| database.txn_step(partition, step, &request()).await.unwrap();
+    let first = begin().await;
+    let committed = step(commit(first)).await;
+    assert!(matches!(committed, TxnApplied::Committed(_)), "{committed:?}");
+
+    database.keyspaces(KeyspaceRequest::Drop { name: "sql-1.1".to_owned() }, &request()).await.unwrap();
+    let mut routes = database.routes.clone();
+    let forgotten = routes.wait_for(|routes| routes.table.map().partition_of(&key) != Some(partition));
+    tokio::time::timeout_at(request().deadline, forgotten).await.unwrap().unwrap();
+
+    let dropped = TxnApplied::Refused(Conflict::Dropped);
+    let prepare = Prepare { txn: begin().await, anchor: partition, part: 0, effects: effects.clone() };
+    assert_eq!(step(TxnStep::Prepare(prepare)).await, dropped);
+    assert_eq!(step(commit(begin().await)).await, dropped);
+    assert_eq!(step(commit(first)).await, committed, "a repeated commit keeps its outcome");
+    node.shutdown().await;
+}
