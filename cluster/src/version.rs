@@ -32,11 +32,13 @@ pub enum ClusterVersion {
     V8 = 8,
     /// Lock requests that read, statements that run at their leader, prepares without timestamps, and colocated databases.
     V9 = 9,
+    /// Ingested and shared runs, transactions that spill, large values stored out of line, and groups that sleep.
+    V10 = 10,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V9;
+    pub const CURRENT: Self = Self::V10;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -69,6 +71,7 @@ impl TryFrom<u32> for ClusterVersion {
             7 => Ok(Self::V7),
             8 => Ok(Self::V8),
             9 => Ok(Self::V9),
+            10 => Ok(Self::V10),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT
