@@ -340,6 +340,7 @@ fn computed_weight<'e>(exprs: impl Iterator<Item = &'e Expr>, values: &[Value]) 
 fn is_same_for_all_rows(expr: &Expr) -> bool {
     !expr.any(&mut |part| match &part.kind {
         Kind::Const(_) | Kind::Param(_) | Kind::Cast { .. } => false,
+        Kind::Array(_) => part.ty.element().is_none_or(|element| element.is_record()),
         Kind::Call { function, .. } => function.is_volatile() || function.name == "current_setting",
         _ => true,
     })

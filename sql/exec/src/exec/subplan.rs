@@ -170,13 +170,19 @@ impl Exec<'_> {
 
     /// Whether a test holds for one of the rows, or for all of them.
     fn holds(&self, wanted: &[Value], found: &Found, test: &Test, all: bool) -> Result<Value> {
-        let is_equality = matches!((test, all), (Test::Compare(Comparison::Equal), false));
-        if is_equality && !wanted.iter().any(Value::is_null) {
-            if found.has(wanted) {
-                return Ok(Value::Bool(true));
+        if let (Test::Compare(Comparison::Equal), false) | (Test::Compare(Comparison::NotEqual), true) =
+            (test, all)
+        {
+            let has_null = wanted.iter().any(Value::is_null);
+            if !has_null && found.has(wanted) {
+                return Ok(Value::Bool(!all));
             }
-            if !found.has_null {
-                return Ok(Value::Bool(false));
+            if !has_null && !found.has_null || found.rows.is_empty() {
+                return Ok(Value::Bool(all));
+            }
+            // With several columns, the others can still decide.
+            if wanted.len() == 1 {
+                return Ok(Value::Null);
             }
         }
         let one = |values: &[Value]| match values {

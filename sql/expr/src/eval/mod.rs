@@ -2,12 +2,15 @@
 
 mod accumulator;
 mod containers;
+mod membership;
 mod moments;
 mod order;
 mod ordered_set;
 
 pub use accumulator::Accumulator;
 pub use containers::compare_rows;
+pub use membership::LONG_LIST;
+pub(crate) use membership::is_searchable;
 pub use order::order;
 pub use ordered_set::ordered_set;
 
@@ -20,7 +23,7 @@ use trandb_sql_types::value::scalars::CallTypes;
 
 use containers::{array, slice, subscript};
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::{Value, compare, size};
+use trandb_sql_types::value::{Array, Value, compare, size};
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -253,7 +256,7 @@ fn apply(
         Kind::Quantified { test, left, right, all } => {
             let (left, right) = (value(left)?, value(right)?);
             let Value::Array(array) = right else { return Ok(Value::Null) };
-            quantified(test, (&left, false), &array.elements, *all, context.environment)?
+            quantified_array(test, &left, &array, *all, context.environment)?
         }
         Kind::In { expr: wanted, list } => {
             let wanted = look(wanted)?;
@@ -343,6 +346,22 @@ fn apply(
         }
         Kind::Rows(_) => return Err(SqlError::unsupported("a set-returning function in this place")),
     })
+}
+
+/// As [`quantified`], but a long array is searched.
+pub(crate) fn quantified_array(
+    test: &Test,
+    left: &Value,
+    array: &Arc<Array>,
+    all: bool,
+    environment: &Environment,
+) -> Result<Value> {
+    if is_searchable(test, all, array)
+        && let Some(result) = membership::search(left, array, all)?
+    {
+        return Ok(result);
+    }
+    quantified(test, (left, false), &array.elements, all, environment)
 }
 
 /// Asks something of each element.

@@ -3,7 +3,7 @@
 //! All operands are evaluated for all rows, also where `eval` would skip them. That is safe because a failure only causes a fallback.
 
 use super::{Batch, Layout, Vector, power_of_ten};
-use crate::eval::call;
+use crate::eval::{call, is_searchable, quantified_array};
 use crate::functions::{Function, LikePattern};
 use crate::plan::{Expr, Kind, Test};
 use std::iter::zip;
@@ -36,6 +36,18 @@ pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<V
             let left = evaluate(expr, batch)?;
             let test = |item| compare(Comparison::Equal, left.clone(), evaluate(item, batch)?).map(Rc::new);
             connect(true, length, list.iter().map(test))?
+        }
+        Kind::Quantified { test, left, right, all }
+            if let Kind::Const(Value::Array(array)) = &right.kind
+                && is_searchable(test, *all, array) =>
+        {
+            let (left, mut results) = (evaluate(left, batch)?, Vector::with_capacity(Layout::Bool, length));
+            for row in 0..length {
+                results.push_value(
+                    &quantified_array(test, &left.value(row)?, array, *all, batch.environment).ok()?,
+                )?;
+            }
+            results
         }
         Kind::Quantified { test: Test::Compare(op), left, right, all } => {
             let (Kind::Const(Value::Array(array)), Some(ty)) = (&right.kind, right.ty.element()) else {

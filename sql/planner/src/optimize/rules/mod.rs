@@ -8,6 +8,7 @@ mod index_only;
 mod index_order;
 mod inline_ctes;
 mod join_order;
+mod long_lists;
 mod min_max;
 mod outer_joins;
 mod prune_columns;
@@ -47,5 +48,6 @@ pub(super) const PHYSICAL: &[Rule] = rules![
     build_side,
     residual_filters,
     prune_columns,
-    index_only
+    index_only,
+    long_lists
 ];
