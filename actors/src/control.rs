@@ -57,6 +57,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             let within = Duration::from_millis(within_ms);
             crate::partition::checkpoint_now(context, group, within).await.map(ControlAnswer::Checkpointed)
         }
+        ControlCall::BaseProgress(target) => {
+            crate::partition::base_progress(context, target).await.map(ControlAnswer::BaseProgress)
+        }
         ControlCall::Announce(announcements) => {
             crate::database::tell_clients(context, &announcements);
             Ok(ControlAnswer::Done)

@@ -108,6 +108,8 @@ pub enum Planted {
     StandbySplitsTransactions,
     /// A split or merge does not copy the writes of its last moments.
     ReshapeSkipsTail,
+    /// A target of a split or merge shares the runs of a checkpoint that lacks the newest writes.
+    BaseFromOldCheckpoint,
     /// A request that a retired partition refuses does not follow the keyspaces that were gathered in another ring.
     RerouteIgnoresGather,
     /// A partition is retired although transactions are prepared in it.
@@ -202,6 +204,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("feed-ignores-intents", Planted::FeedIgnoresIntents),
     ("standby-splits-transactions", Planted::StandbySplitsTransactions),
     ("reshape-skips-tail", Planted::ReshapeSkipsTail),
+    ("base-from-old-checkpoint", Planted::BaseFromOldCheckpoint),
     ("reroute-ignores-gather", Planted::RerouteIgnoresGather),
     ("fence-ignores-intents", Planted::FenceIgnoresIntents),
     ("retired-serves-reads", Planted::RetiredServesReads),

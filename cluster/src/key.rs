@@ -120,19 +120,41 @@ impl EncodedKey {
 
     /// The key's position on a ring. In a colocation group, all keys of an ordered keyspace have the same one.
     pub(crate) fn ring_token(&self) -> Token {
-        let keyspace = self.keyspace();
-        if keyspace.placement().is_ordered() { Token::of_part(keyspace, &[]) } else { self.token() }
+        ring_token_of(&self.0)
     }
 
     /// Where the key lies on the ring, if its keyspace is not in order.
     pub fn token(&self) -> Token {
-        let keyspace = self.keyspace();
-        match keyspace.placement() {
-            Placement::Whole => Token(xxh3_64(&self.0)),
-            placement => {
-                let key = &self.0[Self::KEYSPACE_BYTES..];
-                Token::of_part(keyspace, placement.shared_part(key).unwrap_or(key))
-            }
+        token_of(&self.0)
+    }
+}
+
+/// [`EncodedKey::ring_token`] of an encoded key.
+pub(crate) fn ring_token_of(encoded: &[u8]) -> Token {
+    let keyspace = keyspace_of(encoded);
+    if keyspace.placement().is_ordered() { Token::of_part(keyspace, &[]) } else { token_of(encoded) }
+}
+
+fn token_of(encoded: &[u8]) -> Token {
+    let keyspace = keyspace_of(encoded);
+    match keyspace.placement() {
+        Placement::Whole => Token(xxh3_64(encoded)),
+        placement => {
+            let key = encoded.get(EncodedKey::KEYSPACE_BYTES..).unwrap_or_default();
+            Token::of_part(keyspace, placement.shared_part(key).unwrap_or(key))
+        }
+    }
+}
+
+/// A prefix of an encoded key such that all keys with that prefix have the same position on a ring.
+pub(crate) fn same_token_prefix(encoded: &[u8]) -> Option<&[u8]> {
+    let (keyspace, key) = encoded.split_at_checked(EncodedKey::KEYSPACE_BYTES)?;
+    match keyspace_of(encoded).placement() {
+        Placement::Whole | Placement::Hash => None,
+        Placement::Range | Placement::Directory => Some(keyspace),
+        placement @ (Placement::Prefix(_) | Placement::Column) => {
+            // It includes the separator.
+            placement.shared_part(key).map(|part| &encoded[..=keyspace.len() + part.len()])
         }
     }
 }

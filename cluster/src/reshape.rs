@@ -1,10 +1,13 @@
 //! The steps of a split or merge in the logs of partitions. `docs/internals/placement.md` describes the protocol.
 //!
 //! ```text
-//! sources   Pin ─────── history is read ─────── Close ─▶ Fence ── the rest is read ──────────────── Clear
-//! targets        Begin ── Ingest, Ingest, … ─────────────────────── Ingest ── Open
-//! system    Reshape                                                                 Publish                Finish
+//! sources   Pin ───────── checkpoint ───── new writes are read ── Close ─▶ Fence ── the rest is read ─────────── Clear
+//! targets                     └─▶ base ─── Ingest, Ingest, … ────────────────────── Ingest ── Open
+//! system    Reshape  SetBase          Started                                                       Publish            Finish
 //! ```
+//!
+//! A target's [base](crate::partition::BaseBuilder) shares the runs of the sources. A target without one starts with `Begin` instead, and
+//! ingests all history.
 //!
 //! Every step may arrive late or twice, also from two drivers. Before the first source is fenced, `Cancel` undoes everything. Afterwards
 //! the protocol only goes forward.
@@ -112,6 +115,11 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
+    /// Whether targets may still need its versions, including those of the keyspaces that it purges meanwhile.
+    pub fn is_pinned(&self) -> bool {
+        matches!(self.stage, Stage::Copying { .. } | Stage::Retired { is_cleared: false, .. })
+    }
+
     /// Whether a checkpoint can omit it.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
@@ -129,6 +137,6 @@ pub struct ReshapeStatus {
     pub is_drained: bool,
     /// It is retired, decides no more transactions, and all its commits are resolved.
     pub is_removable: bool,
-    /// Empty unless it is retired.
+    /// Empty unless it is retired, or the step is a pin.
     pub inheritance: Inheritance,
 }

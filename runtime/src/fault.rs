@@ -28,8 +28,8 @@ pub const DEATHS: &[&str] = &["preparing", "prepared", "decided", "telling"];
 pub const FALSE_EXIT: &str = "false-exit";
 
 /// Points at steps of a node: as a coordinator, as a partition's leader that takes a step up or has applied it, and as the oracle's
-/// leader that is asked for timestamps, has given them out and not answered, and is about to reserve more or has done so. At the
-/// last one it has sent a part of a snapshot and is about to send the next.
+/// leader that is asked for timestamps, has given them out and not answered, and is about to reserve more or has done so. At
+/// `snapshot-going` it has sent a part of a snapshot and is about to send the next. The others are the stages of a split or merge.
 pub const STEPS: &[&str] = &[
     "one-prepared",
     "prepared",
@@ -50,6 +50,15 @@ pub const STEPS: &[&str] = &[
     "reserving",
     "reserved",
     "snapshot-going",
+    "reshape-pinned",
+    "base-chosen",
+    "base-built",
+    "base-stored",
+    "reshape-filled",
+    "reshape-fenced",
+    "reshape-opened",
+    "reshape-published",
+    "reshape-cleared",
 ];
 
 /// Points after the steps of a switchover. At those that end in `-unanswered`, the primary has yet to answer.

@@ -35,6 +35,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::SwitchoverAssumesDemotion, "switchover"),
     (Planted::PartitionsIgnoreFence, "switchover"),
     (Planted::ReshapeSkipsTail, "reshapes"),
+    (Planted::BaseFromOldCheckpoint, "reshapes"),
     (Planted::RerouteIgnoresGather, "gather"),
     (Planted::FenceIgnoresIntents, "reshapes"),
     (Planted::RetiredServesReads, "reshapes"),

@@ -150,7 +150,7 @@ fn a_few_storms_hold() {
 fn storms_include_splits_and_data_models() {
     let (ok, report) = simulate(&["--seeds", "4..11"]);
     assert!(ok, "{report}");
-    for path in ["splits and merges", "data model audits"] {
+    for path in ["splits and merges", "bytes of runs shared", "data model audits"] {
         assert!(report.contains(path) && !report.contains(&format!("{path}: 0 times")), "{report}");
     }
 }
@@ -277,6 +277,7 @@ fn named_scenarios_find_their_bugs() {
         "standby-splits-transactions",
         "timelines-ignored",
         "reshape-skips-tail",
+        "base-from-old-checkpoint",
         "reroute-ignores-gather",
         "follower-skips-read-index",
     ] {

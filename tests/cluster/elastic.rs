@@ -10,13 +10,13 @@ use trandb_client::blocking::Client;
 use trandb_client::{Batch, ErrorCode};
 use trandb_cluster::layout::LayoutReport;
 
-fn report(cluster: &Cluster) -> LayoutReport {
+pub(super) fn report(cluster: &Cluster) -> LayoutReport {
     let printed = eventually("a report", || try_cli(&cluster.addrs(), "cluster placement -o json"));
     serde_json::from_str(&printed).expect("is a report")
 }
 
 /// The IDs of the partitions of a keyspace, or of the shared ones, in key order.
-fn partitions(cluster: &Cluster, keyspace: Option<&str>) -> Vec<u32> {
+pub(super) fn partitions(cluster: &Cluster, keyspace: Option<&str>) -> Vec<u32> {
     let mut all = cluster.nodes[0].view().partitions;
     all.retain(|partition| partition.id.0 != 0 && partition.keyspace.as_deref() == keyspace);
     all.sort_by_key(|partition| (partition.start.clone(), partition.first_key.clone()));

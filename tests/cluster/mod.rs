@@ -14,6 +14,7 @@ mod placement;
 mod recovery;
 mod removal;
 mod repair;
+mod shared_runs;
 mod snapshot_resume;
 pub(crate) mod standby;
 mod standby_fidelity;

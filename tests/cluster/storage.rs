@@ -54,7 +54,7 @@ fn check(client: &Client, keys: usize, round: u64, bytes: usize) {
     }
 }
 
-fn checkpoint(client: &Client) {
+pub(super) fn checkpoint(client: &Client) {
     eventually("a checkpoint of every replica", || match client.checkpoint() {
         Ok(report) if report.complete => Ok(()),
         other => Err(format!("{other:?}")),

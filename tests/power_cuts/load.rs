@@ -1,5 +1,5 @@
 //! Clients that overwrite and remove their own keys, some of them two at a time in one transaction, and remember what
-//! they asked for and when they were told that it was done.
+//! they asked for and when they were told that it was done. Meanwhile an operator splits and merges partitions.
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use trandb_client::{Batch, Client};
+use trandb_cluster::layout::LayoutRequest;
 
 /// Clients that write single keys, each of its own.
 const WRITERS: usize = 12;
@@ -26,6 +27,9 @@ const LARGE: usize = 4 << 20;
 
 /// Values of more than [`MEDIUM`] bytes in one run, over all clients: they fill a segment each four.
 const LARGE_VALUES: usize = 10;
+
+/// Splits and merges in one run. Each leaves partitions behind that every judged node has to start.
+const RESHAPES: usize = 3;
 
 /// Says where a recording is: its clock, or the time.
 pub(crate) type Stamp = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -81,13 +85,32 @@ pub(crate) async fn run(addr: &str, enough: impl Future<Output = ()>, seed: u64,
         tokio::spawn(writer.run(over.clone()))
     });
     let writers: Vec<_> = writers.collect();
-    enough.await;
+    tokio::join!(enough, reshape(&client));
     over.store(true, Ordering::Relaxed);
     let mut history = History::new();
     for writer in writers {
         history.extend(writer.await.expect("no panic"));
     }
     history
+}
+
+/// Splits the first partition and merges it again, so that the later reshapes share runs that are already shared.
+async fn reshape(client: &Client) {
+    let (mut started, until) = (0, tokio::time::Instant::now() + crate::harness::PATIENCE * RESHAPES as u32);
+    while started < RESHAPES {
+        assert!(tokio::time::Instant::now() < until, "only {started} splits and merges have started");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        let report = client.layout(LayoutRequest::Report).await.expect("a report");
+        if report.reshapes.is_empty() {
+            let first = report.partitions[0].id;
+            let request = if started % 2 == 0 {
+                LayoutRequest::Split(first, None)
+            } else {
+                LayoutRequest::Merge(first)
+            };
+            started += usize::from(client.layout(request).await.is_ok());
+        }
+    }
 }
 
 struct Writer {

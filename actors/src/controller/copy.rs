@@ -1,9 +1,8 @@
-//! Copies versions with their timestamps from a source of a split or merge to its targets.
+//! Copies versions with their timestamps from a source of a split or merge to its targets: those that the targets do not share.
 
-use super::reshape::request;
-use crate::database::Database;
+use crate::database::{Database, RequestContext};
 use futures_util::future::try_join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
@@ -12,7 +11,7 @@ use trandb_cluster::limits::BATCH_WRITES_MAX;
 use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep, is_moved};
 use trandb_cluster::settings::COPY_RATE;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
-use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
 
 /// The size of a page, and of a log entry unless one version is larger.
 const PAGE_BYTES: usize = 256 << 10;
@@ -22,7 +21,11 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_millis(50);
 
 /// Versions after the first timestamp and up to the second. Without the first, the snapshot at the second.
-type Window = (Option<Timestamp>, Timestamp);
+pub(super) type Window = (Option<Timestamp>, Timestamp);
+
+pub(super) fn request() -> RequestContext {
+    RequestContext::until(Instant::now() + Duration::from_secs(10))
+}
 
 /// See the module.
 pub(super) struct Copier<'a> {
@@ -50,13 +53,41 @@ impl Copier<'_> {
         window: Window,
         is_throttled: bool,
     ) -> Result<(), Error> {
+        self.copy_keyspaces(source, None, window, is_throttled).await
+    }
+
+    /// Copies a window of the keys that a gather moves to its destination.
+    pub(super) async fn copy_gathered(&self, window: Window) -> Result<(), Error> {
+        let relocated = self.reshape.relocation.as_ref().map(|relocation| &relocation.keyspaces);
+        for (source, span) in &self.reshape.sources {
+            let has_successor = self.reshape.sharing_targets().any(|(_, target)| target == span);
+            self.copy_keyspaces(*source, relocated.filter(|_| has_successor), window, true).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies a window of some keyspaces, or of all.
+    async fn copy_keyspaces(
+        &self,
+        source: PartitionId,
+        keyspaces: Option<&BTreeSet<KeyspaceId>>,
+        window: Window,
+        is_throttled: bool,
+    ) -> Result<(), Error> {
+        let first_wanted = |key: EncodedKey| match keyspaces {
+            Some(wanted) => {
+                wanted.range(key.keyspace()..).next().map(|id| EncodedKey::from_parts(*id, b"").max(key))
+            }
+            None => Some(key),
+        };
+        let is_wanted = |key: &EncodedKey| keyspaces.is_none_or(|wanted| wanted.contains(&key.keyspace()));
         let (first, end) = HistoryScan::all_keys();
         let mut next = Some(first);
-        while let Some(start) = next {
+        while let Some(start) = next.and_then(first_wanted) {
             let mut page = self.read(source, ScanPosition::at(start.clone()), &end, window).await?;
             // Pages list a key's versions newest first, and targets need the oldest first. So a key is never copied in part.
             next = page.next.map(|next| next.key);
-            page.versions.retain(|version| next.as_ref() != Some(&version.key));
+            page.versions.retain(|version| next.as_ref() != Some(&version.key) && is_wanted(&version.key));
             if next.as_ref() == Some(&start) {
                 self.copy_long_history(source, &start, window, is_throttled).await?;
                 next = Some(start.successor());
@@ -95,7 +126,7 @@ impl Copier<'_> {
         Ok(())
     }
 
-    async fn read(
+    pub(super) async fn read(
         &self,
         source: PartitionId,
         start: ScanPosition,

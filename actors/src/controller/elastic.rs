@@ -1,6 +1,7 @@
 //! The controller's work from cluster version 5 on: moves, splits and merges, drains, and the removal of decommissioned nodes.
 
-use super::reshape::{self, request};
+use super::copy::request;
+use super::reshape;
 use crate::context::{NodeContext, propose};
 use crate::database::Database;
 use crate::mailboxes::{ControlCall, ControlMessage};

@@ -1,6 +1,6 @@
 //! The controller's work on leaders: it gathers them on its own node, spreads them, and takes them off draining nodes.
 
-use super::reshape::request;
+use super::copy::request;
 use super::{Controller, ControllerMessage};
 use crate::database::Database;
 use crate::mailboxes::ControlCall;

@@ -10,6 +10,7 @@ mod copy;
 mod elastic;
 mod leaders;
 mod reshape;
+mod share;
 
 use crate::context::{NodeContext, propose};
 use crate::control::CONTROL_DEADLINE;

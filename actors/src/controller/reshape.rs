@@ -1,7 +1,7 @@
 //! Drives one [split or merge](trandb_cluster::reshape). It keeps no state of its own, so a new system leader simply starts it again.
 
-use super::copy::Copier;
-use crate::database::{Database, RequestContext};
+use super::copy::{Copier, request};
+use crate::database::Database;
 use futures_util::future::try_join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -9,7 +9,7 @@ use trandb_cluster::layout::{LayoutCommand, Reshape};
 use trandb_cluster::reshape::{Inheritance, ReshapeStatus, ReshapeStep, Stage};
 use trandb_cluster::span::Span;
 use trandb_cluster::{Error, PartitionId, Timestamp};
-use trandb_runtime::fault::{Planted, is_planted};
+use trandb_runtime::fault::{Planted, is_planted, reach};
 
 /// A pass that copies the newest writes in this time is short enough to be repeated while writes wait.
 const PASS_MAX: Duration = Duration::from_millis(20);
@@ -43,12 +43,9 @@ pub(super) async fn run(
     let driver = Driver { copier: Copier { database, id, reshape }, reshape };
     let is_done = reshape.is_published || driver.hand_over(gives_up).await?;
     driver.all(&reshape.sources, if is_done { ReshapeStep::Clear } else { ReshapeStep::Cancel }).await?;
+    reach("reshape-cleared");
     database.change_layout(LayoutCommand::Finish(id), &request()).await?;
     Ok(is_done)
-}
-
-pub(super) fn request() -> RequestContext {
-    RequestContext::until(Instant::now() + Duration::from_secs(10))
 }
 
 fn is_retired(status: &ReshapeStatus) -> bool {
@@ -76,19 +73,18 @@ impl Driver<'_> {
             return Ok(false);
         }
         let pinned = self.all(sources, ReshapeStep::Pin).await?;
+        reach("reshape-pinned");
         let copied = match pinned[0].stage {
             Stage::Serving => return Ok(false),
             Stage::Retired { copied, .. } => copied,
-            _ => match self
-                .copy_and_fence_first(pinned.iter().map(|status| status.gc_floor).max().unwrap_or_default())
-                .await?
-            {
+            _ => match self.copy_and_fence_first(&pinned).await? {
                 Some(copied) => copied,
                 None if self.cancel().await? => return Ok(false),
                 None => return Err(Error::unavailable("another node has fenced the source")),
             },
         };
 
+        reach("reshape-fenced");
         let paused = Instant::now();
         let mut inheritance = Inheritance::default();
         try_join_all(sources.iter().map(|(id, _)| self.fence_and_copy_rest(*id, copied)))
@@ -96,23 +92,33 @@ impl Driver<'_> {
             .into_iter()
             .for_each(|one| inheritance.add(one));
         self.all(targets, ReshapeStep::Open(inheritance)).await?;
+        reach("reshape-opened");
         let now = database.timestamp(&request()).await?;
         database.change_layout(LayoutCommand::Publish(self.copier.id, now), &request()).await?;
         metrics::histogram!("trandb_reshape_pause_seconds").record(paused.elapsed().as_secs_f64());
+        reach("reshape-published");
         Ok(true)
     }
 
     /// Returns the timestamp up to which all sources are copied, or none if prepared transactions did not drain.
-    async fn copy_and_fence_first(&self, floor: Timestamp) -> Result<Option<Timestamp>, Error> {
-        let Reshape { sources, targets, .. } = self.reshape;
-        self.all(targets, ReshapeStep::Begin(floor)).await?;
-        let mut copied = floor;
-        self.copy_all(None, floor, true).await?;
+    async fn copy_and_fence_first(&self, pinned: &[ReshapeStatus]) -> Result<Option<Timestamp>, Error> {
+        let Reshape { sources, targets, sharing, .. } = self.reshape;
+        let floor = pinned.iter().map(|status| status.gc_floor).max().unwrap_or_default();
+        let filled = if sharing.is_some() {
+            self.copier.share(floor, pinned).await?
+        } else {
+            self.all(targets, ReshapeStep::Begin(floor)).await?;
+            self.copy_all(None, floor, true).await?;
+            floor
+        };
+        reach("reshape-filled");
+
+        let mut copied = filled;
         let rounds = if self.reshape.relocation.is_some() { RELOCATION_ROUNDS } else { 1 };
         for attempt in (0..rounds).flat_map(|_| 0..DRAIN_ATTEMPTS_MAX) {
             for _ in 0..PASSES_MAX {
                 let (began, upto) = (Instant::now(), self.copier.database.timestamp(&request()).await?);
-                self.copy_all(Some(copied), upto, copied == floor).await?;
+                self.copy_all(Some(copied), upto, copied == filled).await?;
                 copied = upto;
                 if began.elapsed() < PASS_MAX {
                     break;

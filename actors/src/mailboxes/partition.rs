@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::audit::Report;
 use trandb_cluster::calls::{
-    DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, PeerCall, ScanCall, SuspectCall,
-    TxnCall,
+    BaseProgress, DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, PeerCall, ScanCall,
+    SuspectCall, TxnCall,
 };
 use trandb_cluster::history::{HistoryPage, HistoryScan};
 use trandb_cluster::mvcc::StoredVersion;
@@ -96,6 +96,8 @@ pub(crate) enum LocalPartition {
     Fetched(Result<Box<Fetched>, String>),
     /// A fetched state is durable and may take the place of the old one.
     Written(Box<Written>),
+    /// How far is the replica with its first state?
+    BaseProgress(ractor::RpcReplyPort<BaseProgress>),
     /// Time has passed: checkpoints, garbage collection, gauges.
     Tick,
     /// Forget more of the past.
@@ -144,7 +146,7 @@ pub(crate) enum Begun {
     Flush(u64, Box<Flush>, MembershipAt),
 }
 
-/// Another replica's state.
+/// Another replica's state, or the base of a split's or merge's target if it is from this node.
 #[derive(Debug)]
 pub(crate) struct Fetched {
     pub(crate) from: NodeId,

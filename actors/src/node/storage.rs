@@ -269,7 +269,7 @@ fn cold_tier(
 ) -> Result<Option<ColdTier>, StartError> {
     let listed: Option<BTreeSet<u64>> = listed_runs(engine)
         .ok()
-        .map(|runs| runs.iter().filter(|run| run.tier == Tier::Cold).map(|run| run.id).collect());
+        .map(|runs| runs.iter().filter(|run| run.tier == Tier::Cold).map(|run| run.file()).collect());
     let cold_dir = &config.storage.cold_dir;
     if cold_dir.as_os_str().is_empty() {
         return match listed.is_some_and(|listed| !listed.is_empty()) {

@@ -36,6 +36,11 @@ pub(crate) async fn begin_group(
         journal.write_and_wait(vec![Record::Restart(applied.clone())]).await?;
         stored = journal.stored();
     }
+    if stored.vote().term < applied.id.term {
+        // The replica has built that state itself, before it heard of any term.
+        journal.write_and_wait(vec![Record::Vote(Vote { term: applied.id.term, node: None })]).await?;
+        stored = journal.stored();
+    }
     let applied = stored.members_at(context.node, applied);
     let timing = &context.config.raft;
     // A replica that voted or followed before has forgotten which leases it granted, some of them with other settings.

@@ -145,7 +145,7 @@ impl Partition {
             witness::stepped(self.id, stepped);
         }
         self.checkpoint.logged(effects.logged_bytes);
-        if let Some(offer) = effects.offer {
+        if let Some(offer) = effects.offer.filter(|_| !self.has_fresh_base()) {
             self.fetch(vec![offer.from]);
         }
         if effects.members_changed {

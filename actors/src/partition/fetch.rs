@@ -20,11 +20,12 @@ use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-use trandb_cluster::partition::{Manifest, PartitionState};
+use trandb_cluster::partition::{Manifest, PartitionHeader, PartitionState};
 use trandb_cluster::raft::{Archive, Body, Committed, LogId, Membership, Payload};
-use trandb_cluster::run::RunInfo;
+use trandb_cluster::replica::Input;
+use trandb_cluster::run::{Entry, RunInfo, Tier};
 use trandb_cluster::{NodeId, PartitionId};
-use trandb_runtime::fault::{Planted, is_planted};
+use trandb_runtime::fault::{Planted, is_planted, reach};
 use trandb_runtime::rpc::RpcError;
 use trandb_runtime::runs::StoredRun;
 
@@ -42,6 +43,7 @@ const ABSENT_MAX: Duration = Duration::from_secs(1);
 const RESUME_PAUSE: Duration = Duration::from_millis(250);
 
 /// A fetch that is under way.
+#[derive(Default)]
 pub(super) struct Fetching {
     lenders: Vec<NodeId>,
     /// Another replica has offered its state meanwhile: one that is down is not waited for.
@@ -87,7 +89,12 @@ impl Partition {
                 self.take_fetched();
             }
             Err(why) => {
-                tracing::warn!(partition = %self.id, why, "could not fetch a snapshot from another replica");
+                match self.fetching.as_ref().is_some_and(|fetching| fetching.lenders.is_empty()) {
+                    true => tracing::warn!(partition = %self.id, why, "could not build the replica's state"),
+                    false => {
+                        tracing::warn!(partition = %self.id, why, "could not fetch a snapshot from another replica")
+                    }
+                }
                 self.fetching = None;
             }
         }
@@ -129,6 +136,11 @@ impl Partition {
     /// The fetched state is durable and takes the place of the old one.
     pub(super) fn written(&mut self, written: Written) -> Result<(), ActorProcessingErr> {
         let Written { fetched: Fetched { from, at, state, runs }, generation, _writing } = written;
+        let is_base = from == self.context.node;
+        if is_base {
+            reach("base-stored");
+            self.based_at = Some(Instant::now());
+        }
         self.fetching = None;
         self.replica.set_generation(generation);
         self.replica.set_checkpoint(&at);
@@ -146,7 +158,11 @@ impl Partition {
         let effects = self.core(|core| core.install(&at, state, replayed))?;
         self.carry_out(effects);
         self.tend_cache();
-        if restarts_log {
+        if is_base {
+            tracing::info!(partition = %self.id, runs = self.replica.checkpointed_runs().map_or(0, |base| base.runs.len()), "replica started from shared runs");
+            // It starts the warm-up.
+            self.take(Input::Tend);
+        } else if restarts_log {
             tracing::info!(partition = %self.id, index = at.id.index, %from, "snapshot installed");
             self.context.gauges.snapshot_installed(self.id);
         }
@@ -198,6 +214,27 @@ async fn write(
     Ok(Written { fetched, generation, _writing: writing })
 }
 
+/// Copies the runs of another replica's checkpoint to this node, if its header is usable. They are temporary.
+pub(super) async fn borrow_runs(
+    context: &NodeContext,
+    id: PartitionId,
+    from: NodeId,
+    is_usable: &(dyn Fn(&PartitionHeader) -> bool + Sync),
+) -> Result<(Manifest, Vec<StoredRun>), String> {
+    let (turn, has_other_offer) = (context.fetch_turn.acquire().await.ok(), AtomicBool::new(true));
+    let mut borrower = Borrower { context, id, from, turn, has_other_offer: &has_other_offer };
+    let LendAnswer::Runs(opened, mut manifest) = borrower.ask(LendCall::Open { by: context.node }).await?
+    else {
+        return Err("unexpected response".into());
+    };
+    let runs = match is_usable(&opened.header) {
+        true => borrower.copy_runs(opened.loan, &mut manifest).await,
+        false => Err(format!("the checkpoint of {id} on {from} lacks versions")),
+    };
+    let _ = borrower.ask(LendCall::Close { loan: opened.loan }).await;
+    Ok((manifest, runs?))
+}
+
 /// One attempt to fetch a partition's state from another replica.
 struct Borrower<'a> {
     context: &'a NodeContext,
@@ -226,12 +263,7 @@ impl Borrower<'_> {
         if is_planted(Planted::SnapshotWithoutLast) {
             manifest.runs.pop();
         }
-        let mut runs = Vec::new();
-        for (position, info) in manifest.runs.iter_mut().enumerate() {
-            let (RunInfo { id, tier, stored_bytes, .. }, run) = self.fetch_run(loan, position, info).await?;
-            *info = RunInfo { id, tier, stored_bytes, ..*info };
-            runs.push(run);
-        }
+        let runs = self.copy_runs(loan, &mut manifest).await?;
         let from = self.from;
         let open = move || {
             let readable: Vec<_> = runs.iter().map(|run| run.run().clone()).collect();
@@ -239,6 +271,54 @@ impl Borrower<'_> {
             Ok(Fetched { from, at, state, runs: Some((header, manifest, runs)) })
         };
         self.context.runs.background.run(open).await.map_err(|error| error.to_string())
+    }
+
+    /// Replaces the manifest's entries with those of the copies.
+    async fn copy_runs(&mut self, loan: u64, manifest: &mut Manifest) -> Result<Vec<StoredRun>, String> {
+        let mut runs = Vec::new();
+        for (position, info) in manifest.runs.iter_mut().enumerate() {
+            let (RunInfo { id, tier, summary, stored_bytes, .. }, run) = match info.shared {
+                Some(_) => self.fetch_slice(loan, position).await?,
+                None => self.fetch_run(loan, position, info).await?,
+            };
+            *info = RunInfo { id, tier, summary, stored_bytes, shared: None, ..*info };
+            runs.push(run);
+        }
+        Ok(runs)
+    }
+
+    /// Writes the visible versions of a shared run as a run of its own.
+    async fn fetch_slice(&mut self, loan: u64, run: usize) -> Result<(RunInfo, StoredRun), String> {
+        let (store, failed) = (&self.context.runs, |error| format!("could not write the snapshot: {error}"));
+        let (mut output, mut after) = (store.create(Tier::Warm), None);
+        loop {
+            if let Some(full) = self.context.no_room().or_else(|| self.context.no_disk_space()) {
+                return Err(full.message);
+            }
+            let answer = self.ask(LendCall::Versions { loan, run, after }).await?;
+            let LendAnswer::Versions { versions, rest_ms } = answer else {
+                return Err("unexpected response".into());
+            };
+            let Some(last) = versions.last() else { break };
+            after = Some((last.key.clone(), last.version.timestamp));
+
+            let rest = tokio::time::sleep(Duration::from_millis(rest_ms));
+            let append = move || {
+                for stored in &versions {
+                    let (key, version) = (stored.key.as_bytes(), &stored.version);
+                    let (timestamp, value, expires) =
+                        (version.timestamp, version.value.as_deref(), version.ends);
+                    output.builder.add(Entry { key, timestamp, value, expires });
+                }
+                output.write().map(|()| output)
+            };
+            output = store.background.run(append).await.map_err(failed)?;
+            if rest_ms > 0 {
+                rest.await;
+            }
+        }
+        let written = store.background.run(move || output.finish()).await.map_err(failed)?;
+        written.ok_or_else(|| "a shared run has no versions".to_owned())
     }
 
     async fn fetch_run(

@@ -2,12 +2,13 @@
 
 use super::slot;
 use crate::context::{Checkpointed, Fatal, NodeContext, ReplicaState};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use trandb_cluster::PartitionId;
 use trandb_cluster::partition::{Manifest, PartitionHeader, PartitionState};
 use trandb_cluster::raft::MembershipAt;
-use trandb_cluster::run::RunError;
+use trandb_cluster::run::{RunError, Slice};
 use trandb_cluster::stored::StoredMeta;
 use trandb_runtime::runs::RunStore;
 
@@ -30,7 +31,8 @@ pub(super) async fn load(
             };
             let meta = StoredMeta::read(&meta).map_err(|error| damaged(&error))?;
             if let Some(manifest) = meta.manifest {
-                let opened = open_runs(&store, known.as_deref(), meta.header, meta.at.clone(), manifest);
+                let opened =
+                    open_runs(&store, known.as_deref(), meta.header, meta.at.clone(), manifest, &meta.slices);
                 let (state, runs) = opened.map_err(|error| match error.is_damage {
                     true => damaged(&error),
                     false => io::Error::other(format!("the checkpoint of {id} cannot be opened: {error}")),
@@ -63,10 +65,11 @@ fn open_runs(
     header: PartitionHeader,
     at: MembershipAt,
     manifest: Manifest,
+    slices: &BTreeMap<u64, Slice>,
 ) -> Result<(PartitionState, Checkpointed), RunError> {
     let runs = manifest.runs.iter().map(|info| match known.and_then(|known| known.run(info.id)) {
         Some(run) => Ok(run.clone()),
-        None => store.open_run(info),
+        None => store.open_run(info, slices.get(&info.id)),
     });
     let checkpointed = Checkpointed { runs: runs.collect::<Result<_, _>>()?, header, at, manifest };
     let state = PartitionState::open(&checkpointed.header, &checkpointed.manifest, &checkpointed.readable())?;

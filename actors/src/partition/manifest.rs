@@ -49,5 +49,7 @@ pub(super) async fn commit_generation(
 /// Also keeps the runs from being deleted: a commit that fails may still be durable.
 fn encode(checkpointed: &Checkpointed) -> Vec<u8> {
     checkpointed.runs.iter().for_each(|run| run.keep());
-    wire::encode(&StoredMeta::of_runs(&checkpointed.header, &checkpointed.at, &checkpointed.manifest))
+    let Checkpointed { header, at, manifest, runs } = checkpointed;
+    let slices = runs.iter().filter_map(|run| Some((run.id(), run.run().slice()?.clone()))).collect();
+    wire::encode(&StoredMeta::of_runs(header, at, manifest, slices))
 }

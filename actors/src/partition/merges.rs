@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::partition::Retention;
+use trandb_cluster::reshape::Stage;
 use trandb_cluster::run::{Candidate, Compaction, Merge, Policy, RunError, reclaimable_at};
 use trandb_cluster::{PartitionId, Timestamp};
 
@@ -23,6 +24,12 @@ const STEP_BYTES: usize = 1 << 20;
 
 /// After a merge has failed, the next one waits this long.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+/// During a split or merge, a partition with fewer runs is not compacted: each target would repeat the work.
+const RESHAPING_RUNS_MAX: usize = 32;
+
+/// A shared run is rewritten this long after its split or merge, or after the history retention if that is shorter.
+const SHARED_MS_MAX: u64 = 300_000;
 
 /// The merges of a partition.
 #[derive(Debug, Default)]
@@ -49,7 +56,11 @@ impl Partition {
             core.set_floor_wanted(newest.chain(self.merges.reclaimable_at).filter(|at| *at > floor).min());
         });
         let is_paused = self.merges.not_before.is_some_and(|until| Instant::now() < until);
-        if is_paused || self.context.no_room().is_some() || self.context.is_stopping() {
+        let lifecycle = last.header.lifecycle;
+        let is_reshaping = (lifecycle.is_pinned() || lifecycle.stage == Stage::Filling)
+            && last.runs.len() < RESHAPING_RUNS_MAX
+            && !self.context.storage.is_short();
+        if is_paused || is_reshaping || self.context.no_room().is_some() || self.context.is_stopping() {
             return;
         }
 
@@ -75,12 +86,22 @@ impl Partition {
 
     fn candidates(&self, last: &Checkpointed, now_ms: u64) -> Vec<Candidate> {
         let candidates = last.manifest.runs.iter().zip(&last.runs).map(|(&info, run)| {
-            let dropped =
-                run.run().keyspace_bytes().filter(|(keyspace, _)| last.header.purged.contains(keyspace));
+            let is_purged =
+                |keyspace| last.header.purged.contains(&keyspace) && !last.header.lifecycle.is_pinned();
+            let dropped = run.run().keyspace_bytes().filter(|(keyspace, _)| is_purged(*keyspace));
+            // The part of a shared file that the partition does not use counts like dropped data, once it is due.
+            let shared_ms = run.run().slice().map_or(0, |slice| slice.upto().millis());
+            let is_due = now_ms >= shared_ms + self.history_ms.min(SHARED_MS_MAX);
+            let unused = info
+                .shared
+                .filter(|_| is_due)
+                .map_or(0, |file| file.bytes.saturating_sub(info.summary.bytes));
+            let mut info = info;
+            info.summary.bytes += unused;
             Candidate {
                 info,
-                dropped_bytes: dropped.map(|(_, bytes)| bytes).sum(),
-                touched_ms: run.read_at_ms(now_ms).max(info.summary.newest.millis()),
+                dropped_bytes: dropped.map(|(_, bytes)| bytes).sum::<u64>() + unused,
+                touched_ms: run.read_at_ms(now_ms).max(info.summary.newest.millis()).max(shared_ms),
                 is_excluded: run.is_damaged() || self.merges.inputs.contains(&info.id),
             }
         });

@@ -9,6 +9,7 @@
 //! loads the checkpoint and goes on from the log.
 
 mod audit;
+mod base;
 mod begin;
 mod cache;
 mod checkpoint;
@@ -28,6 +29,7 @@ mod slot;
 mod trace;
 
 pub(crate) use audit::is_wrong;
+pub(crate) use base::base_progress;
 pub(crate) use begin::{FOUNDING, begin_group};
 pub(crate) use checkpoint::checkpoint_now;
 pub(crate) use digests::{REPLICA_DEADLINE, digest, digest_at};
@@ -105,6 +107,8 @@ pub(crate) struct Partition {
     /// For how long its past can be read at present.
     history_ms: u64,
     fetching: Option<fetch::Fetching>,
+    /// When it started from shared runs.
+    based_at: Option<Instant>,
 }
 
 impl Actor for PartitionActor {
@@ -161,6 +165,7 @@ impl Actor for PartitionActor {
             is_collecting: false,
             history_ms,
             fetching: None,
+            based_at: None,
         })
     }
 
@@ -170,6 +175,7 @@ impl Actor for PartitionActor {
         partition: &mut Partition,
     ) -> Result<(), ActorProcessingErr> {
         me.send_interval(TICK, || PartitionMessage::Local(LocalPartition::Tick));
+        partition.build_base();
         partition.tend_cache();
         if !partition.state(|state| state.is_all_in_memory()) {
             // It starts the warm-up.
@@ -238,6 +244,9 @@ impl Partition {
             LocalPartition::Reported { index, voters, reports } => self.reported(index, &voters, &reports),
             LocalPartition::Fetched(fetched) => self.fetched(fetched)?,
             LocalPartition::Written(written) => self.written(*written)?,
+            LocalPartition::BaseProgress(reply) => {
+                let _ = reply.send(self.base_progress());
+            }
             LocalPartition::Tick => self.tick(),
             LocalPartition::Collect => self.collect(),
             LocalPartition::Evict(bytes) => self.evict(bytes),
@@ -301,6 +310,7 @@ impl Partition {
         self.start_checkpoint_if_due();
         self.open_waiting_loans();
         self.take_fetched();
+        self.retry_base();
         self.start_merges();
         self.report_memory();
     }

@@ -1,7 +1,7 @@
 //! Sends snapshots: a replica that is far behind fetches the leader's state, and one that was found wrong fetches that of a correct replica.
 //!
-//! A snapshot is a fresh checkpoint, whose runs are sent block by block. Before cluster version 3 it is the state in memory, pinned at a log
-//! index and sent as versions.
+//! A snapshot is a fresh checkpoint, whose runs are sent block by block. Of a shared run, only the partition's own versions are sent.
+//! Before cluster version 3 a snapshot is the state in memory, pinned at a log index and sent as versions.
 
 use super::Partition;
 use crate::context::Checkpointed;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use trandb_cluster::catch_up::Sending;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::partition::SnapshotCursor;
-use trandb_cluster::run::RunError;
+use trandb_cluster::run::{RunError, RunInfo, versions_after};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::fault::reach;
@@ -41,6 +41,12 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
 type LendReply = Reply<Result<LendAnswer, String>>;
+
+/// A part of a run.
+enum Part {
+    Blocks(Vec<Bytes>),
+    Versions(Vec<StoredVersion>),
+}
 
 /// The snapshot transfers of a replica.
 #[derive(Debug, Default)]
@@ -91,7 +97,12 @@ impl Partition {
             }
             LendCall::Open { by } => reply.send(self.open_loan(by)),
             LendCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
-            LendCall::Blocks { loan, run, from } => self.send_blocks(loan, run, from, reply),
+            LendCall::Blocks { loan, run, from } => self.send_part(loan, run, reply, move |stored, info| {
+                read_blocks(stored, from..info.summary.blocks).map(Part::Blocks)
+            }),
+            LendCall::Versions { loan, run, after } => self.send_part(loan, run, reply, move |stored, _| {
+                versions_after(stored.run(), after.as_ref(), BLOCKS_BYTES).map(Part::Versions)
+            }),
             LendCall::Close { loan } => {
                 if let Some(loan) = self.loans.open.remove(&loan) {
                     self.release(&loan);
@@ -166,21 +177,28 @@ impl Partition {
         Ok(LendAnswer::Chunk { versions, resume, rest_ms })
     }
 
-    fn send_blocks(&mut self, loan: u64, run: usize, from: u32, reply: LendReply) {
+    /// Reads a part of a run on a reader thread, and sends it.
+    fn send_part(
+        &mut self,
+        loan: u64,
+        run: usize,
+        reply: LendReply,
+        read: impl FnOnce(&StoredRun, &RunInfo) -> Result<Part, RunError> + Send + 'static,
+    ) {
         let found = self.use_loan(loan).and_then(|loan| {
             let runs =
                 loan.runs.as_ref().and_then(|last| last.runs.get(run).zip(last.manifest.runs.get(run)));
             let (stored, info) = runs.ok_or_else(|| format!("the snapshot has no run {run}"))?;
-            Ok((stored.clone(), info.summary.blocks, loan.sending))
+            Ok((stored.clone(), *info, loan.sending))
         });
-        let (stored, count, sending) = match found {
+        let (stored, info, sending) = match found {
             Ok(found) => found,
             Err(why) => return reply.send(Err(why)),
         };
         let (context, id, me) = (self.context.clone(), self.id, self.me.clone());
         tokio::spawn(async move {
-            let blocks = match context.runs.readers.run(move || Ok(read_blocks(&stored, from..count))).await {
-                Ok(Ok(blocks)) => blocks,
+            let part = match context.runs.readers.run(move || Ok(read(&stored, &info))).await {
+                Ok(Ok(part)) => part,
                 Ok(Err(error)) => {
                     reply.send(Err(error.to_string()));
                     let _ = me.cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
@@ -188,10 +206,16 @@ impl Partition {
                 }
                 Err(error) => return reply.send(Err(error.to_string())),
             };
-            let bytes: usize = blocks.iter().map(Bytes::len).sum();
+            let bytes: usize = match &part {
+                Part::Blocks(blocks) => blocks.iter().map(Bytes::len).sum(),
+                Part::Versions(versions) => versions.iter().map(StoredVersion::weight).sum(),
+            };
             count_sent(id, bytes);
             let rest_ms = context.snapshot_throttle.sent(sending, bytes / BLOCKS_DISCOUNT).as_millis() as u64;
-            reply.send(Ok(LendAnswer::Blocks { blocks, rest_ms }));
+            reply.send(Ok(match part {
+                Part::Blocks(blocks) => LendAnswer::Blocks { blocks, rest_ms },
+                Part::Versions(versions) => LendAnswer::Versions { versions, rest_ms },
+            }));
         });
     }
 

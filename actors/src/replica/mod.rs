@@ -261,9 +261,10 @@ impl Replicas {
     }
 
     /// The members to begin a partition's group with, where nothing has become of it yet and this node is one of them.
+    /// A target that shares runs is not founded empty: its founders start from its base.
     fn founders_of(&self, id: PartitionId) -> Option<Vec<NodeId>> {
         let state = self.context.system();
-        let info = state.partitions.get(&id)?;
+        let info = state.partitions.get(&id).filter(|_| state.layout.sharing_into(id).is_none())?;
         info.founders.contains(&self.context.node).then(|| info.founders.clone())
     }
 

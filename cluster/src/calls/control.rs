@@ -73,6 +73,8 @@ pub enum ControlCall {
     Workload,
     /// An encoded Raft message of the system group from this node, too large to be posted. Needs cluster version 8.
     SystemRaft(NodeId, Bytes),
+    /// Of a node with a replica of a split's or merge's target: how far it is with its first state. Needs cluster version 10.
+    BaseProgress(PartitionId),
 }
 
 /// A part of another node's query.
@@ -111,4 +113,17 @@ pub enum ControlAnswer {
     Removal(Result<(), Error>),
     /// The node's statements, encoded.
     Workload(Bytes),
+    /// The progress of a target's replica.
+    BaseProgress(BaseProgress),
+}
+
+/// How far a replica of a split's or merge's target is with its first state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BaseProgress {
+    /// It is building or fetching the state.
+    Building,
+    /// It has the state.
+    Ready,
+    /// It is empty, and waits for a snapshot or its next attempt.
+    Failed,
 }

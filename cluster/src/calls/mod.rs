@@ -10,7 +10,7 @@ mod leaders;
 mod oracle;
 mod partition;
 
-pub use control::{ControlAnswer, ControlCall, FragmentCall};
+pub use control::{BaseProgress, ControlAnswer, ControlCall, FragmentCall};
 pub use coordinators::{DeadlockCall, TxnAsk};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;

@@ -9,7 +9,7 @@ use crate::raft::{GroupMessage, MembershipAt};
 use crate::replica::{Answer, LockAnswer, LockAsk};
 use crate::txn::{TxnApplied, TxnStep};
 use crate::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
-use crate::{Epoch, Error, NodeId, Timestamp, TxnId};
+use crate::{EncodedKey, Epoch, Error, NodeId, Timestamp, TxnId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -138,6 +138,15 @@ pub enum LendCall {
         /// The first block.
         from: u32,
     },
+    /// The next versions of a shared run, whose blocks also hold the keys of other partitions. Needs cluster version 10.
+    Versions {
+        /// The loan.
+        loan: u64,
+        /// The run's position in the manifest.
+        run: usize,
+        /// The last version that was received.
+        after: Option<(EncodedKey, Timestamp)>,
+    },
     /// It has all, or gives up.
     Close {
         /// The loan.
@@ -166,6 +175,13 @@ pub enum LendAnswer {
         /// Where to resume; none when these were the last.
         resume: Option<SnapshotCursor>,
         /// How long to wait before the next chunk, so that others are not held up.
+        rest_ms: u64,
+    },
+    /// Consecutive versions of a shared run.
+    Versions {
+        /// Empty after the last one.
+        versions: Vec<StoredVersion>,
+        /// As of [`Self::Chunk`].
         rest_ms: u64,
     },
     /// Let go.

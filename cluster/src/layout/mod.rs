@@ -1,10 +1,12 @@
 //! The system group's record of splits, merges, zones, drains and settings. Needs cluster version 5.
 
 mod request;
+mod sharing;
 
 pub use request::{
     FollowerRead, LayoutReport, LayoutRequest, MoveReport, NodeReport, PartitionReport, ReshapeReport,
 };
+pub use sharing::{Base, Sharing};
 
 use crate::colocation::{Colocation, Relocation};
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
@@ -58,6 +60,9 @@ pub struct Reshape {
     /// The keyspaces that change their ring. Needs cluster version 9.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relocation: Option<Relocation>,
+    /// None if all data is copied, as before cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<Sharing>,
 }
 
 /// Why a node gives up its replicas.
@@ -115,6 +120,10 @@ pub enum LayoutCommand {
     Gather(u32, BTreeSet<KeyspaceId>),
     /// Sets [`Colocation::spread`]. Needs cluster version 9.
     SpreadLeaders(Spread),
+    /// Sets [`Sharing::base`] of a reshape, unless it is set. Needs cluster version 10.
+    SetBase(u64, Base),
+    /// Sets [`Sharing::has_started`] of a reshape. Needs cluster version 10.
+    Started(u64),
 }
 
 impl Reshape {

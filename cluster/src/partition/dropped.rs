@@ -77,9 +77,9 @@ impl PartitionState {
         }
     }
 
-    /// Frees the memory of up to `keys_max` purged keys, unless a checkpoint or snapshot may need them. Returns the versions freed.
+    /// Frees the memory of up to `keys_max` purged keys, unless a checkpoint, snapshot or reshape may need them. Returns the versions freed.
     pub(super) fn free_purged(&mut self, keys_max: usize) -> usize {
-        if self.checkpoints.is_running() || !self.pins.is_empty() {
+        if self.checkpoints.is_running() || !self.pins.is_empty() || self.lifecycle.is_pinned() {
             return 0;
         }
         let before = self.counters.versions;

@@ -56,6 +56,7 @@ impl PartitionState {
     pub(super) fn apply_reshape(&mut self, id: u64, step: ReshapeStep, now: Timestamp) -> ReshapeStatus {
         let is_drained = !self.holdings.has_any_parts() || is_planted(Planted::FenceIgnoresIntents);
         let (is_new, is_current) = (id > self.lifecycle.reshape, id == self.lifecycle.reshape);
+        let is_pin = matches!(step, ReshapeStep::Pin);
         let stage = match (step, self.lifecycle.stage) {
             (ReshapeStep::Pin, Stage::Serving) if is_new => {
                 Some(Stage::Copying { closed_until: Timestamp::ZERO })
@@ -94,8 +95,11 @@ impl PartitionState {
 
         // For the driver of an earlier reshape, that one has ended.
         let stage = if id == self.lifecycle.reshape { self.lifecycle.stage } else { Stage::Serving };
-        let inheritance =
-            if matches!(stage, Stage::Retired { .. }) { self.inheritance() } else { Inheritance::default() };
+        let inheritance = if is_pin || matches!(stage, Stage::Retired { .. }) {
+            self.inheritance()
+        } else {
+            Inheritance::default()
+        };
         let is_removable = self.unresolved().len() == 0
             && matches!(self.lifecycle.stage, Stage::Retired { at, .. } if now > at.plus_millis(ANCHOR_MS));
         ReshapeStatus { stage, gc_floor: self.gc_floor, is_drained, is_removable, inheritance }

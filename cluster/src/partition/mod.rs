@@ -34,6 +34,7 @@
 //! - A scan steps over tombstones in memory without counting them against a limit.
 
 mod apply;
+mod base;
 mod cache;
 mod chain;
 mod check;
@@ -65,6 +66,7 @@ mod stored_versions;
 mod txn;
 mod versions;
 
+pub use base::BaseBuilder;
 pub use check::Checked;
 pub use counters::KeyspaceTotals;
 pub use dropped::DROP_KEYS_MAX;

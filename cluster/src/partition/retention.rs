@@ -31,7 +31,7 @@ impl Retention {
                 .ended
                 .as_ref()
                 .map_or(Timestamp::ZERO, |(end, _)| header.gc_floor.min(*end)),
-            purged: header.purged.clone(),
+            purged: if header.lifecycle.is_pinned() { BTreeSet::new() } else { header.purged.clone() },
             first_holding: records::first_key(header.index),
             includes_oldest,
         }

@@ -303,6 +303,10 @@ impl Group {
     /// The state holds all up to the entry that the snapshot covers, and is durable.
     pub fn restore(&mut self, at: &MembershipAt) {
         let raft = &mut self.raw.raft;
+        // A replica that has built the state itself may not have heard of any term.
+        if raft.term < at.id.term {
+            raft.become_follower(at.id.term, ::raft::INVALID_ID);
+        }
         let leader = raft.leader_id;
         // Refused only if it is not needed, which `needs` has told.
         let _ = raft.step(message::restored(at, leader, self.options.me, raft.term));
@@ -428,10 +432,14 @@ impl Group {
         let waits = |id: u64| {
             self.raw.raft.prs().get(id).is_some_and(|progress| progress.state == ProgressState::Snapshot)
         };
+        // The follower has built an earlier state itself, and the log leads on from there.
+        let needs_none = |id: u64| {
+            self.raw.raft.prs().get(id).is_some_and(|progress| progress.matched >= self.base().index)
+        };
         let due: Vec<u64> = self
             .offered
             .iter()
-            .filter(|&(&id, &at)| now >= at + OFFER_AGAIN_AFTER && waits(id))
+            .filter(|&(&id, &at)| (now >= at + OFFER_AGAIN_AFTER || needs_none(id)) && waits(id))
             .map(|(&id, _)| id)
             .collect();
         for follower in due {

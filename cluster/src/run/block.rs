@@ -53,7 +53,7 @@ impl<'a> Entry<'a> {
         ENTRY_OVERHEAD_BYTES + self.key.len() + expiry + self.value.map_or(0, <[u8]>::len)
     }
 
-    pub(super) fn to_version(self) -> Version {
+    pub(crate) fn to_version(self) -> Version {
         Version::loaded(self.timestamp, self.value.map(Bytes::copy_from_slice), self.expires)
     }
 

@@ -1,11 +1,17 @@
-//! A position among the entries of one run.
+//! A position among the entries of one run's file. Only [`Cursor::find`] and [`Cursor::skip_hidden`] apply the run's slice, so that the
+//! caller can bound the search for a visible entry.
 
 use super::block::{Block, Child, Entry, Position};
+use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
+use crate::key::after_prefix;
 use crate::timestamp::Timestamp;
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+
+/// Hidden entries that a cursor steps over before it seeks past their common prefix.
+const HIDDEN_STEPS_MAX: usize = if cfg!(test) { 1 } else { 8 };
 
 impl Run {
     /// The description of the child that an index block lists at that position.
@@ -26,7 +32,13 @@ impl Run {
         is_wanted: impl Fn(Child) -> bool,
         mut visit: impl FnMut(Entry<'_>) -> ControlFlow<()>,
     ) -> Result<(), RunError> {
-        let start = (key, Reverse(timestamp));
+        let (mut start, mut end) = ((key, Reverse(timestamp)), end);
+        if let Some(slice) = &self.slice {
+            start = start.max((&slice.start.as_bytes()[..], Reverse(Timestamp::MAX)));
+            end = end.min(&slice.end.as_bytes()[..]);
+        }
+        let newest = self.visible_at(Timestamp::MAX);
+        let is_visible = |entry: &Entry<'_>| entry.timestamp <= newest && self.hides(entry.key).is_none();
         let children = |index: &Block| {
             let first = containing(index, start).unwrap_or(0);
             first..index.partition_point(|(key, _)| key < end)
@@ -41,8 +53,9 @@ impl Run {
                     continue;
                 }
                 let block = self.read_child(&section, nth, Access::Background)?;
-                let mut entries =
-                    block.entries().filter(|entry| entry.position() >= start && entry.key < end);
+                let mut entries = block
+                    .entries()
+                    .filter(|entry| entry.position() >= start && entry.key < end && is_visible(entry));
                 if entries.try_for_each(&mut visit).is_break() {
                     return Ok(());
                 }
@@ -75,6 +88,36 @@ impl Cursor {
         Self { run, access, section: None, block: None, nth: 0 }
     }
 
+    pub(super) fn run(&self) -> &Run {
+        &self.run
+    }
+
+    /// Moves forward to the first entry that the run's slice includes, or to the first one at or after `end`.
+    #[inline]
+    pub(super) fn skip_hidden(&mut self, end: Option<&[u8]>) -> Result<(), RunError> {
+        let mut steps = 0;
+        while let Some(slice) = &self.run.slice
+            && let Some(entry) = self.entry().filter(|entry| end.is_none_or(|end| entry.key < end))
+        {
+            let target = match slice.hides(entry.key) {
+                None if entry.timestamp <= slice.upto => break,
+                Some(Hidden::After) => {
+                    self.block = None;
+                    break;
+                }
+                Some(Hidden::Before) => Some(slice.start.as_bytes().to_vec()),
+                Some(Hidden::Prefix(prefix)) if steps >= HIDDEN_STEPS_MAX => after_prefix(prefix),
+                _ => None,
+            };
+            match target {
+                Some(key) => self.seek(&key, Timestamp::MAX)?,
+                None => self.next()?,
+            }
+            steps += 1;
+        }
+        Ok(())
+    }
+
     #[inline]
     pub(super) fn entry(&self) -> Option<Entry<'_>> {
         self.block.as_ref()?.1.get(self.nth)
@@ -87,6 +130,10 @@ impl Cursor {
         hash: u64,
         at: Timestamp,
     ) -> Result<Option<Entry<'_>>, RunError> {
+        if self.run.hides(key).is_some() {
+            return Ok(None);
+        }
+        let at = self.run.visible_at(at);
         let Some(section) = containing(&self.run.root, (key, Reverse(at))) else { return Ok(None) };
         if !filter::may_contain(self.enter_section(section)?.trailer(), hash) {
             return Ok(None);

@@ -48,7 +48,10 @@ impl Merge {
     /// When a block cannot be read.
     pub fn step(&mut self, output: &mut RunBuilder, bytes_max: usize) -> Result<bool, RunError> {
         if !std::mem::replace(&mut self.has_begun, true) {
-            self.inputs.iter_mut().try_for_each(|input| input.seek(&[], Timestamp::MAX))?;
+            for input in &mut self.inputs {
+                input.seek(&[], Timestamp::MAX)?;
+                input.skip_hidden(None)?;
+            }
         }
         let mut bytes = 0;
         while bytes < bytes_max {
@@ -70,6 +73,7 @@ impl Merge {
                 }
             }
             input.next()?;
+            input.skip_hidden(None)?;
         }
         Ok(false)
     }

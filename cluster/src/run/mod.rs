@@ -9,28 +9,35 @@
 //!
 //! A partition's runs are listed oldest first. The versions of a key in a later run are newer than those in an earlier one.
 //!
+//! After a split or merge, several partitions list the same file. Each reads it through a [`Slice`], which hides the entries of the others.
+//!
 //! This module does no I/O. It reads through [`Blocks`], whose implementation decompresses, decrypts and caches.
 
 mod block;
 mod builder;
+mod census;
 mod compaction;
 mod cursor;
 mod filter;
 mod merge;
 mod read;
+mod slice;
 
 pub use block::{Block, BlockBuilder, Entry};
 pub use builder::{RunBuilder, RunSummary};
 pub use compaction::{Candidate, Compaction, Policy, compaction_debt, reclaimable_at, reclaimable_bytes};
 pub use merge::{Merge, MergeFilter, Verdict};
-pub use read::{RunPage, RunScan, get, scan};
+pub use read::{RunPage, RunScan, get, scan, versions_after};
+pub use slice::Slice;
 
 pub(crate) use block::ENTRY_OVERHEAD_BYTES;
+pub(crate) use census::Census;
 
 use crate::ids::KeyspaceId;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 
 /// Where a run is stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -57,6 +64,39 @@ pub struct RunInfo {
     pub until: Timestamp,
     /// The size to which they can then be compacted, before compression.
     pub live_bytes: u64,
+    /// Set if it is a [`Slice`] of a file. The sizes above are those of the slice. Needs cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<SharedFile>,
+}
+
+/// The file of a run that is a [`Slice`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedFile {
+    /// The ID of the run that was written to it.
+    pub id: u64,
+    /// Bytes of all its entries, before compression.
+    pub bytes: u64,
+}
+
+impl RunInfo {
+    /// The ID under which its blocks are stored.
+    pub fn file(&self) -> u64 {
+        self.shared.map_or(self.id, |file| file.id)
+    }
+
+    /// The entry for a slice of it with so many bytes of entries.
+    pub fn sliced(&self, bytes: u64) -> Self {
+        Self {
+            summary: RunSummary { bytes, ..self.summary },
+            stored_bytes: scale(self.stored_bytes, bytes, self.summary.bytes),
+            shared: self.shared.or(Some(SharedFile { id: self.id, bytes: self.summary.bytes })),
+            ..*self
+        }
+    }
+}
+
+fn scale(value: u64, part: u64, whole: u64) -> u64 {
+    (u128::from(value) * u128::from(part) / u128::from(whole.max(1))) as u64
 }
 
 /// Why a block is read.
@@ -101,7 +141,10 @@ pub struct Run {
     id: u64,
     oldest: Timestamp,
     root: Block,
-    blocks: Box<dyn Blocks>,
+    blocks: Arc<dyn Blocks>,
+    slice: Option<Slice>,
+    /// Of its entries, or those of its slice.
+    bytes: u64,
 }
 
 impl Run {
@@ -111,7 +154,35 @@ impl Run {
     /// When it cannot be read.
     pub fn open(id: u64, summary: &RunSummary, blocks: Box<dyn Blocks>) -> Result<Self, RunError> {
         let root = blocks.block(summary.blocks.saturating_sub(1), Access::Background)?;
-        Ok(Self { id, oldest: summary.oldest, root, blocks })
+        Ok(Self {
+            id,
+            oldest: summary.oldest,
+            root,
+            blocks: blocks.into(),
+            slice: None,
+            bytes: summary.bytes,
+        })
+    }
+
+    /// A view of those of its entries that a slice includes. They take `bytes`.
+    pub fn sliced(&self, slice: &Slice, bytes: u64) -> Self {
+        let keyspaces = builder::keyspace_bytes(self.root.trailer()).map(|(keyspace, _)| keyspace);
+        let slice = Some(slice.narrow(self.slice.as_ref(), keyspaces));
+        Self { root: self.root.clone(), blocks: self.blocks.clone(), slice, bytes, ..*self }
+    }
+
+    /// None if all entries of its file are visible.
+    pub fn slice(&self) -> Option<&Slice> {
+        self.slice.as_ref()
+    }
+
+    /// The highest timestamp at or below `at` that its slice includes.
+    fn visible_at(&self, at: Timestamp) -> Timestamp {
+        self.slice.as_ref().map_or(at, |slice| slice.upto.min(at))
+    }
+
+    fn hides<'a>(&self, key: &'a [u8]) -> Option<slice::Hidden<'a>> {
+        self.slice.as_ref()?.hides(key)
     }
 
     /// Its lowest timestamp.
@@ -121,12 +192,18 @@ impl Run {
 
     /// One key of each section. Sections have about the same size.
     pub fn section_keys(&self) -> impl Iterator<Item = crate::key::EncodedKey> {
-        self.root.entries().map(|entry| crate::key::EncodedKey::copied(entry.key))
+        let visible = self.root.entries().filter(|entry| self.hides(entry.key).is_none());
+        visible.map(|entry| crate::key::EncodedKey::copied(entry.key))
     }
 
-    /// The bytes of each keyspace's entries, before compression.
+    /// The bytes of each keyspace's entries, before compression. For a slice, an estimate.
     pub fn keyspace_bytes(&self) -> impl Iterator<Item = (KeyspaceId, u64)> {
-        builder::keyspace_bytes(self.root.trailer())
+        let visible = builder::keyspace_bytes(self.root.trailer())
+            .filter(|(keyspace, _)| self.slice.as_ref().is_none_or(|slice| slice.overlaps(*keyspace)));
+        let whole = self.slice.as_ref().map(|_| visible.clone().map(|(_, bytes)| bytes).sum::<u64>());
+        visible.map(move |(keyspace, bytes)| {
+            (keyspace, whole.map_or(bytes, |whole| scale(bytes, self.bytes, whole)))
+        })
     }
 }
 

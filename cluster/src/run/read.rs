@@ -2,6 +2,7 @@
 
 use super::block::Entry;
 use super::cursor::Cursor;
+use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
 use crate::key::EncodedKey;
 use crate::mvcc::{StoredVersion, Version};
@@ -25,6 +26,36 @@ pub fn get(
         }
     }
     Ok(None)
+}
+
+/// The next versions of a run after a position, up to `bytes_max` but at least one. Empty at the end of the run.
+///
+/// # Errors
+/// When a block cannot be read.
+pub fn versions_after(
+    run: &Arc<Run>,
+    after: Option<&(EncodedKey, Timestamp)>,
+    bytes_max: usize,
+) -> Result<Vec<StoredVersion>, RunError> {
+    let (key, timestamp) = after.map_or((&[][..], Timestamp::MAX), |(key, at)| (&key.as_bytes()[..], *at));
+    let mut cursor = Cursor::new(run.clone(), Access::Background);
+    cursor.seek(key, timestamp)?;
+    if cursor.entry().is_some_and(|entry| entry.key == key && entry.timestamp == timestamp) {
+        cursor.next()?;
+    }
+
+    let (mut versions, mut bytes) = (Vec::new(), 0);
+    loop {
+        cursor.skip_hidden(None)?;
+        let Some(entry) = cursor.entry() else { return Ok(versions) };
+        let stored = StoredVersion { key: EncodedKey::copied(entry.key), version: entry.to_version() };
+        bytes += stored.weight();
+        if bytes > bytes_max && !versions.is_empty() {
+            return Ok(versions);
+        }
+        versions.push(stored);
+        cursor.next()?;
+    }
 }
 
 /// A request for one page of a range.
@@ -138,7 +169,10 @@ impl Visible {
 
     /// Moves forward to the next entry that is not newer than the snapshot.
     fn settle(&mut self, scan: &RunScan) -> Result<(), RunError> {
-        while let Some(entry) = self.cursor.entry().filter(|entry| *entry.key < **scan.end.as_bytes()) {
+        let end = &scan.end.as_bytes()[..];
+        loop {
+            self.cursor.skip_hidden(Some(end))?;
+            let Some(entry) = self.cursor.entry().filter(|entry| entry.key < end) else { break };
             if entry.timestamp <= scan.at {
                 return Ok(());
             }
@@ -151,7 +185,7 @@ impl Visible {
 
     /// Moves to the visible version of the greatest key below `key` that has one.
     fn settle_before(&mut self, key: &[u8], scan: &RunScan) -> Result<(), RunError> {
-        let mut key = key.to_vec();
+        let (mut key, at) = (key.to_vec(), self.cursor.run().visible_at(scan.at));
         loop {
             self.cursor.seek(&key, Timestamp::MAX)?;
             let has_previous = self.cursor.previous()?;
@@ -161,9 +195,17 @@ impl Visible {
                 self.is_done = true;
                 return Ok(());
             };
-            oldest.key.clone_into(&mut key);
-            if oldest.timestamp <= scan.at {
-                return self.cursor.seek(&key, scan.at);
+            let run = self.cursor.run();
+            let hidden = run.hides(oldest.key);
+            let passed: &[u8] = match (hidden, run.slice()) {
+                (Some(Hidden::Before), _) => &[],
+                (Some(Hidden::After), Some(slice)) => slice.end.as_bytes(),
+                (Some(Hidden::Prefix(prefix)), _) => prefix,
+                _ => oldest.key,
+            };
+            passed.clone_into(&mut key);
+            if hidden.is_none() && oldest.timestamp <= at {
+                return self.cursor.seek(&key, at);
             }
         }
     }

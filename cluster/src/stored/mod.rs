@@ -4,9 +4,11 @@ pub mod openraft;
 
 use crate::partition::{Manifest, PartitionHeader};
 use crate::raft::{MembershipAt, Vote};
+use crate::run::Slice;
 use crate::system::{LEVEL, SystemState};
 use crate::{Error, wire};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 crate::messages!(Applied, MembershipAt, StoredMeta, StoredVote);
 
@@ -20,9 +22,10 @@ pub struct StoredVote {
     pub alone_since: Option<u64>,
 }
 
-/// The levels of the two formats of checkpoints.
+/// The levels of the formats of checkpoints.
 const RECORDS_LEVEL: u32 = 1;
 const RUNS_LEVEL: u32 = 3;
+const SLICES_LEVEL: u32 = 10;
 
 /// The metadata of a data partition's checkpoint.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -37,17 +40,26 @@ pub struct StoredMeta {
     /// None in the record format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<Manifest>,
+    /// The slice of each shared run of the manifest, by the run's ID.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slices: BTreeMap<u64, Slice>,
 }
 
 impl StoredMeta {
     /// Describes a checkpoint in the record format.
     pub fn new(header: PartitionHeader, at: MembershipAt) -> Self {
-        Self { level: RECORDS_LEVEL, header, at, manifest: None }
+        Self { level: RECORDS_LEVEL, header, at, manifest: None, slices: BTreeMap::new() }
     }
 
     /// Describes a checkpoint that consists of runs.
-    pub fn of_runs(header: &PartitionHeader, at: &MembershipAt, manifest: &Manifest) -> Self {
-        Self { level: RUNS_LEVEL, header: header.clone(), at: at.clone(), manifest: Some(manifest.clone()) }
+    pub fn of_runs(
+        header: &PartitionHeader,
+        at: &MembershipAt,
+        manifest: &Manifest,
+        slices: BTreeMap<u64, Slice>,
+    ) -> Self {
+        let level = if slices.is_empty() { RUNS_LEVEL } else { SLICES_LEVEL };
+        Self { level, header: header.clone(), at: at.clone(), manifest: Some(manifest.clone()), slices }
     }
 
     /// Decodes one.

@@ -3,14 +3,14 @@
 use super::apply::Refusal;
 use super::{PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
 use crate::ids::{Epoch, NodeId, PartitionId};
-use crate::layout::{Departure, LayoutCommand, Reshape};
+use crate::layout::{Departure, LayoutCommand, Reshape, Sharing};
 use crate::limits::PARTITIONS_MAX;
 use crate::reshape::ANCHOR_MS;
 use crate::span::{Span, Territory};
 use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
 
-/// Splits and merges at a time. One node copies the data of all of them.
+/// Splits and merges at a time. One node copies the newest writes of all of them.
 const RESHAPES_MAX: usize = 4;
 
 impl SystemState {
@@ -90,6 +90,10 @@ impl SystemState {
             }
             LayoutCommand::Gather(database, keyspaces) => self.gather(epoch, database, keyspaces)?,
             LayoutCommand::SpreadLeaders(spread) => self.layout.colocation.spread = spread,
+            LayoutCommand::SetBase(id, base) => {
+                self.sharing_of(id)?.base.get_or_insert(base);
+            }
+            LayoutCommand::Started(id) => self.sharing_of(id)?.has_started = true,
         }
         self.prune_layout();
         self.epoch = epoch;
@@ -260,10 +264,15 @@ impl SystemState {
             }
         }
         let ids = targets.iter().map(|(id, _)| *id).collect();
-        self.layout
-            .reshapes
-            .insert(epoch.0, Reshape { sources, targets, is_published: false, relocation: None });
+        let sharing = (self.version() >= ClusterVersion::V10).then(Sharing::default);
+        let reshape = Reshape { sources, targets, is_published: false, relocation: None, sharing };
+        self.layout.reshapes.insert(epoch.0, reshape);
         Ok(ids)
+    }
+
+    fn sharing_of(&mut self, id: u64) -> Result<&mut Sharing, Refusal> {
+        let sharing = self.layout.reshapes.get_mut(&id).and_then(|reshape| reshape.sharing.as_mut());
+        sharing.ok_or_else(|| "the split or merge has ended".to_owned())
     }
 
     fn publish_reshape(&mut self, id: u64, at: Timestamp) -> Result<(), Refusal> {

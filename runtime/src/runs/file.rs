@@ -1,6 +1,6 @@
 //! An open run: reads, decrypts, decodes and caches its blocks.
 
-use super::{Garbage, RunStore, codec};
+use super::{Files, RunStore, codec};
 use crate::cipher::Cipher;
 use crate::engine::{EngineError, RunReader};
 use bytes::Bytes;
@@ -9,11 +9,11 @@ use metrics::{Counter, counter};
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
-use trandb_cluster::run::{Access, Block, Blocks, Run, RunError, RunSummary, Tier};
+use trandb_cluster::run::{Access, Block, Blocks, Run, RunError, RunInfo, RunSummary, Slice, Tier};
 
-/// Decoded blocks by run and number.
+/// Decoded blocks by file and number.
 pub(super) type BlockCache = Cache<(u64, u32), Block, BlockBytes, FixedState>;
 
 #[derive(Clone)]
@@ -30,33 +30,35 @@ pub(super) fn block_cache(bytes: u64) -> BlockCache {
     Cache::with(estimated_blocks, bytes, BlockBytes, FixedState::default(), DefaultLifecycle::default())
 }
 
-/// Names a run, and has it deleted when this is dropped while the run is temporary.
+/// Names a run, and releases its file when this is dropped while the run is temporary.
 pub(super) struct Lifetime {
     pub(super) tier: Tier,
     pub(super) id: u64,
+    /// Differs from `id` if the run is a slice.
+    file: u64,
     is_temporary: AtomicBool,
-    garbage: Garbage,
+    files: Arc<Files>,
 }
 
 impl Lifetime {
-    pub(super) fn temporary(tier: Tier, id: u64, garbage: Garbage) -> Self {
-        Self { tier, id, is_temporary: AtomicBool::new(true), garbage }
+    pub(super) fn temporary(tier: Tier, id: u64, files: Arc<Files>) -> Self {
+        Self { tier, id, file: id, is_temporary: AtomicBool::new(true), files }
     }
 
-    pub(super) fn kept(tier: Tier, id: u64, garbage: Garbage) -> Self {
-        Self { tier, id, is_temporary: AtomicBool::new(false), garbage }
+    pub(super) fn of(info: &RunInfo, is_temporary: bool, files: Arc<Files>) -> Self {
+        Self { tier: info.tier, id: info.id, file: info.file(), is_temporary: is_temporary.into(), files }
     }
 
     /// The associated data of an encrypted block: it can be decrypted only in its own place.
     pub(super) fn place_of(&self, number: u32) -> Vec<u8> {
-        [&b"run"[..], &self.id.to_be_bytes(), &number.to_be_bytes()].concat()
+        [&b"run"[..], &self.file.to_be_bytes(), &number.to_be_bytes()].concat()
     }
 }
 
 impl Drop for Lifetime {
     fn drop(&mut self) {
         if *self.is_temporary.get_mut() {
-            self.garbage.lock().unwrap_or_else(PoisonError::into_inner).push((self.tier, self.id));
+            self.files.release(self.tier, self.file, self.id);
         }
     }
 }
@@ -108,9 +110,9 @@ impl RunFile {
     }
 }
 
-struct SharedFile(Arc<RunFile>);
+struct FileBlocks(Arc<RunFile>);
 
-impl Blocks for SharedFile {
+impl Blocks for FileBlocks {
     fn block(&self, number: u32, access: Access) -> Result<Block, RunError> {
         let Self(file) = self;
         let read = || file.read(number, |encoded| codec::decode(&encoded, number));
@@ -119,7 +121,7 @@ impl Blocks for SharedFile {
         }
         file.was_read.store(true, Ordering::Relaxed);
         file.reads.increment(1);
-        let key = (file.lifetime.id, number);
+        let key = (file.lifetime.file, number);
         if let Some(block) = file.cache.get(&key) {
             return Ok(block);
         }
@@ -138,9 +140,14 @@ pub struct StoredRun {
 }
 
 impl StoredRun {
-    pub(super) fn open(store: &RunStore, lifetime: Lifetime, summary: &RunSummary) -> Result<Self, RunError> {
+    pub(super) fn open(
+        store: &RunStore,
+        lifetime: Lifetime,
+        summary: &RunSummary,
+        slice: Option<&Slice>,
+    ) -> Result<Self, RunError> {
         let (id, tier) = (lifetime.id, if lifetime.tier == Tier::Warm { "warm" } else { "cold" });
-        let reader = store.storage(lifetime.tier).and_then(|storage| storage.open(id));
+        let reader = store.storage(lifetime.tier).and_then(|storage| storage.open(lifetime.file));
         let file = Arc::new(RunFile {
             reader: reader.map_err(|error| run_error(id, error))?,
             cipher: store.cipher.clone(),
@@ -152,7 +159,9 @@ impl StoredRun {
             is_damaged: AtomicBool::new(false),
             lifetime,
         });
-        Ok(Self { run: Arc::new(Run::open(id, summary, Box::new(SharedFile(file.clone())))?), file })
+        let whole = Run::open(id, summary, Box::new(FileBlocks(file.clone())))?;
+        let sliced = slice.map(|slice| whole.sliced(slice, summary.bytes));
+        Ok(Self { run: Arc::new(sliced.unwrap_or(whole)), file })
     }
 
     /// Its id on this node.

@@ -4,11 +4,15 @@
 //! [`StoredRun::retire`]. A temporary run is deleted once its last reader has finished. [`RunStore::discard_unlisted`] deletes those that a
 //! crash has left.
 //!
+//! The targets of a split or merge [share](RunStore::share) the files of their sources. Each slice is a run with its own ID and lifetime, and a
+//! file is deleted with the last run that uses it.
+//!
 //! All calls that read or write block. Callers run them on [`RunStore::readers`] or [`RunStore::background`].
 
 mod codec;
 mod cold;
 mod file;
+mod files;
 mod output;
 #[cfg(test)]
 mod tests;
@@ -21,19 +25,17 @@ use crate::cipher::Cipher;
 use crate::engine::{EngineError, RunStorage};
 use crate::pool::{Latency, Pool};
 use file::{BlockCache, Lifetime};
+use files::Files;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use trandb_cluster::run::{RunError, RunInfo, RunSummary, Tier};
+use trandb_cluster::run::{RunError, RunInfo, RunSummary, Slice, Tier};
 
 /// Reads that can wait for the disk at once.
 const READER_THREADS: usize = 8;
 
 /// Threads that merge runs, receive them and delete them.
 const BACKGROUND_THREADS: usize = 2;
-
-/// Runs to delete.
-type Garbage = Arc<Mutex<Vec<(Tier, u64)>>>;
 
 /// Who waits for the disk.
 #[derive(Clone)]
@@ -69,7 +71,7 @@ pub struct RunStore {
     cipher: Option<Arc<Cipher>>,
     cache: Arc<BlockCache>,
     next_id: AtomicU64,
-    garbage: Garbage,
+    files: Arc<Files>,
 }
 
 impl RunStore {
@@ -87,8 +89,7 @@ impl RunStore {
             Threads::Inline(latency) => (Pool::inline(latency.clone()), Pool::inline(latency)),
         };
         let (cache, next_id) = (Arc::new(file::block_cache(cache_bytes)), AtomicU64::new(1));
-        let store =
-            Self { readers, background, warm, cold, cipher, cache, next_id, garbage: Garbage::default() };
+        let store = Self { readers, background, warm, cold, cipher, cache, next_id, files: Arc::default() };
         let last = store.list()?.into_iter().map(|(_, id)| id).max();
         let last = last.max(store.cold.as_ref().map(ColdTier::last_id));
         store.next_id.store(last.unwrap_or(0) + 1, Ordering::Relaxed);
@@ -108,11 +109,12 @@ impl RunStore {
     /// # Errors
     /// When they cannot be listed.
     pub fn discard_unlisted(&self, listed: &[RunInfo]) -> Result<(), EngineError> {
-        let listed: BTreeSet<(Tier, u64)> = listed.iter().map(|run| (run.tier, run.id)).collect();
+        self.files.note_listed(listed);
         // A listed run may be missing, and its id must not be used for another.
-        self.next_id.fetch_max(listed.iter().map(|(_, id)| id + 1).max().unwrap_or(0), Ordering::Relaxed);
+        self.next_id.fetch_max(listed.iter().map(|run| run.id + 1).max().unwrap_or(0), Ordering::Relaxed);
+        let listed: BTreeSet<(Tier, u64)> = listed.iter().map(|run| (run.tier, run.file())).collect();
         let unlisted = self.list()?.into_iter().filter(|run| !listed.contains(run));
-        self.garbage.lock().unwrap_or_else(PoisonError::into_inner).extend(unlisted);
+        self.files.garbage().extend(unlisted);
         Ok(())
     }
 
@@ -131,12 +133,28 @@ impl RunStore {
         }
     }
 
-    /// Opens a run that a manifest lists.
+    /// Opens a run that a manifest lists. A shared run needs its slice.
     ///
     /// # Errors
     /// When it is missing or damaged.
-    pub fn open_run(&self, info: &RunInfo) -> Result<StoredRun, RunError> {
-        StoredRun::open(self, Lifetime::kept(info.tier, info.id, self.garbage.clone()), &info.summary)
+    pub fn open_run(&self, info: &RunInfo, slice: Option<&Slice>) -> Result<StoredRun, RunError> {
+        if info.shared.is_some() != slice.is_some() {
+            return Err(RunError::damaged(info.id, "its slice does not match the manifest"));
+        }
+        StoredRun::open(self, Lifetime::of(info, false, self.files.clone()), &info.summary, slice)
+    }
+
+    /// Opens a slice of a run as a new, temporary run. `info` is a [sliced](RunInfo::sliced) entry of the original, which must be open.
+    /// It gets the new run's ID.
+    ///
+    /// # Errors
+    /// When the file is missing or damaged.
+    pub fn share(&self, info: &mut RunInfo, slice: &Slice) -> Result<StoredRun, RunError> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        self.files.share(info.file(), [info.id, id]);
+        info.id = id;
+        metrics::counter!("trandb_run_shared_bytes_total").increment(info.stored_bytes);
+        StoredRun::open(self, Lifetime::of(info, true, self.files.clone()), &info.summary, Some(slice))
     }
 
     /// Starts a run from entries.
@@ -150,13 +168,12 @@ impl RunStore {
     }
 
     fn new_lifetime(&self, tier: Tier) -> Lifetime {
-        Lifetime::temporary(tier, self.next_id.fetch_add(1, Ordering::Relaxed), self.garbage.clone())
+        Lifetime::temporary(tier, self.next_id.fetch_add(1, Ordering::Relaxed), self.files.clone())
     }
 
     /// Whether [`Self::delete_garbage`] has work to do.
     pub fn has_garbage(&self) -> bool {
-        !self.garbage.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
-            || self.cold.as_ref().is_some_and(ColdTier::is_fork_due)
+        !self.files.garbage().is_empty() || self.cold.as_ref().is_some_and(ColdTier::is_fork_due)
     }
 
     /// Deletes the temporary runs that nobody reads any more, and keeps the claim on the cold tier current.
@@ -164,12 +181,11 @@ impl RunStore {
     /// # Errors
     /// When one cannot be deleted. The next call tries again.
     pub fn delete_garbage(&self) -> Result<(), EngineError> {
-        let garbage = || self.garbage.lock().unwrap_or_else(PoisonError::into_inner);
-        let runs = std::mem::take(&mut *garbage());
+        let runs = std::mem::take(&mut *self.files.garbage());
         let mut result = self.cold.as_ref().map_or(Ok(()), ColdTier::maintain);
         for (tier, id) in runs {
             if let Err(error) = self.storage(tier).and_then(|storage| storage.delete(id)) {
-                garbage().push((tier, id));
+                self.files.garbage().push((tier, id));
                 result = Err(error);
             }
         }

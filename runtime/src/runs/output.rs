@@ -64,7 +64,7 @@ impl Sink {
             stored_bytes: bytes,
             ..RunInfo::default()
         };
-        Ok(Some((info, StoredRun::open(&store, lifetime, &summary).map_err(io::Error::other)?)))
+        Ok(Some((info, StoredRun::open(&store, lifetime, &summary, None).map_err(io::Error::other)?)))
     }
 }
 

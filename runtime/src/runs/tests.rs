@@ -6,6 +6,7 @@ use crate::engine::{Engine, FjallEngine, FjallOptions, MemoryEngine, SledEngine,
 use crate::random::Random;
 use std::path::Path;
 use trandb_cluster::run::{self, Access, Entry};
+use trandb_cluster::span::Span;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, InstanceId, KeyspaceId, Timestamp};
 
@@ -95,10 +96,37 @@ fn runs_are_read_copied_and_deleted_on_every_engine_and_tier() {
         store.delete_garbage().unwrap();
         assert_eq!(store.list().unwrap(), [(Tier::Warm, warm_info.id), (Tier::Cold, cold_info.id)]);
         drop(reader);
-        assert_complete(&store.open_run(&cold_info).unwrap());
+        assert_complete(&store.open_run(&cold_info, None).unwrap());
         store.discard_unlisted(&[]).unwrap();
         store.delete_garbage().unwrap();
         assert_eq!(store.list().unwrap(), []);
+    }
+}
+
+#[test]
+fn a_shared_file_is_deleted_with_its_last_run_also_across_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || store_on(Arc::new(Tables::new(dir.path().into())), None, true);
+    let files = |store: &RunStore| store.delete_garbage().and_then(|()| store.list()).unwrap().len();
+    let slice = Slice::new(&Span::default(), BTreeSet::new(), Timestamp(5));
+
+    let store = open();
+    let (info, source) = write(&store, Tier::Warm, KEYS);
+    let mut infos = [info.sliced(info.summary.bytes); 3];
+    let [first, second, abandoned] = infos.each_mut().map(|info| store.share(info, &slice).unwrap());
+    first.keep();
+    second.keep();
+    drop((source, abandoned, first, second));
+    assert_eq!(files(&store), 1);
+
+    let store = open();
+    store.discard_unlisted(&infos[..2]).unwrap();
+    for (info, left) in infos.iter().zip([1, 0]) {
+        let run = store.open_run(info, Some(&slice)).unwrap();
+        assert_complete(&run);
+        run.retire();
+        drop(run);
+        assert_eq!(files(&store), left);
     }
 }
 
@@ -130,7 +158,7 @@ fn a_damaged_file_gives_an_error_or_the_right_value() {
     let mut errors = 0;
     for bytes in flipped.chain((0..whole.len()).step_by(501).map(|length| whole[..length].to_vec())) {
         std::fs::write(&path, bytes).unwrap();
-        let run = open().open_run(&info);
+        let run = open().open_run(&info, None);
         for number in [0, 100, 199] {
             match run.clone().and_then(|run| get(&run, number)) {
                 Ok(found) => assert_eq!(found, Some(value(number))),
@@ -143,5 +171,5 @@ fn a_damaged_file_gives_an_error_or_the_right_value() {
     }
     assert!(errors > 100, "{errors}");
     std::fs::remove_file(&path).unwrap();
-    assert!(open().open_run(&info).unwrap_err().is_damage);
+    assert!(open().open_run(&info, None).unwrap_err().is_damage);
 }

@@ -425,6 +425,12 @@ pub const METRICS: &[Metric] = &[
         "Bytes written to runs by checkpoints, compaction and snapshots.",
     ),
     row(
+        "trandb_run_shared_bytes_total",
+        Counter,
+        &[],
+        "Bytes of runs that splits and merges have shared instead of copying them.",
+    ),
+    row(
         "trandb_run_read_errors_total",
         Counter,
         &[],

@@ -38,7 +38,8 @@ impl Database {
     ) -> Result<(TxnOutcome, Option<Bytes>), Error> {
         metrics::counter!("trandb_txn_inquiries_total").increment(1);
         loop {
-            let asked = self.partitions();
+            let (mut asked, known) = (self.partitions(), self.context().system());
+            asked.retain(|id| !known.layout.is_starting(*id));
             let answers = self.inquire_at(&asked, txn, request).await?;
             if let Some(committed) = answers.last().and_then(commit_of) {
                 return Ok(committed);
@@ -51,7 +52,8 @@ impl Database {
                 // The successor of a retired partition may have decided it.
                 if self.context().cluster_version() >= ClusterVersion::V5 {
                     let state = self.current_state(request).await?;
-                    if state.partitions.keys().any(|id| !asked.contains(id)) {
+                    if state.partitions.keys().any(|id| !asked.contains(id) && !state.layout.is_starting(*id))
+                    {
                         self.until_heard(state.epoch, request).await;
                         continue;
                     }

@@ -3,6 +3,7 @@
 mod commands;
 mod history;
 mod replica;
+mod sharing;
 
 use super::{DiskScan, KeyLoad, Load, Loaded, PartitionState};
 use crate::command::{Applied, Command};

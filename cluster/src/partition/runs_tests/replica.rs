@@ -17,11 +17,11 @@ impl Blocks for Stored {
 }
 
 /// With tiny blocks and sections, so that the versions of one key span them.
-fn builder() -> RunBuilder {
+pub(super) fn builder() -> RunBuilder {
     RunBuilder::new(120, 2)
 }
 
-fn store(builder: RunBuilder) -> (Option<RunInfo>, Option<Arc<Run>>) {
+pub(super) fn store(builder: RunBuilder) -> (Option<RunInfo>, Option<Arc<Run>>) {
     let (blocks, summary) = builder.finish();
     let blocks: Vec<Block> = blocks.into_iter().map(|block| Block::parse(block.into()).unwrap()).collect();
     let open = || {
@@ -128,12 +128,18 @@ impl Subject {
         self.runs.splice(inputs, run);
     }
 
-    /// Does all background work until none is left.
-    pub(super) fn settle(&mut self) {
+    /// Writes a checkpoint of all that is applied.
+    pub(super) fn checkpoint(&mut self) -> (PartitionHeader, Vec<(RunInfo, Arc<Run>)>) {
         while self.state.checkpoints.committed() < self.state.applied() || self.state.checkpoints.is_running()
         {
             self.flush_step(usize::MAX, true);
         }
+        (self.header.clone().unwrap(), self.manifest.runs.iter().copied().zip(self.runs.clone()).collect())
+    }
+
+    /// Does all background work until none is left.
+    pub(super) fn settle(&mut self) {
+        self.checkpoint();
         self.merge(0..self.runs.len());
         while let Some(load) = self.state.warm_up(true) {
             let begun = self.state.begin_load();
