@@ -77,6 +77,22 @@ impl Gauges {
         gauge!("trandb_replica_hosted", "partition" => id.0.to_string()).set(0.0);
     }
 
+    /// A replica has fallen asleep, or has woken.
+    pub(crate) fn sleeps(&self, sleeps: bool) {
+        if sleeps {
+            counter!("trandb_raft_sleeps_total").increment(1);
+            gauge!("trandb_replicas_asleep").increment(1);
+        } else {
+            counter!("trandb_raft_wakeups_total").increment(1);
+            gauge!("trandb_replicas_asleep").decrement(1);
+        }
+    }
+
+    /// A partition has done its periodic work.
+    pub(crate) fn ticked(&self) {
+        counter!("trandb_partition_ticks_total").increment(1);
+    }
+
     /// This node stood for election.
     pub(crate) fn election(&self, id: PartitionId) {
         counter!("trandb_raft_elections_total", "partition" => id.0.to_string()).increment(1);

@@ -59,6 +59,9 @@ impl<'a> GroupHealth<'a> {
         &self,
         state: &SystemState,
     ) -> BTreeMap<(NodeId, &'static str), Vec<PartitionId>> {
+        if state.nodes.keys().all(|&node| self.absence(state, node).is_none()) {
+            return BTreeMap::new();
+        }
         let planned = state
             .partitions
             .iter()

@@ -3,7 +3,10 @@
 //! Looking a key up never queues behind it: it publishes an immutable [`Routes`] whenever the partition map
 //! or a leader changes, and everyone reads the latest one. Leaders are known from this node's own replicas at
 //! once and from other nodes' heartbeats, which say what each of them leads; the higher term wins.
+//!
+//! Publishing copies the leaders of all groups, so a cluster with many of them publishes its changes in batches.
 
+use crate::alarm_clock::AlarmClock;
 use crate::context::limits::{self, Told};
 use crate::context::{Impaired, NodeContext, Routes};
 use crate::leaders::{GATHER, Leaders};
@@ -12,6 +15,7 @@ use bytes::Bytes;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_cluster::calls::Gossip;
 use trandb_cluster::peer_addresses::PeerAddresses;
 use trandb_cluster::placement::CpuReport;
@@ -20,6 +24,15 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted, pace};
+
+/// With up to so many groups, every change is published at once.
+const UNBATCHED_GROUPS_MAX: usize = 64;
+
+/// How long a change of leaders, members or this node's condition waits for others: for each group, and at most.
+const URGENT_PAUSE: (Duration, Duration) = (Duration::from_micros(25), Duration::from_millis(100));
+
+/// The same for applied indexes, which no request waits for.
+const QUIET_PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(5));
 
 /// The actor. See the module.
 pub(crate) struct RouterActor;
@@ -33,6 +46,13 @@ pub(crate) struct RouterState {
     usage: BTreeMap<NodeId, Told>,
     me: ActorRef<RouterMessage>,
     leaders: Leaders,
+    /// The last gossip of each peer, and the parts of it that are not kept elsewhere.
+    heard: BTreeMap<NodeId, (Bytes, Gossip)>,
+    /// Peers whose gossip is read again although it has not changed.
+    contradicted: BTreeSet<NodeId>,
+    flush_clock: AlarmClock,
+    /// Leaders or members have changed since the last flush.
+    is_urgent: bool,
 }
 
 impl Actor for RouterActor {
@@ -47,7 +67,8 @@ impl Actor for RouterActor {
     ) -> Result<RouterState, ActorProcessingErr> {
         let peer_addresses = PeerAddresses::new(context.hub.peers());
         let (routes, usage, leaders) = (Routes::default(), BTreeMap::new(), Leaders::default());
-        let mut router = RouterState { context, routes, peer_addresses, usage, me, leaders };
+        let mut router = RouterState { context, routes, peer_addresses, usage, me, leaders,
+heard: BTreeMap::new(), contradicted: BTreeSet::new(), flush_clock: AlarmClock::default(), is_urgent: false };
         router.map_changed();
         Ok(router)
     }
@@ -61,12 +82,11 @@ impl Actor for RouterActor {
         pace(router.context.node, "router").await;
         match message {
             RouterMessage::MapChanged => router.map_changed(),
-            RouterMessage::Seen(group, lead) => {
-                router.learn([(group, lead)]);
-                router.gossip();
-            }
+            RouterMessage::Seen(group, lead) => router.seen(group, lead),
             RouterMessage::Heard(heard) => router.heard(&heard),
-            RouterMessage::Publish => router.gossip(),
+            RouterMessage::Publish => router.flush_soon(URGENT_PAUSE),
+            RouterMessage::Flush(at) if router.flush_clock.rings(at) => router.flush(),
+            RouterMessage::Flush(_) => {}
             RouterMessage::Cpu(report) => {
                 router.note_cpu(router.context.node, report);
                 router.gossip();
@@ -97,6 +117,10 @@ impl RouterState {
         self.context.hub.set_instances(to_reach.instances());
         self.context.hub.set_peers(self.peer_addresses.peers(&to_reach, self.context.node));
         self.routes.table = Arc::new(table);
+        let is_kept = |id: &PartitionId| id.is_system() || !system.is_dropped(*id);
+        if !self.routes.leads.keys().all(is_kept) {
+            Arc::make_mut(&mut self.routes.leads).retain(|id, _| is_kept(id));
+        }
         self.publish();
         self.context.transactions.locking().held.follow(self.routes.table.map());
         self.gossip();
@@ -109,8 +133,15 @@ impl RouterState {
         }
     }
 
+    fn seen(&mut self, group: PartitionId, lead: Lead) {
+        // A follower's view may be older than what its leader has said.
+        self.contradicted.extend(lead.leader);
+        self.learn([(group, lead)]);
+    }
+
     fn learn(&mut self, news: impl IntoIterator<Item = (PartitionId, Lead)>) {
-        let (mut is_changed, mut moved) = (false, false);
+        let system = self.context.system();
+        let (mut is_changed, mut has_other_members, mut moved) = (false, false, false);
         for (group, lead) in news {
             let unknown = Lead::default();
             let known = self.routes.leads.get(&group).unwrap_or(&unknown);
@@ -118,61 +149,92 @@ impl RouterState {
             let newer = lead.term > known.term || (lead.term == known.term && lead.leader.is_some());
             let stale =
                 is_planted(Planted::StaleRouter) && known.leader.is_some_and(|it| lead.leader != Some(it));
-            if newer && !stale && *known != lead {
+            if newer && !stale && *known != lead && (group.is_system() || !system.is_dropped(group)) {
                 moved |= known.leader != lead.leader || known.term != lead.term;
+                has_other_members |= known.voters != lead.voters || known.learners != lead.learners;
                 is_changed = true;
                 Arc::make_mut(&mut self.routes.leads).insert(group, lead);
             }
         }
-        if is_changed {
-            if moved {
-                if !std::mem::replace(&mut self.leaders.is_due, true) {
-                    self.me.send_after(GATHER, || RouterMessage::TellLeaders);
-                }
-                self.publish();
-            } else {
-                self.tell_quietly();
-            }
+
+        if moved && !std::mem::replace(&mut self.leaders.is_due, true) {
+            self.me.send_after(GATHER, || RouterMessage::TellLeaders);
+        }
+        if moved || has_other_members {
+            self.is_urgent = true;
+            self.flush_soon(URGENT_PAUSE);
+        } else if is_changed {
+            self.flush_soon(QUIET_PAUSE);
         }
     }
 
-    fn heard(&mut self, heard: &BTreeMap<NodeId, Bytes>) {
-        let mut news = Vec::new();
-        let (mut stopping, mut full, mut impaired) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        let mut loads = BTreeMap::new();
-        let mut snapshots = BTreeMap::new();
-        let mut epochs = BTreeMap::new();
+    /// Publishes the routes and the gossip after a pause that grows with the groups, or at once if they are few.
+    fn flush_soon(&mut self, (per_group, pause_max): (Duration, Duration)) {
+        let groups = self.routes.leads.len();
+        if groups <= UNBATCHED_GROUPS_MAX {
+            return self.flush();
+        }
+        let pause = pause_max.min(per_group * groups as u32);
+        let at = self.context.now() + pause;
+        if self.flush_clock.set(at) {
+            self.me.send_after(pause, move || RouterMessage::Flush(at));
+        }
+    }
+
+    fn flush(&mut self) {
+        if std::mem::take(&mut self.is_urgent) { self.publish() } else { self.tell_quietly() }
+        self.gossip();
+    }
+
+    /// Decodes the gossip that has changed. Returns the leads in it, and whether any loads have changed.
+    fn decode(&mut self, heard: &BTreeMap<NodeId, Bytes>) -> (Vec<(PartitionId, Lead)>, bool) {
+        let (mut news, known) = (Vec::new(), self.heard.len());
+        self.heard.retain(|node, _| heard.contains_key(node));
+        let mut has_other_loads = self.heard.len() != known;
         for (&node, bytes) in heard {
+            let is_contradicted = self.contradicted.remove(&node);
+            if !is_contradicted && self.heard.get(&node).is_some_and(|(known, _)| known == bytes) {
+                continue;
+            }
             // A peer of a newer version may say more, or say it differently; then its leads are learned from
             // the replicas here and from refusals.
             let Ok(mut gossip) = wire::decode::<Gossip>(bytes) else { continue };
-            if gossip.stopping {
-                stopping.insert(node);
-            }
-            if gossip.full {
-                full.insert(node);
-            }
-            epochs.insert(node, gossip.epoch);
             self.note_cpu(node, std::mem::take(&mut gossip.cpu));
             self.usage.insert(node, std::mem::take(&mut gossip.usage));
-            loads.extend(gossip.loads.into_iter().map(|(partition, [keys, bytes, reads, writes])| {
-                (partition, PartitionLoad { keys, bytes, reads, writes })
-            }));
-            if let Some(oldest) = gossip.oldest_snapshot {
-                snapshots.insert(node, oldest);
-            }
-            let Gossip { cut_off, read_only, stalled, catching_up, .. } = gossip;
-            let impairments = Impaired { cut_off, read_only, stalled, catching_up };
-            if impairments != Impaired::default() {
-                impaired.insert(node, impairments);
-            }
-            for (group, term, applied, voters) in gossip.leads {
+            for (group, term, applied, voters) in std::mem::take(&mut gossip.leads) {
                 let learners = gossip.learners.remove(&group).unwrap_or_default();
                 news.push((group, Lead { term, leader: Some(node), applied, voters, learners }));
             }
+            has_other_loads |= self.heard.get(&node).is_none_or(|(_, known)| known.loads != gossip.loads);
+            self.heard.insert(node, (bytes.clone(), gossip));
         }
-        if *self.routes.loads != loads {
-            self.routes.loads = Arc::new(loads);
+        (news, has_other_loads)
+    }
+
+    fn heard(&mut self, heard: &BTreeMap<NodeId, Bytes>) {
+        let (news, has_other_loads) = self.decode(heard);
+        let (mut stopping, mut full, mut impaired) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        let (mut snapshots, mut epochs) = (BTreeMap::new(), BTreeMap::new());
+        for (&node, (_, gossip)) in &self.heard {
+            stopping.extend(gossip.stopping.then_some(node));
+            full.extend(gossip.full.then_some(node));
+            epochs.insert(node, gossip.epoch);
+            snapshots.extend(gossip.oldest_snapshot.map(|oldest| (node, oldest)));
+            let impairments = Impaired {
+                cut_off: gossip.cut_off.clone(),
+                read_only: gossip.read_only,
+                stalled: gossip.stalled.clone(),
+                catching_up: gossip.catching_up,
+            };
+            if impairments != Impaired::default() {
+                impaired.insert(node, impairments);
+            }
+        }
+
+        if has_other_loads {
+            let loads = self.heard.values().flat_map(|(_, gossip)| &gossip.loads);
+            let loads = loads.map(|&(id, [keys, bytes, reads, writes])| (id, PartitionLoad { keys, bytes, reads, writes }));
+            self.routes.loads = Arc::new(loads.collect());
             self.tell_quietly();
         }
         self.context.transactions.hear_snapshots(snapshots);
@@ -223,7 +285,8 @@ impl RouterState {
         });
     }
 
-    fn publish(&self) {
+    fn publish(&mut self) {
+        self.routes.changes += 1;
         self.context.routes.send_replace(Arc::new(self.routes.clone()));
     }
 

@@ -41,6 +41,8 @@ pub enum Planted {
     ResolveKeepsTimestamp,
     /// All partitions of a commit but one are told a later timestamp.
     ResolveWrongTimestamp,
+    /// A leader that wakes counts its lease from then on, without asking its followers.
+    WakingRenewsLease,
     /// A replica answers reads of the past that it has not come to.
     ReadAheadOfLog,
     /// A new segment of the log is used before its name is durable.
@@ -171,6 +173,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("pass-intent", Planted::PassIntent),
     ("resolve-keeps-timestamp", Planted::ResolveKeepsTimestamp),
     ("resolve-wrong-timestamp", Planted::ResolveWrongTimestamp),
+    ("waking-renews-lease", Planted::WakingRenewsLease),
     ("read-ahead-of-log", Planted::ReadAheadOfLog),
     ("segment-without-name", Planted::SegmentWithoutName),
     ("engine-without-sync", Planted::EngineWithoutSync),

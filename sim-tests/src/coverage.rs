@@ -48,6 +48,8 @@ const PATHS: &[Path] = &[
     ("messages delayed, each by its own time", Source::Delivered),
     ("elections", Source::Metric("trandb_raft_elections_total")),
     ("leader changes", Source::Metric("trandb_raft_leader_changes_total")),
+    ("replicas that fell asleep", Source::Metric("trandb_raft_sleeps_total")),
+    ("replicas that woke", Source::Metric("trandb_raft_wakeups_total")),
     ("checkpoints", Source::Metric("trandb_checkpoint_seconds")),
     ("merges of runs", Source::Metric("trandb_compaction_seconds")),
     ("bytes evicted", Source::Metric("trandb_evicted_bytes_total")),

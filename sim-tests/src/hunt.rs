@@ -12,6 +12,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::VoteAfterRestart, "followers_restart_in_lease"),
     (Planted::ForgetInFlight, "followers_crash"),
     (Planted::LeaseWhenGivenAway, "leadership_transfer"),
+    (Planted::WakingRenewsLease, "sleeping_groups"),
     (Planted::LeadWithoutVote, "crash_during_demotion"),
     (Planted::PeersForgotten, "crash_after_join"),
     (Planted::MovingForgotten, "crash_after_join"),

@@ -21,6 +21,7 @@ pub struct Settings {
     /// Heartbeat, and shortest and longest election timeout.
     raft_ms: (u64, u64, u64),
     kept_entries: u64,
+    sleep_after_ms: u64,
     transport: Transport,
     evicts: bool,
 }
@@ -41,6 +42,7 @@ impl Default for Settings {
             in_flight_per_connection: config.limits.in_flight_per_connection,
             raft_ms: (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms),
             kept_entries: config.raft.kept_entries,
+            sleep_after_ms: config.raft.sleep_after_ms,
             transport: config.peer.transport,
             evicts: false,
         }
@@ -73,6 +75,11 @@ impl Settings {
         Self { raft_ms, peer_heartbeat_ms, ..self }
     }
 
+    /// The same with groups that sleep after this time.
+    pub fn with_sleep_after_ms(self, sleep_after_ms: u64) -> Self {
+        Self { sleep_after_ms, ..self }
+    }
+
     /// The same with this transport.
     pub fn with_transport(self, transport: Transport) -> Self {
         Self { transport, ..self }
@@ -85,6 +92,8 @@ impl Settings {
         Self {
             checkpoint_interval_ms,
             evicts: checkpoint_interval_ms != 2_000,
+            // Below a second, a group falls asleep at every tick that finds no entry in flight, also under load.
+            sleep_after_ms: if checkpoint_interval_ms == 30_000 { 1_500 } else { 1 },
             checkpoint_log_bytes: pick(random, &[64 << 10, 1 << 20, default.checkpoint_log_bytes]),
             wal_segment_bytes: pick(random, &[2 << 20, 4 << 20, 16 << 20]),
             history_ms: pick(random, &[1_000, 5_000, default.history_ms]),
@@ -124,6 +133,7 @@ impl Settings {
         config.limits.in_flight_per_connection = self.in_flight_per_connection;
         (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms) = self.raft_ms;
         config.raft.kept_entries = self.kept_entries;
+        config.raft.sleep_after_ms = self.sleep_after_ms;
     }
 }
 
@@ -132,7 +142,7 @@ impl fmt::Display for Settings {
         let Self { checkpoint_interval_ms, checkpoint_log_bytes, wal_segment_bytes, history_ms, .. } = self;
         let Self { peer_heartbeat_ms, calls_in_flight, leader_wait_ms, in_flight_per_connection, .. } = self;
         let (heartbeat, election_min, election_max) = self.raft_ms;
-        let Self { kept_entries, wal_lz4_bytes, transport, .. } = self;
+        let Self { kept_entries, sleep_after_ms, wal_lz4_bytes, transport, .. } = self;
         let eviction = if self.evicts { "random" } else { "no" };
         write!(
             f,
@@ -140,7 +150,8 @@ impl fmt::Display for Settings {
              {wal_segment_bytes} bytes, history of {history_ms} ms, links beat each {peer_heartbeat_ms} ms, \
              {calls_in_flight} calls to a peer, {in_flight_per_connection} requests of a client, leaders \
              waited for {leader_wait_ms} ms, raft {heartbeat}/{election_min}/{election_max} ms, \
-             {kept_entries} entries kept, compressed from {wal_lz4_bytes} bytes, {eviction} eviction, transport {transport:?}"
+             {kept_entries} entries kept, sleep after {sleep_after_ms} ms, \
+             compressed from {wal_lz4_bytes} bytes, {eviction} eviction, transport {transport:?}"
         )
     }
 }

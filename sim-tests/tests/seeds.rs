@@ -356,6 +356,17 @@ fn storms_find_undetected_deadlocks_of_sessions() {
 
 #[test]
 #[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn a_stale_read_by_a_woken_leader_is_found() {
+    let flags = ["--scenario", "sleeping_groups", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok && covered(&report, "replicas that woke") > 0, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "waking-renews-lease"]].concat());
+    assert!(code == Some(1) && report.contains("a stale read of"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
 fn transactions_fail_over_within_a_second_in_both_placements() {
     for seed in ["1", "2"] {
         let (ok, report) = simulate(&["--scenario", "failover", "--seed", seed]);

@@ -23,8 +23,10 @@ mod replica_health;
 mod replica_state;
 mod routes;
 mod sign_ins;
+mod sleep;
 mod storage;
 mod subscriptions;
+mod sweeps;
 mod system_group;
 mod timestamps;
 mod transactions;
@@ -51,6 +53,7 @@ pub(crate) use routes::{Impaired, Routes};
 pub(crate) use sign_ins::SignIns;
 pub(crate) use storage::{StorageLoad, watch_storage};
 pub(crate) use subscriptions::{Ticket, Wait};
+pub(crate) use sweeps::Sweep;
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{

@@ -8,8 +8,8 @@ use trandb_cluster::{NodeId, PartitionId};
 /// The time constant of a partition's average request rate.
 const SMOOTHING: Duration = Duration::from_secs(5);
 
-/// Requests between two readings that show that clients are active, and for how long they then count as active.
-const SERVING: (u64, Duration) = (10, Duration::from_secs(2));
+/// Requests between two readings that show that clients are active, and for how long after the next reading is due they count as active.
+const SERVING: (u64, Duration) = (10, Duration::from_millis(1500));
 
 #[derive(Debug, Clone, Copy)]
 struct Rate {
@@ -24,7 +24,8 @@ struct Rate {
 pub(crate) struct Observed {
     down_since: BTreeMap<NodeId, Instant>,
     rates: BTreeMap<PartitionId, Rate>,
-    served_at: Option<Instant>,
+    read_at: Option<Instant>,
+    serving_until: Option<Instant>,
 }
 
 impl Observed {
@@ -44,22 +45,24 @@ impl Observed {
             if previous_leader == leader {
                 requests += count.saturating_sub(previous);
                 let kept = (-(now - then).div_duration_f64(SMOOTHING)).exp();
-                rate.per_second =
-                    rate.per_second * kept + count.saturating_sub(previous) as f64 / SMOOTHING.as_secs_f64();
+                let latest = count.saturating_sub(previous) as f64 / (now - then).as_secs_f64().max(f64::EPSILON);
+                rate.per_second = rate.per_second * kept + latest * (1.0 - kept);
             }
             Some((id, rate))
         };
         let rates = counters.filter_map(rate).collect();
+        let interval = self.read_at.map_or(Duration::ZERO, |at| now - at);
         Self {
             down_since: down.map(|node| (node, self.down_since.get(&node).copied().unwrap_or(now))).collect(),
             rates,
-            served_at: if requests >= SERVING.0 { Some(now) } else { self.served_at },
+            read_at: Some(now),
+            serving_until: if requests >= SERVING.0 { Some(now + interval + SERVING.1) } else { self.serving_until },
         }
     }
 
     /// Whether the cluster has served clients within the last seconds.
     pub(crate) fn is_serving(&self) -> bool {
-        self.served_at.is_some_and(|at| at.elapsed() < SERVING.1)
+        self.serving_until.is_some_and(|until| Instant::now() < until)
     }
 
     /// Zero for a node that is up.

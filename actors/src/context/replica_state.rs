@@ -52,6 +52,8 @@ pub(crate) struct ReplicaState {
     load: Load,
     /// The engine failed in a way that only a restart can judge; until then the log holds everything.
     stopped: AtomicBool,
+    /// Its group sleeps, so the node's periodic checks can skip it.
+    sleeps: AtomicBool,
 }
 
 impl ReplicaState {
@@ -69,6 +71,7 @@ impl ReplicaState {
             writing: Arc::default(),
             load: Load::default(),
             stopped: AtomicBool::new(false),
+            sleeps: AtomicBool::new(false),
         }
     }
 
@@ -87,14 +90,14 @@ impl ReplicaState {
         self.seat.load().as_ref().map(|seat| seat.actor().clone())
     }
 
-    /// Replaces the replica, or takes it away.
-    pub(crate) fn set_core(&self, core: Option<Replica<Asker>>) {
+    /// Replaces the replica, or takes it away. Returns the previous one.
+    pub(crate) fn set_core(&self, core: Option<Replica<Asker>>) -> Option<Replica<Asker>> {
         // An actor that panicked in the middle of a turn has left it as it was then.
         let mut place = self.core.write().unwrap_or_else(std::sync::PoisonError::into_inner);
         let before = std::mem::replace(&mut *place, core);
         drop(place);
         self.core.clear_poison();
-        drop(before);
+        before
     }
 
     /// Looks at the replica, or changes it. None while its actor is being started.
@@ -158,6 +161,16 @@ impl ReplicaState {
 
     pub(crate) fn checkpoints_stopped(&self) -> bool {
         self.stopped.load(Ordering::Acquire)
+    }
+
+    /// Returns whether that is a change.
+    pub(crate) fn set_sleeps(&self, sleeps: bool) -> bool {
+        self.sleeps.swap(sleeps, Ordering::Relaxed) != sleeps
+    }
+
+    /// Whether its group slept at the end of its last turn.
+    pub(crate) fn sleeps(&self) -> bool {
+        self.sleeps.load(Ordering::Relaxed)
     }
 
     /// Whether the state was found wrong and is not rebuilt yet.

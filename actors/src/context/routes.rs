@@ -30,6 +30,8 @@ pub(crate) struct Routes {
     pub impaired: Arc<BTreeMap<NodeId, Impaired>>,
     /// The last verdict of each node on its processors, this one included.
     pub cpu: Arc<BTreeMap<NodeId, CpuReport>>,
+    /// Counts the changes of the map, of leaders and members, and of the nodes' conditions; not those of loads.
+    pub changes: u64,
 }
 
 /// What a node cannot do with its groups.

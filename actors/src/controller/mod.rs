@@ -12,7 +12,7 @@ mod leaders;
 mod reshape;
 mod share;
 
-use crate::context::{NodeContext, propose};
+use crate::context::{NodeContext, Sweep, propose};
 use crate::control::CONTROL_DEADLINE;
 use crate::database::Database;
 use crate::mailboxes::{ControlCall, ControlMessage};
@@ -80,6 +80,7 @@ pub(crate) struct Controller {
     calm_since: Instant,
     elastic: Elastic,
     gathering: Gathering,
+    sweep: Sweep,
 }
 
 impl Actor for ControllerActor {
@@ -94,6 +95,7 @@ impl Actor for ControllerActor {
     ) -> Result<Controller, ActorProcessingErr> {
         me.send_interval(INTERVAL, || ControllerMessage::Tick);
         Ok(Controller {
+            sweep: Sweep::new(&context),
             context,
             me,
             busy: BTreeSet::new(),
@@ -135,6 +137,13 @@ impl Controller {
                 self.up_since.entry(node).or_insert(now);
             }
             self.calm_since = now;
+        }
+        let awaits_newcomer = now - self.calm_since < Duration::from_millis(STAY_MS);
+        if !self.busy.is_empty() || self.emptying || awaits_newcomer {
+            self.sweep.hurry();
+        }
+        if !self.sweep.is_due(&self.context) {
+            return;
         }
         let context = self.context.clone();
         let survey = Survey::now(&context);

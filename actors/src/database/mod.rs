@@ -421,7 +421,7 @@ impl Database {
             .min(Instant::now() + Duration::from_millis(self.context.config.limits.leader_wait_ms));
         let partition = call.partition;
         let mut routes = self.routes.clone();
-        let mut hint = None;
+        let (mut hint, mut woke_at) = (None, None);
         loop {
             let leader = hint.take().or_else(|| routes.borrow_and_update().leader(partition));
             let why = match leader {
@@ -437,9 +437,15 @@ impl Database {
                     Ok(Answer::CutOff(error)) => error,
                     Ok(Answer::Failed(error)) if error.is_retryable() => error,
                     Ok(Answer::Failed(error) | Answer::Elsewhere(error)) => return Err(error),
-                    Err(error) => self.judge(error, leader, call)?,
+                    Err(error) => {
+                        self.context.wake_replicas(partition, &mut woke_at);
+                        self.judge(error, leader, call)?
+                    }
                 },
             };
+            if leader.is_none() {
+                self.context.wake_replicas(partition, &mut woke_at);
+            }
             if self.context.system().is_dropped(partition) {
                 return Err(keyspace_dropped());
             }

@@ -17,6 +17,9 @@ use trandb_cluster::{ClusterId, Error, Timestamp, wire};
 /// How long a request waits for a change. An idle standby advances at this interval.
 const WAIT: Duration = Duration::from_millis(250);
 
+/// The time between two polls for each partition that they scan, so that an idle standby costs the same in a cluster of any size.
+const POLL_PER_PARTITION: Duration = Duration::from_micros(250);
+
 /// The key of the [`StandbyPosition`] in the standby's hidden keyspace.
 pub(crate) const STANDBY_POSITION: &[u8] = b"position";
 
@@ -135,6 +138,7 @@ impl Database {
             }
 
             let upto = now.min(before_entry);
+            let pause = (POLL_PER_PARTITION * partitions.len() as u32).clamp(POLL, WAIT);
             let (versions, position) =
                 self.changes(HistoryScan::all_keys(), partitions, &from, upto, context).await?;
             // A keyspace that was purged during the read would be missing from it.
@@ -150,7 +154,7 @@ impl Database {
                 });
             }
             from = position;
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(pause).await;
         }
     }
 }

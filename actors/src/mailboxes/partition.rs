@@ -98,8 +98,8 @@ pub(crate) enum LocalPartition {
     Written(Box<Written>),
     /// How far is the replica with its first state?
     BaseProgress(ractor::RpcReplyPort<BaseProgress>),
-    /// Time has passed: checkpoints, garbage collection, gauges.
-    Tick,
+    /// The timer of the tick at that time has run out: checkpoints, garbage collection, gauges.
+    Tick(Duration),
     /// Forget more of the past.
     Collect,
     /// Evict so many bytes of unused keys.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_cluster::{Epoch, NodeId, PartitionId};
 
 /// What the router is sent.
@@ -17,6 +18,8 @@ pub(crate) enum RouterMessage {
     Heard(Arc<BTreeMap<NodeId, Bytes>>),
     /// Put what this node leads on the next heartbeats.
     Publish,
+    /// The timer for publishing a batch of changes at that time has run out.
+    Flush(Duration),
     /// This node's verdict on its processors has changed.
     Cpu(trandb_cluster::placement::CpuReport),
     /// Peer addresses of members, as another node knows them whose map is of this epoch or a later one.

@@ -1,6 +1,6 @@
 //! Detects stalled groups, and exports what `/readyz` reports as gauges.
 
-use crate::context::NodeContext;
+use crate::context::{NodeContext, Sweep};
 use crate::database::Database;
 use crate::group_health::GroupHealth;
 use crate::mailboxes::RouterMessage;
@@ -17,17 +17,20 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Runs until the node stops.
 pub(super) async fn watch(context: Arc<NodeContext>) {
     let database = Database::new(context.clone());
-    let mut stalls = Stalls::default();
+    let (mut stalls, mut sweep) = (Stalls::default(), Sweep::new(&context));
     loop {
         let stalled = stalls.observe(context.uptime_ms(), waiting_groups(&context));
         let ids: Vec<PartitionId> = stalled.iter().copied().collect();
         if context.replica_health.set_stalled(stalled) {
+            sweep.hurry();
             context.tell_router(RouterMessage::Publish);
             if !ids.is_empty() {
                 tracing::warn!(partitions = names(&ids), "replication is stalled");
             }
         }
-        export(&context, &database);
+        if sweep.is_due(&context) {
+ export(&context, &database);
+}
         tokio::time::sleep(INTERVAL).await;
     }
 }
@@ -43,7 +46,8 @@ fn waiting_groups(context: &NodeContext) -> Vec<(PartitionId, u64)> {
         });
         Some((id, applied??))
     };
-    std::iter::once(PartitionId::SYSTEM).chain(local.keys().copied()).filter_map(waiting).collect()
+    let awake = local.iter().filter(|(_, replica)| !replica.sleeps()).map(|(&id, _)| id);
+    std::iter::once(PartitionId::SYSTEM).chain(awake).filter_map(waiting).collect()
 }
 
 fn export(context: &NodeContext, database: &Database) {

@@ -79,6 +79,8 @@ pub(super) struct Audit {
     damaged: bool,
     /// A run on disk is damaged.
     has_damaged_run: bool,
+    /// The last round found a replica that is wrong, or could not tell.
+    has_findings: bool,
     pub(super) rebuild: Rebuild,
 }
 
@@ -95,7 +97,7 @@ impl Partition {
             None => {
                 // Whoever leads now finds out by itself.
                 self.context.alarms.end_all(self.id, |about| about != About::Own);
-                self.audit.agreed = None;
+                (self.audit.agreed, self.audit.has_findings) = (None, false);
                 self.tell_leader();
             }
         }
@@ -119,6 +121,11 @@ impl Partition {
         if let Some(voters) = self.led_voters() {
             self.ask_replicas(voters);
         }
+    }
+
+    /// Whether this replica, or one that it leads, is being repaired or needs to be.
+    pub(super) fn needs_repair(&self) -> bool {
+        self.audit.has_findings || !self.is_sound()
     }
 
     /// Whether nothing is known to be wrong with this replica.
@@ -187,7 +194,9 @@ impl Partition {
             return;
         }
         self.audit.agreed = None;
-        let (wrong, lenders) = match judge(voters, index, reports) {
+        let verdict = judge(voters, index, reports);
+        self.audit.has_findings = !matches!(verdict, Verdict::Agree);
+        let (wrong, lenders) = match verdict {
             Verdict::Agree => {
                 self.audit.agreed = (reports.len() == voters.len()).then_some(index);
                 Default::default()

@@ -50,6 +50,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Schedule {
     last: Instant,
     log_bytes: usize,
+    /// Whether any applied entry had a command, as opposed to only electing a leader.
+    has_commands: bool,
     running: bool,
     has_failed: bool,
     /// The next one does not wait until it is due.
@@ -67,6 +69,7 @@ impl Schedule {
         Self {
             last: now,
             log_bytes: 0,
+            has_commands: false,
             running: false,
             has_failed: false,
             forced: false,
@@ -93,6 +96,21 @@ impl Schedule {
     /// Counts bytes that were logged since the last checkpoint.
     pub(super) fn logged(&mut self, bytes: usize) {
         self.log_bytes += bytes;
+        self.has_commands |= bytes > 0;
+    }
+
+    /// How long a sleeping partition that has applied this index can go without checking whether a checkpoint is due.
+    pub(super) fn check_within(&self, applied: u64, interval: Duration) -> Duration {
+        let since_last = self.last.elapsed();
+        if self.running || self.has_failed {
+            Duration::ZERO
+        } else if !self.has_commands || applied <= self.marks.0 {
+            Duration::MAX
+        } else {
+            let mut deadlines = [HISTORY_INTERVALS.0, HISTORY_INTERVALS.1].into_iter();
+            let next = deadlines.find(|deadline| since_last < *deadline).unwrap_or(interval);
+            next.min(interval).saturating_sub(since_last)
+        }
     }
 }
 
@@ -118,8 +136,10 @@ impl Partition {
         let (last, before) = self.checkpoint.marks;
         // A clean partition is checkpointed once more, so that its log may go up to the last one.
         let moved = applied > last || last > before || converts;
+        // Otherwise every start and every failover would cost each idle partition two checkpoints.
+        let is_periodic = self.checkpoint.has_commands || !self.ticks.sleeps();
         let due = self.checkpoint.forced
-            || since_last >= Duration::from_millis(storage.checkpoint_interval_ms)
+            || is_periodic && since_last >= Duration::from_millis(storage.checkpoint_interval_ms)
             || self.checkpoint.log_bytes as u64 >= bounds.checkpoint_bytes(measure)
             || converts
             || applied > last && self.frees_space(since_last);

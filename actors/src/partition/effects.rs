@@ -54,6 +54,10 @@ pub(super) struct Line {
 impl Partition {
     /// Runs a turn with all that has gathered.
     pub(super) fn turn(&mut self) -> Result<(), ActorProcessingErr> {
+        if self.ticks.is_resting {
+            // The keyspace may have asked for a longer history since the last tick.
+            self.update_history_ms();
+        }
         let mut inputs = self.seat.begin();
         for input in &inputs {
             if let Input::Step { step, .. } = input {
@@ -62,13 +66,13 @@ impl Partition {
         }
         let write_rate = write_rate(self.context.write_pressure(self.merges.runs));
         let mut now = Now { write_rate, ..self.context.turn_now(self.id) };
-        let (due, lead, is_cut_off, patience) = loop {
+        let (due, lead, is_cut_off, sleeps, patience) = loop {
             let (effects, then) = self.core(|core| {
                 core.group_mut().set_round_trip(self.context.hub.round_trip());
                 let effects = core.turn(&now, inputs);
                 let group = core.group();
                 let lead = (group.term(), group.leader(), group.vote());
-                (effects, (core.next_due(), lead, group.is_cut_off(now.time), core.patience()))
+                (effects, (core.next_due(), lead, group.is_cut_off(now.time), group.sleeps(), core.patience()))
             });
             let mut effects = effects?;
             // If its timestamps can be had at once, the turn goes on with them.
@@ -88,6 +92,7 @@ impl Partition {
         self.replica.load().add_turn_time(self.context.now().saturating_sub(now.time));
         self.wake_at(due, now.time);
         self.notice(lead, is_cut_off);
+        self.notice_sleep(sleeps);
         if self.seat.end_turn(patience) {
             self.request_turn();
         }

@@ -87,7 +87,13 @@ pub(crate) fn deliver(
             let now = context.now();
             reply.send(replica.core(|core| core.read_index(now, context.granted_lease())).flatten());
             // The follower now waits for that index, and would otherwise learn of its commit with the next heartbeat.
-            if replica.core(|core| core.group_mut().announce_commit(now)) == Some(true) {
+            let is_due = replica.core(|core| {
+                let group = core.group_mut();
+ let slept = group.sleeps();
+                group.note_request(now);
+                group.announce_commit(now) || slept
+            });
+            if is_due == Some(true) {
                 context.turns.want(&seat);
             }
             return true;

@@ -26,6 +26,7 @@ mod send_snapshot;
 #[cfg(test)]
 mod send_snapshot_tests;
 mod slot;
+mod ticks;
 mod trace;
 
 pub(crate) use audit::is_wrong;
@@ -53,9 +54,6 @@ use trandb_cluster::replica::{Input, Replica};
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::fault::pace;
 use trandb_runtime::raft::witness;
-
-/// How often a partition looks after its checkpoint, garbage, and gauges.
-pub(crate) const TICK: Duration = Duration::from_secs(1);
 
 /// Keys looked at and versions forgotten in one step of garbage collection: about half a millisecond, in which the partition answers
 /// nothing.
@@ -88,6 +86,7 @@ pub(crate) struct Partition {
     seat: Arc<Seat>,
     /// When the actor is woken for what the replica has to do by itself.
     alarm_clock: AlarmClock,
+    ticks: ticks::Ticks,
     lines: BTreeMap<NodeId, effects::Line>,
     seen: Lead,
     stood_in: u64,
@@ -150,6 +149,7 @@ impl Actor for PartitionActor {
             me,
             seat,
             alarm_clock: AlarmClock::default(),
+            ticks: ticks::Ticks::default(),
             lines: BTreeMap::new(),
             seen: Lead::default(),
             stood_in,
@@ -171,11 +171,11 @@ impl Actor for PartitionActor {
 
     async fn post_start(
         &self,
-        me: ActorRef<PartitionMessage>,
+        _me: ActorRef<PartitionMessage>,
         partition: &mut Partition,
     ) -> Result<(), ActorProcessingErr> {
-        me.send_interval(TICK, || PartitionMessage::Local(LocalPartition::Tick));
         partition.build_base();
+        partition.plan_tick();
         partition.tend_cache();
         if !partition.state(|state| state.is_all_in_memory()) {
             // It starts the warm-up.
@@ -192,6 +192,7 @@ impl Actor for PartitionActor {
         partition: &mut Partition,
     ) -> Result<(), ActorProcessingErr> {
         pace(partition.context.node, "partition").await;
+        let is_routine = ticks::is_routine(&message);
         match message {
             PartitionMessage::Digest(call, reply) => {
                 let answer = partition.core(|core| {
@@ -217,6 +218,7 @@ impl Actor for PartitionActor {
                 deliver(&partition.context, partition.id, &partition.replica, request);
             }
         }
+        partition.resume_ticks(is_routine);
         Ok(())
     }
 }
@@ -247,7 +249,7 @@ impl Partition {
             LocalPartition::BaseProgress(reply) => {
                 let _ = reply.send(self.base_progress());
             }
-            LocalPartition::Tick => self.tick(),
+            LocalPartition::Tick(at) => self.tick_if_due(at),
             LocalPartition::Collect => self.collect(),
             LocalPartition::Evict(bytes) => self.evict(bytes),
             LocalPartition::EvictMore => self.evict_more(),
@@ -294,9 +296,13 @@ impl Partition {
         }
     }
 
-    fn tick(&mut self) {
+    fn update_history_ms(&mut self) {
         self.history_ms = self.context.history_ms_after(self.id, self.history_ms);
         self.core(|core| core.set_history_ms(self.history_ms));
+    }
+
+    fn tick(&mut self) {
+        self.update_history_ms();
         self.flush_bytes = self.context.flush_bytes();
         self.tend_cache();
         if !self.is_collecting {

@@ -76,6 +76,11 @@ impl Loans {
         self.open.clear();
     }
 
+    /// Whether a transfer is under way, or still keeps log entries.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.open.is_empty() || !self.waiting.is_empty() || self.closed.back().is_some_and(|(at, _)| at.elapsed() < KEPT_FOR)
+    }
+
     /// The first snapshot whose receiver needs the entries after it.
     pub(super) fn needed_from(&mut self) -> Option<u64> {
         while self.closed.pop_front_if(|(closed, _)| closed.elapsed() >= KEPT_FOR).is_some() {}

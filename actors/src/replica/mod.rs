@@ -13,8 +13,8 @@ pub(crate) use system::SystemMachine;
 pub(crate) use system::system_checkpoint_meta;
 pub(crate) use system::{checkpoint_loop, expected_system, system_checkpoint_index};
 
-use crate::context::{NodeContext, ReplicaState};
-use crate::mailboxes::SystemMessage;
+use crate::context::{NodeContext, ReplicaState, Sweep};
+use crate::mailboxes::{LocalPartition, PartitionMessage, SystemMessage};
 use crate::partition::{PartitionActor, PartitionArguments};
 use crate::supervise::Restarts;
 use bytes::Bytes;
@@ -33,6 +33,9 @@ use trandb_runtime::wal::RecoveredGroup;
 
 /// How often placement is compared with what runs here.
 const RECONCILE: Duration = Duration::from_millis(250);
+
+/// The list of a node's replicas is copied for each update, so it grows by at least one part in so many while replicas start.
+const PUBLISHED_PARTS: usize = 16;
 
 /// What the supervisor is sent.
 #[derive(Debug)]
@@ -73,6 +76,8 @@ pub(crate) struct Replicas {
     system_actor: Option<ActorCell>,
     running: BTreeMap<PartitionId, (Arc<ReplicaState>, ActorCell)>,
     restarts: Restarts,
+    sweep: Sweep,
+    is_under_pressure: bool,
 }
 
 impl Actor for ReplicasActor {
@@ -89,6 +94,8 @@ impl Actor for ReplicasActor {
         let weak = Arc::downgrade(&context);
         context.hub.on_post(move |group, from, message| deliver(&weak, group, from, message));
         let mut replicas = Replicas {
+            sweep: Sweep::new(&context),
+            is_under_pressure: false,
             context,
             me: me.clone(),
             system,
@@ -112,7 +119,12 @@ impl Actor for ReplicasActor {
         replicas: &mut Replicas,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            ReplicasMessage::Reconcile => replicas.reconcile().await?,
+            ReplicasMessage::Reconcile => {
+                replicas.announce_pressure();
+                if replicas.sweep.is_due(&replicas.context) {
+                    replicas.reconcile().await?;
+                }
+            }
             ReplicasMessage::PeerLost(node) => {
                 replicas.tell(|| Input::PeerLost(node), || SystemMessage::PeerLost(node));
             }
@@ -181,6 +193,24 @@ impl Replicas {
         }
     }
 
+    /// Tells sleeping replicas when memory or disk space becomes short. They keep less history then.
+    fn announce_pressure(&mut self) {
+        let was_under_pressure = std::mem::replace(&mut self.is_under_pressure, self.context.is_under_pressure());
+        if self.is_under_pressure && !was_under_pressure {
+            let sleeping = self.running.values().filter(|(replica, _)| replica.sleeps());
+            for actor in sleeping.filter_map(|(replica, _)| replica.actor()) {
+                // The successor of one that has died starts awake.
+                let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));
+            }
+        }
+    }
+
+    /// Makes the running replicas known to the rest of the node.
+    fn publish(&self) {
+        let local = self.running.iter().map(|(&id, (replica, _))| (id, replica.clone()));
+        self.context.local.store(Arc::new(local.collect()));
+    }
+
     fn journal(&mut self, id: PartitionId) -> Result<Journal, ActorProcessingErr> {
         let recovered = self.recovered.remove(&id);
         let (log, reader) = (Arc::new(self.context.turns.clone()), self.context.log_reader.clone());
@@ -219,11 +249,15 @@ impl Replicas {
         for id in here {
             if !self.running.contains_key(&id) {
                 let replica = Arc::new(ReplicaState::new(self.journal(id)?));
-                self.start_partition(id, replica.clone()).await?;
-                let mut local = (**self.context.local.load()).clone();
-                local.insert(id, replica);
-                self.context.local.store(Arc::new(local));
+                self.start_partition(id, replica).await?;
+                let published = self.context.local.load().len();
+                if self.running.len() > published + published / PUBLISHED_PARTS {
+                    self.publish();
+                }
             }
+        }
+        if self.running.len() > self.context.local.load().len() {
+            self.publish();
         }
         let is_wanted =
             |id: &PartitionId| state.partitions.get(id).is_none_or(|info| info.replicas.contains(&me));
@@ -305,14 +339,17 @@ impl Replicas {
     /// Stops a replica that its group has let go, and forgets its data.
     async fn end(&mut self, id: PartitionId) -> Result<(), ActorProcessingErr> {
         let Some((replica, actor)) = self.running.remove(&id) else { return Ok(()) };
-        let mut local = (**self.context.local.load()).clone();
-        local.remove(&id);
-        self.context.local.store(Arc::new(local));
+        self.publish();
         self.context.hub.unregister(&id.to_string());
         actor.stop_and_wait(None, Some(Duration::from_secs(5))).await.ok();
         // This fails the requests that wait in the replica, even while other tasks hold a reference to it.
         replica.publish(None);
-        replica.set_core(None);
+        if replica.set_sleeps(false) {
+            self.context.gauges.sleeps(false);
+        }
+        // Freeing a large state would hold up the other tasks of this thread.
+        let state = replica.set_core(None).map(|mut core| std::mem::take(core.state_mut()));
+        self.context.runs.background.submit(move || drop(state));
         replica.journal.drop_group().await?;
         self.context.storage.report(&replica, 0, 0);
         // A merge must not commit after this.

@@ -33,6 +33,10 @@ pub(super) struct Election {
     pause: Duration,
     /// The leader whose link broke, if that is why this replica stands.
     pub(super) lost: Option<NodeId>,
+    /// From the end of that leader's lease to this replica's attempt.
+    stagger: Duration,
+    /// The attempt is later than that, because the group slept.
+    is_deferred: bool,
     /// An upper estimate of the round trip to the other replicas.
     pub(super) round_trip: Duration,
     random: u64,
@@ -57,6 +61,8 @@ impl Election {
             free: now,
             pause: AGAIN,
             lost: None,
+            stagger: Duration::ZERO,
+            is_deferred: false,
             round_trip: Duration::ZERO,
             random: seed | 1,
         };
@@ -80,13 +86,35 @@ impl Election {
     /// The leader was heard.
     pub(super) fn heard(&mut self, now: Duration, lease: Duration, spread: Duration) {
         self.free = now + lease;
-        self.at = self.free + AFTER_LEASE + self.round_trip + self.within(spread + self.round_trip);
-        (self.pause, self.lost) = (AGAIN, None);
+        self.expect_leader(now, lease, spread);
+    }
+
+    /// Stands unless the leader is heard within a lease.
+    pub(super) fn expect_leader(&mut self, now: Duration, lease: Duration, spread: Duration) {
+        self.at = now + lease + AFTER_LEASE + self.round_trip + self.within(spread + self.round_trip);
+        (self.pause, self.lost, self.is_deferred) = (AGAIN, None, false);
+    }
+
+    /// Delays the next attempt by some time below `spread`.
+    pub(super) fn defer(&mut self, spread: Duration) {
+        if !spread.is_zero() {
+            let delay = self.within(spread);
+            self.at += delay;
+            self.is_deferred = true;
+        }
+    }
+
+    /// Ends that delay. The replicas keep their order, so that they do not split the vote.
+    pub(super) fn hurry(&mut self, now: Duration) {
+        if std::mem::take(&mut self.is_deferred) {
+            self.at = self.at.min(self.free.max(now) + self.stagger);
+        }
     }
 
     /// The link to the leader broke. `rank` is this replica's place among those that may follow it.
     pub(super) fn lost(&mut self, leader: NodeId, rank: u32, now: Duration) {
-        self.at = self.free.max(now) + AFTER_LEASE + (STAGGER + self.round_trip) * rank;
+        self.stagger = AFTER_LEASE + (STAGGER + self.round_trip) * rank;
+        self.at = self.free.max(now) + self.stagger;
         (self.pause, self.lost) = (AGAIN, Some(leader));
     }
 
@@ -103,6 +131,7 @@ impl Election {
         if now < self.at {
             return false;
         }
+        self.is_deferred = false;
         let pause = if now < self.free + heartbeat {
             SOON
         } else {

@@ -37,8 +37,10 @@ impl Group {
     /// When a committed entry cannot be decoded. The replica cannot go on then.
     pub fn finish(&mut self, now: Duration) -> Result<Output, RaftError> {
         let mut output = Output { offer: self.offer.take(), ..Output::default() };
+        self.review_sleep(now);
         let released = std::mem::take(&mut self.released);
         output.messages = self.outgoing(released, now);
+        output.messages.extend(self.sleep.wakes.take().map(|leader| (leader, GroupMessage::wake())));
         for _ in 0..ROUNDS_MAX {
             if !self.raw.has_ready() {
                 break;
@@ -184,7 +186,7 @@ impl Group {
                 MessageType::MsgTimeoutNow => self.given_away = term,
                 _ => {}
             }
-            sent.extend(GroupMessage::of(message, stamp).map(|message| (NodeId(to), message)));
+            sent.extend(GroupMessage::of(message, stamp).map(|message| (NodeId(to), self.mark_sleep(message))));
         }
         sent
     }

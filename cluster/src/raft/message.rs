@@ -46,11 +46,15 @@ pub(super) enum Kind {
     PreVoteAnswer,
     Snapshot,
     TakeOver,
+    /// A heartbeat after which no further ones are due. Needs cluster version 10.
+    Sleep,
+    /// Ends the sleep. Needs cluster version 10.
+    Wake,
 }
 
 impl Kind {
     pub(super) fn is_of_leader(self) -> bool {
-        matches!(self, Self::Append | Self::Heartbeat | Self::Snapshot)
+        matches!(self, Self::Append | Self::Heartbeat | Self::Snapshot | Self::Sleep)
     }
 
     pub(super) fn answers_leader(self) -> bool {
@@ -83,6 +87,24 @@ pub struct SnapshotOffer {
 }
 
 impl GroupMessage {
+    /// Wakes a sleeping replica, so that it finds its leader or elects another. Any node may send it, from cluster version 10 on.
+    pub fn wake() -> Self {
+        Self {
+            kind: Kind::Wake,
+            term: 0,
+            index: 0,
+            log_term: 0,
+            committed: 0,
+            committed_term: 0,
+            hint: 0,
+            refused: false,
+            is_transfer: false,
+            stamp: Duration::ZERO,
+            entries: Vec::new(),
+            snapshot: None,
+        }
+    }
+
     /// About how many bytes it takes on its way.
     pub fn weight(&self) -> usize {
         let snapshot = self.snapshot.as_ref().map_or(0, |offer| offer.small_state.len());
@@ -162,13 +184,14 @@ impl GroupMessage {
         message.set_msg_type(match self.kind {
             Kind::Append => MessageType::MsgAppend,
             Kind::Appended => MessageType::MsgAppendResponse,
-            Kind::Heartbeat | Kind::Snapshot => MessageType::MsgHeartbeat,
+            Kind::Heartbeat | Kind::Snapshot | Kind::Sleep => MessageType::MsgHeartbeat,
             Kind::HeartbeatAnswer => MessageType::MsgHeartbeatResponse,
             Kind::Vote => MessageType::MsgRequestVote,
             Kind::VoteAnswer => MessageType::MsgRequestVoteResponse,
             Kind::PreVote => MessageType::MsgRequestPreVote,
             Kind::PreVoteAnswer => MessageType::MsgRequestPreVoteResponse,
             Kind::TakeOver => MessageType::MsgTimeoutNow,
+            Kind::Wake => unreachable!("a wake-up is not passed to Raft"),
         });
         (message.from, message.to, message.term) = (from.0, to.0, self.term);
         // A snapshot is stepped as a heartbeat: its state is fetched first, and only then handed to Raft.
@@ -210,6 +233,8 @@ impl fmt::Display for GroupMessage {
             Kind::VoteAnswer | Kind::PreVoteAnswer => write!(f, "votes for it in term {term}"),
             Kind::Snapshot => write!(f, "offers a snapshot"),
             Kind::TakeOver => write!(f, "is to lead"),
+            Kind::Sleep => write!(f, "sleeps in term {term}"),
+            Kind::Wake => write!(f, "is to wake"),
         }
     }
 }

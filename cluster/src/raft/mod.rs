@@ -34,12 +34,14 @@ mod log;
 mod membership;
 mod message;
 mod settling;
+mod sleep;
 mod types;
 
 pub use lease::LEASE_MARGIN_PERCENT;
 pub use log::{Archive, EntryLog, NoArchive};
 pub use membership::{Membership, MembershipAt};
 pub use message::{GroupMessage, SnapshotOffer};
+pub use sleep::Idleness;
 pub use types::{Body, Committed, LogId, Options, Output, Payload, RaftError, Record, Start, Vote};
 
 use crate::fault::{Planted, is_planted};
@@ -51,6 +53,7 @@ use ::raft::{Config, ProgressState, RawNode, SnapshotStatus, StateRole};
 use bytes::Bytes;
 use election::Election;
 use message::Kind;
+use sleep::Sleep;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -116,6 +119,7 @@ pub struct Group {
     /// The index of the last change of voters and the members before it, until it has settled.
     settling: Option<(u64, Members)>,
     offer: Option<SnapshotOffer>,
+    sleep: Sleep,
 }
 
 impl Group {
@@ -173,6 +177,7 @@ impl Group {
             may_lead: true,
             settling: None,
             offer: None,
+            sleep: Sleep::default(),
             options,
         })
     }
@@ -180,6 +185,9 @@ impl Group {
     /// A message of another replica.
     pub fn hear(&mut self, now: Duration, from: NodeId, message: GroupMessage) {
         let (kind, term, stamp) = (message.kind, message.term(), message.stamp);
+        if !self.wake_for(now, from, kind) {
+            return;
+        }
         if kind.asks_for_vote() && !self.may_vote(now, message.is_transfer()) {
             return;
         }
@@ -192,11 +200,14 @@ impl Group {
         let _ = self.raw.step(message.into_message(from, self.options.me));
         let raft = &self.raw.raft;
         if kind.is_of_leader() && raft.leader_id == from.0 && raft.term == term {
-            let stamp = match self.heard {
+            let latest = match self.heard {
                 Some(heard) if (heard.leader, heard.term) == (from.0, term) => heard.stamp.max(stamp),
                 _ => stamp,
             };
-            self.heard = Some(Heard { leader: from.0, term, at: now, stamp });
+            self.heard = Some(Heard { leader: from.0, term, at: now, stamp: latest });
+            if stamp == latest {
+                self.follow_sleep(kind);
+            }
             self.election.heard(now, self.options.lease, self.options.spread);
             match offer {
                 Some(offer) if self.needs(&offer.at) => self.offer = Some(*offer),
@@ -325,17 +336,21 @@ impl Group {
     pub fn peer_lost(&mut self, now: Duration, node: NodeId, rank: impl FnOnce(&[NodeId]) -> Option<u32>) {
         if self.leads() {
             self.raw.report_unreachable(node.0);
+            self.sleep_without(now, node);
         } else if self.raw.raft.leader_id == node.0 {
+            let spread = self.wake_without_leader();
             let mut candidates: Vec<NodeId> = self.voters().into_iter().collect();
             candidates.retain(|&candidate| candidate != node);
             if let Some(rank) = rank(&candidates) {
                 self.election.lost(node, rank, now);
+                self.election.defer(spread);
             }
         }
     }
 
     /// There is a link to a node again.
     pub fn peer_found(&mut self, now: Duration, node: NodeId) {
+        self.wake_for_member(now, node);
         if is_planted(Planted::StandWhenDown) && self.election.lost == Some(node) {
             self.election.put_off(Duration::MAX);
         } else if self.voters().contains(&node) {
@@ -361,7 +376,9 @@ impl Group {
 
     /// When [`Group::tick`] is due next.
     pub fn next_due(&self) -> Duration {
-        if self.leads() {
+        if self.is_asleep() {
+            Duration::MAX
+        } else if self.leads() {
             self.next_heartbeat.min(self.tell_commit.unwrap_or(Duration::MAX))
         } else {
             self.election.at()
@@ -370,6 +387,9 @@ impl Group {
 
     /// Does what is due.
     pub fn tick(&mut self, now: Duration) {
+        if self.is_asleep() {
+            return;
+        }
         if self.leads() {
             self.tick_leader(now);
         } else if !self.may_stand(now) {
@@ -463,7 +483,7 @@ impl Group {
         let granted = self.heard.is_some_and(|heard| now < heard.at + self.options.lease);
         // A leader's news of its majority is a round trip old when it arrives.
         let fresh = self.options.lease + self.round_trip();
-        let holds = self.leads() && self.heard_majority(now).is_some_and(|at| now < at + fresh);
+        let holds = self.heard_majority(now).is_some_and(|at| now < at.max(self.sleep.woke_at) + fresh);
         !granted && !holds
     }
 

@@ -96,6 +96,11 @@ impl<C: Caller> Replica<C> {
             && self.locks.gathering.is_none()
     }
 
+    /// Whether locks may be granted without a turn. A sleeping replica needs one, to resume the ticks that end their leases.
+    fn locks_at_once(&self) -> bool {
+        self.knows_locks() && !self.group.sleeps()
+    }
+
     pub(super) fn lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
         self.forget_old_locks(effects);
         if let Err(leader) = self.leads() {
@@ -213,6 +218,7 @@ impl<C: Caller> Replica<C> {
             } else {
                 if self.locks.unconfirmed.last().is_none_or(|(last, ..)| *last < since) && since == now.time {
                     effects.confirmations += 1;
+                    self.group.confirm_asleep(now.time);
                     self.group.ask_majority();
                 }
                 self.locks.unconfirmed.push((since, caller, grant));
@@ -229,7 +235,7 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Option<LockAnswer> {
-        (self.knows_locks() && self.group.has_lease(now, lease)).then(|| self.take_free(txn, keys, mode, now))
+        (self.locks_at_once() && self.group.has_lease(now, lease)).then(|| self.take_free(txn, keys, mode, now))
     }
 
     /// Locks and reads keys without a turn, up to the first one for which either would have to wait. See [`Self::read_locked`].
@@ -241,7 +247,7 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Vec<KeyOutcome> {
-        if !self.knows_locks() || !self.leads_with_lease(now, lease) {
+        if !self.locks_at_once() || !self.leads_with_lease(now, lease) {
             return Vec::new();
         }
         self.locks.grants += 1;

@@ -26,6 +26,7 @@
 //! | `key_locks.rs` | who waits for a key lock |
 //! | `locked_reads.rs` | which value comes with a lock |
 //! | `orphans.rs` | which transactions end early because their process has exited |
+//! | `sleep.rs` | what keeps a group awake, and what is due while it sleeps |
 
 mod answer;
 mod apply;
@@ -41,6 +42,7 @@ mod locked_reads;
 mod orphans;
 mod propose;
 mod reads;
+mod sleep;
 mod stamping;
 mod turn;
 mod unstamped;
@@ -183,6 +185,9 @@ impl<C: Caller> Replica<C> {
     }
 
     fn take(&mut self, input: Input<C>, now: &Now, effects: &mut Effects<C>) {
+        if input.is_request() {
+            self.group.note_request(now.time);
+        }
         match input {
             Input::Keys { ops, refused, caller } => self.keys(ops, refused.as_ref(), caller, now, effects),
             Input::Scan { scan, caller } => {

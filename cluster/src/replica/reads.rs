@@ -148,6 +148,7 @@ impl<C: Caller> Replica<C> {
         } else {
             if self.reads.unconfirmed.last().is_none_or(|(since, _)| *since < now.time) {
                 effects.confirmations += 1;
+                self.group.confirm_asleep(now.time);
                 self.group.ask_majority();
             }
             self.reads.unconfirmed.push((now.time, read));

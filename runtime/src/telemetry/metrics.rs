@@ -255,6 +255,10 @@ pub const METRICS: &[Metric] = &[
     row("trandb_raft_lag_entries", Gauge, &["partition"], "Log entries known and not yet applied here."),
     row("trandb_raft_elections_total", Counter, &["partition"], "Elections started by this node."),
     row("trandb_raft_leader_changes_total", Counter, &["partition"], "Leader changes seen by this node."),
+    row("trandb_raft_sleeps_total", Counter, &[], "Times that a replica on this node fell asleep."),
+    row("trandb_raft_wakeups_total", Counter, &[], "Times that a sleeping replica on this node woke."),
+    row("trandb_replicas_asleep", Gauge, &[], "Replicas on this node whose groups sleep."),
+    row("trandb_partition_ticks_total", Counter, &[], "Rounds of periodic work of this node's partitions."),
     row("trandb_raft_batch_writes", COUNT, &[], "Writes in one replicated log entry."),
     row("trandb_raft_commit_seconds", SECONDS, &[], "Time from proposing a log entry to applying it."),
     row(

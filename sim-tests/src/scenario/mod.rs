@@ -31,6 +31,7 @@ mod partition;
 mod rollback;
 mod round_trips;
 pub mod scale;
+mod sleeping_groups;
 mod slow_links;
 mod standby;
 mod storm;
@@ -100,6 +101,7 @@ pub const SCENARIOS: &[Scenario] = &[
     wrong_clock::SCENARIO,
     broken_link::SCENARIO,
     slow_links::SCENARIO,
+    sleeping_groups::SCENARIO,
     late_catalog_renewal::SCENARIO,
     failover::SCENARIO,
     standby::SCENARIO,
