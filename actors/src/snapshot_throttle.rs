@@ -36,6 +36,11 @@ impl SnapshotThrottle {
         self.catch_up().begin(self.now_ms(), group, to)
     }
 
+    /// The bytes of blocks to send next.
+    pub(crate) fn part_bytes(&self, sending: Sending) -> usize {
+        self.catch_up().part_bytes(sending) as usize
+    }
+
     /// So many bytes were sent. How long to wait before the next ones.
     pub(crate) fn sent(&self, sending: Sending, bytes: usize) -> Duration {
         *self.0.sent.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();

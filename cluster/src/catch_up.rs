@@ -16,6 +16,9 @@
 //! the replica needs another one. That is seen from the outside: the same replica asks again soon after. Each time it does, its
 //! parts rest half as long, so that at last a snapshot is faster than the log, and whoever is held up pays for it.
 //!
+//! **Moves.** Nothing waits for a replica that only moves to another node. Its parts start small and grow with the pace, so that each
+//! takes a core for a short time only, and its floor is half that of a repair.
+//!
 //! # Caveats
 //! Lag is measured where a snapshot comes from. A receiver that leads other partitions is spared by the floor alone, while
 //! nobody is late at the sender.
@@ -28,6 +31,19 @@ use std::collections::BTreeMap;
 /// floor. One wakeup in sixty that is a whole tick late is more than an idle machine has.
 pub const SNAPSHOTS: Limits =
     Limits { late_ms: 2, late_allowed: 1, window: 64, slowest: 4 << 20, fastest: 1 << 30 };
+
+/// The bytes of blocks in a part of a repair. Blocks are neither decoded nor handled by the actors.
+const REPAIR_PART_BYTES: u64 = 256 << 10;
+
+/// Sending blocks costs so many times less than sending as many bytes of versions, for which the pace is set.
+const REPAIR_DISCOUNT: u64 = 8;
+
+/// The same for a move.
+const MOVE_DISCOUNT: u64 = 4;
+
+/// The parts per second of a move, until they have their largest size.
+const MOVE_PARTS: u64 = 250;
+const MOVE_PART_BYTES_MAX: u64 = 1 << 20;
 
 /// A pace that nothing was sent at for so long says nothing about now.
 const FORGET_MS: u64 = 10_000;
@@ -63,6 +79,20 @@ pub struct Sending {
     to: NodeId,
     /// How often its rests are halved.
     haste: u32,
+    is_move: bool,
+}
+
+impl Sending {
+    /// The same for a replica whose group has all of its voters without it, unless the log has overtaken its last snapshot.
+    #[must_use]
+    pub fn for_move(self) -> Self {
+        Self { is_move: self.haste == 0, ..self }
+    }
+
+    /// The bytes of versions that count as much as these bytes of blocks.
+    pub fn cost_of_blocks(&self, bytes: u64) -> u64 {
+        bytes / if self.is_move { MOVE_DISCOUNT } else { REPAIR_DISCOUNT }
+    }
 }
 
 impl Default for CatchUp {
@@ -79,7 +109,15 @@ impl CatchUp {
         }
         self.lately.retain(|_, lately| now_ms.saturating_sub(lately.installed_at_ms) < AGAIN_MS);
         let haste = self.lately.get(&(group, to)).map_or(0, |lately| (lately.haste + 1).min(HASTE_MAX));
-        Sending { group, to, haste }
+        Sending { group, to, haste, is_move: false }
+    }
+
+    /// The bytes of blocks in its next part.
+    pub fn part_bytes(&self, sending: Sending) -> u64 {
+        match sending.is_move {
+            true => MOVE_PART_BYTES_MAX.min(self.per_second() * MOVE_DISCOUNT / MOVE_PARTS),
+            false => REPAIR_PART_BYTES,
+        }
     }
 
     /// So many bytes of it were sent and taken. Milliseconds to wait before its next part.
@@ -142,6 +180,23 @@ mod tests {
         let (_, busy_ms) = send(&mut CatchUp::default(), 0, 170_000_000, 100);
         let (_, idle_ms) = send(&mut CatchUp::default(), 0, 170_000_000, 0);
         assert!(idle_ms * 3 < busy_ms, "{idle_ms} ms and {busy_ms} ms");
+    }
+
+    #[test]
+    fn the_parts_of_a_move_grow_only_while_nobody_is_held_up() {
+        let mut catch_up = CatchUp::default();
+        let repair = catch_up.begin(0, GROUP, TO);
+        let (moving, first) = (repair.for_move(), catch_up.part_bytes(repair.for_move()));
+        assert!(first * 3 < catch_up.part_bytes(repair));
+        assert!(catch_up.sent(0, moving, moving.cost_of_blocks(first)) >= 3);
+
+        (0..10_000).for_each(|_| catch_up.sample(0));
+        assert_eq!(catch_up.part_bytes(moving), MOVE_PART_BYTES_MAX);
+        (0..10_000).for_each(|_| catch_up.sample(5));
+        assert_eq!(catch_up.part_bytes(moving), first);
+
+        catch_up.installed(0, moving);
+        assert!(!catch_up.begin(1, GROUP, TO).for_move().is_move, "the log has overtaken it");
     }
 
     #[test]

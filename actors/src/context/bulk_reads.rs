@@ -30,6 +30,11 @@ impl NodeContext {
         if self.system().layout.settings.0.contains_key(BACKUP_RATE.name) {
             return;
         }
+        self.pause_after_page(page_began).await;
+    }
+
+    /// Pauses for several times the duration of a page. The pauses of all readers add up.
+    pub(crate) async fn pause_after_page(&self, page_began: Instant) {
         let (now, pause) = (Instant::now(), PAUSE_MAX.min(page_began.elapsed() * PAUSE_FACTOR));
         let until = {
             let mut paused = self.bulk_reads.0.lock().unwrap_or_else(PoisonError::into_inner);

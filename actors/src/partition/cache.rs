@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::partition::Load;
 use trandb_cluster::replica::Input;
-use trandb_cluster::run::RunError;
+use trandb_cluster::run::{Access, Run, RunError};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 
 /// History stays in memory for this long, so that short transactions never read the disk.
@@ -60,6 +60,10 @@ impl Partition {
             self.replica.checkpointed_runs().map(|last| last.readable()).unwrap_or_default().into();
         let is_small = |(_, load): &(u64, Arc<Load>)| matches!(&**load, Load::Keys(keys) if keys.len() == 1);
         let (small, large): (Vec<_>, Vec<_>) = loads.into_iter().partition(is_small);
+        let (paced, large): (Vec<_>, Vec<_>) = large.into_iter().partition(|(_, load)| self.is_paced(load));
+        for (number, load) in paced {
+            self.start_paced_load(number, load, runs.clone());
+        }
         for job in small.chunks(LOADS_PER_JOB).chain(large.chunks(1)).map(<[_]>::to_vec) {
             let (runs, turns, seat) = (runs.clone(), self.context.turns.clone(), self.seat.clone());
             let (id, node) = (self.id, self.context.node);
@@ -77,6 +81,33 @@ impl Partition {
                 }
             });
         }
+    }
+
+    /// Whether a load only warms up a follower, such as a new replica, while clients are active.
+    fn is_paced(&self, load: &Load) -> bool {
+        matches!(load, Load::Range { scan, is_cached: true } if scan.access == Access::Background)
+            && self.seen.leader != Some(self.context.node)
+            && self.context.observed.load().is_serving()
+    }
+
+    /// Loads a page with low priority, and pauses before the next can start.
+    fn start_paced_load(&self, number: u64, load: Arc<Load>, runs: Arc<[Arc<Run>]>) {
+        let (context, seat) = (self.context.clone(), self.seat.clone());
+        tokio::spawn(async move {
+            let began = Instant::now();
+            let result = match context.runs.background.run(move || Ok(load.read(&runs))).await {
+                Ok(Ok(loaded)) => Ok(loaded),
+                Ok(Err(error)) => {
+                    let failure = Error::unavailable(error.to_string());
+                    // A successor of the actor finds it again.
+                    let _ = seat.actor().cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
+                    Err(failure)
+                }
+                Err(error) => Err(Error::unavailable(error.to_string())),
+            };
+            context.pause_after_page(began).await;
+            context.turns.give(&seat, Input::Loaded(number, result));
+        });
     }
 
     /// A request, a merge or a snapshot could not read a run.

@@ -25,12 +25,6 @@ use trandb_runtime::runs::StoredRun;
 /// version at least, so 4 MiB values make larger ones.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Bytes of a chunk of blocks, which are neither decoded nor handled by the actors.
-const BLOCKS_BYTES: usize = 256 << 10;
-
-/// Sending a block costs so many times less than sending as many bytes of versions, for which the pace is set.
-const BLOCKS_DISCOUNT: usize = 8;
-
 /// Transfers at once. Beyond it a receiver is refused, and asks again.
 const LOANS_MAX: usize = 2;
 
@@ -102,11 +96,11 @@ impl Partition {
             }
             LendCall::Open { by } => reply.send(self.open_loan(by)),
             LendCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
-            LendCall::Blocks { loan, run, from } => self.send_part(loan, run, reply, move |stored, info| {
-                read_blocks(stored, from..info.summary.blocks).map(Part::Blocks)
+            LendCall::Blocks { loan, run, from } => self.send_part(loan, run, reply, move |stored, info, bytes_max| {
+                read_blocks(stored, from..info.summary.blocks, bytes_max).map(Part::Blocks)
             }),
-            LendCall::Versions { loan, run, after } => self.send_part(loan, run, reply, move |stored, _| {
-                versions_after(stored.run(), after.as_ref(), BLOCKS_BYTES).map(Part::Versions)
+            LendCall::Versions { loan, run, after } => self.send_part(loan, run, reply, move |stored, _, bytes_max| {
+                versions_after(stored.run(), after.as_ref(), bytes_max).map(Part::Versions)
             }),
             LendCall::Close { loan } => {
                 if let Some(loan) = self.loans.open.remove(&loan) {
@@ -155,6 +149,7 @@ impl Partition {
         self.loans.given += 1;
         let (loan, index, sending) =
             (self.loans.given, header.index, self.context.snapshot_throttle.begin(self.id, by));
+        let sending = if self.is_move_to(by) { sending.for_move() } else { sending };
         let opened = Box::new(Opened { loan, header, at });
         let answer = match &runs {
             Some(last) => LendAnswer::Runs(opened, last.manifest.clone()),
@@ -162,6 +157,16 @@ impl Partition {
         };
         self.loans.open.insert(loan, Loan { by, index, runs, used: Instant::now(), sending });
         Ok(answer)
+    }
+
+    /// Whether the node's replica replaces one that still works, while clients are active.
+    fn is_move_to(&self, node: NodeId) -> bool {
+        let voters = self.core(|core| core.group().voters());
+        let planned = self.context.system().partitions.get(&self.id).map_or(0, |info| info.replicas.len());
+        self.context.observed.load().is_serving()
+            && !voters.contains(&node)
+            && voters.len() >= planned
+            && voters.iter().all(|&voter| self.context.is_node_up(voter))
     }
 
     fn use_loan(&mut self, loan: u64) -> Result<&Loan, String> {
@@ -182,13 +187,13 @@ impl Partition {
         Ok(LendAnswer::Chunk { versions, resume, rest_ms })
     }
 
-    /// Reads a part of a run on a reader thread, and sends it.
+    /// Reads a part of a run on a reader thread, and sends it. `read` gets the size of the part.
     fn send_part(
         &mut self,
         loan: u64,
         run: usize,
         reply: LendReply,
-        read: impl FnOnce(&StoredRun, &RunInfo) -> Result<Part, RunError> + Send + 'static,
+        read: impl FnOnce(&StoredRun, &RunInfo, usize) -> Result<Part, RunError> + Send + 'static,
     ) {
         let found = self.use_loan(loan).and_then(|loan| {
             let runs =
@@ -201,8 +206,9 @@ impl Partition {
             Err(why) => return reply.send(Err(why)),
         };
         let (context, id, me) = (self.context.clone(), self.id, self.me.clone());
+        let part_bytes = context.snapshot_throttle.part_bytes(sending);
         tokio::spawn(async move {
-            let part = match context.runs.readers.run(move || Ok(read(&stored, &info))).await {
+            let part = match context.runs.readers.run(move || Ok(read(&stored, &info, part_bytes))).await {
                 Ok(Ok(part)) => part,
                 Ok(Err(error)) => {
                     reply.send(Err(error.to_string()));
@@ -216,7 +222,8 @@ impl Partition {
                 Part::Versions(versions) => versions.iter().map(StoredVersion::weight).sum(),
             };
             count_sent(id, bytes);
-            let rest_ms = context.snapshot_throttle.sent(sending, bytes / BLOCKS_DISCOUNT).as_millis() as u64;
+            let cost = sending.cost_of_blocks(bytes as u64) as usize;
+            let rest_ms = context.snapshot_throttle.sent(sending, cost).as_millis() as u64;
             reply.send(Ok(match part {
                 Part::Blocks(blocks) => LendAnswer::Blocks { blocks, rest_ms },
                 Part::Versions(versions) => LendAnswer::Versions { versions, rest_ms },
@@ -241,14 +248,14 @@ impl Partition {
     }
 }
 
-/// The first of these blocks, up to about [`BLOCKS_BYTES`].
-fn read_blocks(run: &StoredRun, numbers: std::ops::Range<u32>) -> Result<Vec<Bytes>, RunError> {
+/// The first of these blocks, up to about `bytes_max`.
+fn read_blocks(run: &StoredRun, numbers: std::ops::Range<u32>, bytes_max: usize) -> Result<Vec<Bytes>, RunError> {
     let (mut blocks, mut bytes) = (Vec::new(), 0);
     for number in numbers {
         let block = run.encoded_block(number)?;
         bytes += block.len();
         blocks.push(block);
-        if bytes >= BLOCKS_BYTES {
+        if bytes >= bytes_max {
             break;
         }
     }

@@ -30,6 +30,9 @@ const CACHE_BYTES: u64 = 4 << 20;
 /// Bytes of blocks that are handed to the writing thread at once.
 const BATCH_BYTES: usize = 512 << 10;
 
+/// A file is synced whenever it has grown by this much. A sync of the write-ahead log waits behind all that another sync has to write.
+const SYNC_BYTES: usize = 2 << 20;
+
 /// The runs in one directory, which is created with the first of them.
 pub struct Tables {
     dir: PathBuf,
@@ -129,12 +132,13 @@ type Writing = JoinHandle<Result<(), EngineError>>;
 /// Writes a file. The library's writer cannot move between threads, so each has its own.
 fn write(path: PathBuf, id: u64, batches: &Receiver<Batch>) -> Result<(), EngineError> {
     call("write a run", || {
-        let mut writer = Writer::new(path, id, 0)?
+        let mut writer = Writer::new(path.clone(), id, 0)?
             .use_data_block_size(1)
             .use_partitioned_index()
             .use_bloom_policy(BloomConstructionPolicy::BitsPerKey(0.0));
-        let mut numbers = 0_u32..;
+        let (mut numbers, mut unsynced_bytes) = (0_u32.., 0);
         for (blocks, is_last) in batches {
+            unsynced_bytes += blocks.iter().map(|block| block.len()).sum::<usize>();
             for (block, number) in blocks.into_iter().zip(&mut numbers) {
                 writer.write(InternalValue::from_components(
                     number.to_be_bytes(),
@@ -146,6 +150,10 @@ fn write(path: PathBuf, id: u64, batches: &Receiver<Batch>) -> Result<(), Engine
             if is_last {
                 // It syncs the file and the directory.
                 return writer.finish().map(drop);
+            }
+            if unsynced_bytes >= SYNC_BYTES {
+                unsynced_bytes = 0;
+                fs::OpenOptions::new().write(true).open(&path)?.sync_data()?;
             }
         }
         Ok(())
