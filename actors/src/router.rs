@@ -67,8 +67,18 @@ impl Actor for RouterActor {
     ) -> Result<RouterState, ActorProcessingErr> {
         let peer_addresses = PeerAddresses::new(context.hub.peers());
         let (routes, usage, leaders) = (Routes::default(), BTreeMap::new(), Leaders::default());
-        let mut router = RouterState { context, routes, peer_addresses, usage, me, leaders,
-heard: BTreeMap::new(), contradicted: BTreeSet::new(), flush_clock: AlarmClock::default(), is_urgent: false };
+        let mut router = RouterState {
+            context,
+            routes,
+            peer_addresses,
+            usage,
+            me,
+            leaders,
+            heard: BTreeMap::new(),
+            contradicted: BTreeSet::new(),
+            flush_clock: AlarmClock::default(),
+            is_urgent: false,
+        };
         router.map_changed();
         Ok(router)
     }
@@ -182,7 +192,11 @@ impl RouterState {
     }
 
     fn flush(&mut self) {
-        if std::mem::take(&mut self.is_urgent) { self.publish() } else { self.tell_quietly() }
+        if std::mem::take(&mut self.is_urgent) {
+            self.publish()
+        } else {
+            self.tell_quietly()
+        }
         self.gossip();
     }
 
@@ -233,7 +247,9 @@ impl RouterState {
 
         if has_other_loads {
             let loads = self.heard.values().flat_map(|(_, gossip)| &gossip.loads);
-            let loads = loads.map(|&(id, [keys, bytes, reads, writes])| (id, PartitionLoad { keys, bytes, reads, writes }));
+            let loads = loads.map(|&(id, [keys, bytes, reads, writes])| {
+                (id, PartitionLoad { keys, bytes, reads, writes })
+            });
             self.routes.loads = Arc::new(loads.collect());
             self.tell_quietly();
         }

@@ -2,7 +2,7 @@
 
 use crate::context::{NodeContext, Observed};
 use crate::group_health::GroupHealth;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::layout::{
@@ -196,29 +196,32 @@ impl<'a> Survey<'a> {
 
     pub(crate) fn report(&self) -> LayoutReport {
         let (layout, ids) = (&self.state.layout, || self.state.partitions.keys().copied());
-        let node = |id: NodeId| {
-            let held = || {
-                ids().filter(|&partition| {
-                    self.planned(partition).contains(&id) || self.members(partition).contains(&id)
-                })
-            };
-            let active = || held().filter(|&partition| layout.is_active(partition));
-            let led = || {
-                ids()
-                    .chain([PartitionId::SYSTEM])
-                    .filter(|&group| self.groups.routes.leader(group) == Some(id))
-            };
-            NodeReport {
-                id,
-                zone: layout.zone(id).to_owned(),
-                is_up: self.groups.is_up(id),
-                departure: layout.leaving.get(&id).copied(),
-                replicas: active().count(),
-                leads: led().filter(|&group| layout.is_active(group)).count(),
-                retired_leads: led().filter(|&group| !layout.is_active(group)).count(),
-                bytes: active().map(|partition| self.bytes(partition)).sum(),
-            }
+        let node = |id: NodeId| NodeReport {
+            id,
+            zone: layout.zone(id).to_owned(),
+            is_up: self.groups.is_up(id),
+            departure: layout.leaving.get(&id).copied(),
+            replicas: 0,
+            leads: 0,
+            retired_leads: 0,
+            bytes: 0,
         };
+        let mut nodes: BTreeMap<NodeId, NodeReport> =
+            self.state.members().map(|(id, _)| (id, node(id))).collect();
+        for id in ids().filter(|&id| layout.is_active(id)) {
+            for holder in self.planned(id).union(&self.members(id)) {
+                nodes.entry(*holder).and_modify(|node| {
+                    node.replicas += 1;
+                    node.bytes += self.bytes(id);
+                });
+            }
+        }
+        for group in ids().chain([PartitionId::SYSTEM]) {
+            if let Some(node) = self.groups.routes.leader(group).and_then(|leader| nodes.get_mut(&leader)) {
+                *(if layout.is_active(group) { &mut node.leads } else { &mut node.retired_leads }) += 1;
+            }
+        }
+
         let partition = |id| PartitionReport {
             id,
             replicas: self.planned(id).into_iter().collect(),
@@ -238,7 +241,7 @@ impl<'a> Survey<'a> {
             MoveReport { partition, from, to: self.receivers(partition), bytes: self.bytes(partition) }
         });
         LayoutReport {
-            nodes: self.state.members().map(|(id, _)| node(id)).collect(),
+            nodes: nodes.into_values().collect(),
             partitions: self.state.partition_map().spans().map(|(id, _)| partition(id)).collect(),
             reshapes: reshapes.collect(),
             moves: moves.collect(),

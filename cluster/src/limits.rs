@@ -72,8 +72,11 @@ pub const OLD_NODES_MAX: usize = 64;
 /// the limit a new one takes the place of one that is spent, and is refused if none is.
 pub const INVITATIONS_MAX: usize = 64;
 
-/// Data partitions of one cluster. Each costs every replica a Raft group of about 240 KiB.
+/// Data partitions that a cluster can start with, and that it can have before cluster version 10.
 pub const PARTITIONS_MAX: u32 = 4096;
+
+/// Data partitions of one cluster from version 10 on. Every node knows the leaders of all, and one heartbeat lists those of its sender.
+pub const GROWN_PARTITIONS_MAX: u32 = 16_384;
 
 /// The same before cluster version 5.
 pub const OLD_PARTITIONS_MAX: u32 = 1024;

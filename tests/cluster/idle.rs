@@ -57,7 +57,8 @@ fn groups_sleep_under_a_feed_and_fail_over() {
     let mut cluster = Cluster::start_with(3, &["--partitions", "24"], vec![(SLEEP_AFTER, "1500".to_owned())]);
     let wait_asleep = |nodes: &[Node]| {
         eventually("all replicas to sleep", || {
-            let asleep: Vec<f64> = nodes.iter().map(|node| node.metric("trandb_replicas_asleep", &[])).collect();
+            let asleep: Vec<f64> =
+                nodes.iter().map(|node| node.metric("trandb_replicas_asleep", &[])).collect();
             if asleep.iter().all(|count| *count == PARTITIONS) { Ok(()) } else { Err(format!("{asleep:?}")) }
         });
     };

@@ -17,7 +17,7 @@ pub(super) fn now(client: &Client) -> Timestamp {
 }
 
 /// The server-sent events of a request, each with its type, data and ID.
-pub(super) fn events(
+pub(crate) fn events(
     addr: &str,
     query: &str,
     headers: &str,

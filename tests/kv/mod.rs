@@ -2,7 +2,7 @@
 
 mod atomic_updates;
 mod expiry;
-mod feeds;
+pub(crate) mod feeds;
 mod historical_reads;
 mod idle_feeds;
 mod keyspaces;

@@ -36,6 +36,9 @@ pub(crate) async fn watch_cpu(context: Arc<NodeContext>) {
 /// The time that the turns of the partitions that this node leads have taken since the last call.
 fn take_turn_seconds(context: &NodeContext) -> BTreeMap<PartitionId, f64> {
     let local = context.local.load();
-    let all = local.iter().filter(|(_, replica)| !replica.sleeps()).map(|(id, replica)| (*id, replica.load().take_turn_time().as_secs_f64()));
+    let all = local
+        .iter()
+        .filter(|(_, replica)| !replica.sleeps())
+        .map(|(id, replica)| (*id, replica.load().take_turn_time().as_secs_f64()));
     all.filter(|(id, _)| context.leader(*id) == Some(context.node)).collect()
 }

@@ -45,7 +45,8 @@ impl Observed {
             if previous_leader == leader {
                 requests += count.saturating_sub(previous);
                 let kept = (-(now - then).div_duration_f64(SMOOTHING)).exp();
-                let latest = count.saturating_sub(previous) as f64 / (now - then).as_secs_f64().max(f64::EPSILON);
+                let latest =
+                    count.saturating_sub(previous) as f64 / (now - then).as_secs_f64().max(f64::EPSILON);
                 rate.per_second = rate.per_second * kept + latest * (1.0 - kept);
             }
             Some((id, rate))
@@ -56,7 +57,11 @@ impl Observed {
             down_since: down.map(|node| (node, self.down_since.get(&node).copied().unwrap_or(now))).collect(),
             rates,
             read_at: Some(now),
-            serving_until: if requests >= SERVING.0 { Some(now + interval + SERVING.1) } else { self.serving_until },
+            serving_until: if requests >= SERVING.0 {
+                Some(now + interval + SERVING.1)
+            } else {
+                self.serving_until
+            },
         }
     }
 

@@ -14,7 +14,8 @@ const WAKE_AGAIN: Duration = Duration::from_millis(250);
 impl NodeContext {
     /// Has a partition's voters elect a leader without delay if theirs is gone. `woke_at` is the time of the request's last wake-up.
     pub(crate) fn wake_replicas(&self, partition: PartitionId, woke_at: &mut Option<Instant>) {
-        if woke_at.is_some_and(|at| at.elapsed() < WAKE_AGAIN) || self.cluster_version() < ClusterVersion::V10 {
+        if woke_at.is_some_and(|at| at.elapsed() < WAKE_AGAIN) || self.cluster_version() < ClusterVersion::V10
+        {
             return;
         }
         *woke_at = Some(Instant::now());

@@ -4,10 +4,10 @@
 //! condition. Otherwise only sizes, request rates and the time can have changed, and its interval grows with the partitions.
 
 use super::NodeContext;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use std::collections::BTreeMap;
 use trandb_cluster::NodeId;
 use trandb_runtime::peer::PeerState;
 

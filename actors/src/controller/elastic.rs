@@ -13,7 +13,6 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trandb_cluster::layout::{Departure, LayoutCommand};
-use trandb_cluster::limits::PARTITIONS_MAX;
 use trandb_cluster::placement::{Planner, Resize, ResizePolicy};
 use trandb_cluster::reshape::{ANCHOR_MS, ReshapeStep};
 use trandb_cluster::settings::{BALANCE, MOVES_MAX, RETIRED_KEEP};
@@ -160,7 +159,7 @@ impl Elastic {
             is_stuck: is_balanced && planner.is_uneven(),
         };
         // Keyspaces need room for their own partitions.
-        let has_room = survey.state.partitions.len() < PARTITIONS_MAX as usize * 7 / 8;
+        let has_room = survey.state.partitions.len() < survey.state.partitions_max() * 7 / 8;
         let resize =
             policy.next(&partitions).filter(|resize| has_room || matches!(resize, Resize::Merge(_)))?;
         let (Resize::SplitBySize(id) | Resize::SplitByLoad(id) | Resize::Merge(id)) = resize;

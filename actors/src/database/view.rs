@@ -2,12 +2,13 @@
 
 use super::Database;
 use crate::group_health::GroupHealth;
+use std::collections::BTreeMap;
 use trandb_backend::Endpoint;
-use trandb_cluster::PartitionId;
 use trandb_cluster::health::{Health, PartitionsHealth, names};
 use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::span::Span;
 use trandb_cluster::wire::{ClusterView, NodeView, PartitionView, Topology};
+use trandb_cluster::{NodeId, PartitionId};
 
 impl Database {
     /// The partition map, for clients that go to leaders directly.
@@ -65,6 +66,10 @@ impl Database {
         let state = self.context.system();
         let peers = self.context.hub.states().borrow().clone();
         let me = self.context.node;
+        let mut leads: BTreeMap<NodeId, u32> = BTreeMap::new();
+        for leader in routes.leads.values().filter_map(|lead| lead.leader) {
+            *leads.entry(leader).or_default() += 1;
+        }
         let nodes = state
             .nodes
             .iter()
@@ -82,7 +87,7 @@ impl Database {
                     http: info.addresses.http.clone(),
                     native: info.addresses.native.clone(),
                     group: info.addresses.group.clone(),
-                    leads: routes.leads.values().filter(|lead| lead.leader == Some(id)).count() as u32,
+                    leads: leads.get(&id).copied().unwrap_or(0),
                 }
             })
             .collect();

@@ -29,8 +29,8 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
             }
         }
         if sweep.is_due(&context) {
- export(&context, &database);
-}
+            export(&context, &database);
+        }
         tokio::time::sleep(INTERVAL).await;
     }
 }

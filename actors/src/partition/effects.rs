@@ -72,7 +72,10 @@ impl Partition {
                 let effects = core.turn(&now, inputs);
                 let group = core.group();
                 let lead = (group.term(), group.leader(), group.vote());
-                (effects, (core.next_due(), lead, group.is_cut_off(now.time), group.sleeps(), core.patience()))
+                (
+                    effects,
+                    (core.next_due(), lead, group.is_cut_off(now.time), group.sleeps(), core.patience()),
+                )
             });
             let mut effects = effects?;
             // If its timestamps can be had at once, the turn goes on with them.

@@ -89,7 +89,7 @@ pub(crate) fn deliver(
             // The follower now waits for that index, and would otherwise learn of its commit with the next heartbeat.
             let is_due = replica.core(|core| {
                 let group = core.group_mut();
- let slept = group.sleeps();
+                let slept = group.sleeps();
                 group.note_request(now);
                 group.announce_commit(now) || slept
             });

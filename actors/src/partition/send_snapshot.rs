@@ -72,7 +72,9 @@ impl Loans {
 
     /// Whether a transfer is under way, or still keeps log entries.
     pub(super) fn is_busy(&self) -> bool {
-        !self.open.is_empty() || !self.waiting.is_empty() || self.closed.back().is_some_and(|(at, _)| at.elapsed() < KEPT_FOR)
+        !self.open.is_empty()
+            || !self.waiting.is_empty()
+            || self.closed.back().is_some_and(|(at, _)| at.elapsed() < KEPT_FOR)
     }
 
     /// The first snapshot whose receiver needs the entries after it.
@@ -96,12 +98,16 @@ impl Partition {
             }
             LendCall::Open { by } => reply.send(self.open_loan(by)),
             LendCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
-            LendCall::Blocks { loan, run, from } => self.send_part(loan, run, reply, move |stored, info, bytes_max| {
-                read_blocks(stored, from..info.summary.blocks, bytes_max).map(Part::Blocks)
-            }),
-            LendCall::Versions { loan, run, after } => self.send_part(loan, run, reply, move |stored, _, bytes_max| {
-                versions_after(stored.run(), after.as_ref(), bytes_max).map(Part::Versions)
-            }),
+            LendCall::Blocks { loan, run, from } => {
+                self.send_part(loan, run, reply, move |stored, info, bytes_max| {
+                    read_blocks(stored, from..info.summary.blocks, bytes_max).map(Part::Blocks)
+                })
+            }
+            LendCall::Versions { loan, run, after } => {
+                self.send_part(loan, run, reply, move |stored, _, bytes_max| {
+                    versions_after(stored.run(), after.as_ref(), bytes_max).map(Part::Versions)
+                })
+            }
             LendCall::Close { loan } => {
                 if let Some(loan) = self.loans.open.remove(&loan) {
                     self.release(&loan);
@@ -249,7 +255,11 @@ impl Partition {
 }
 
 /// The first of these blocks, up to about `bytes_max`.
-fn read_blocks(run: &StoredRun, numbers: std::ops::Range<u32>, bytes_max: usize) -> Result<Vec<Bytes>, RunError> {
+fn read_blocks(
+    run: &StoredRun,
+    numbers: std::ops::Range<u32>,
+    bytes_max: usize,
+) -> Result<Vec<Bytes>, RunError> {
     let (mut blocks, mut bytes) = (Vec::new(), 0);
     for number in numbers {
         let block = run.encoded_block(number)?;

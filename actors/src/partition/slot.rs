@@ -5,7 +5,8 @@
 //! old state or the new, never a mixture.
 //!
 //! In the engine a generation is a partition of its own, with the generation in the high bits of its number;
-//! generation zero of a partition is where the number of the valid generation is kept.
+//! generation zero of a partition is where the number of the valid generation is kept. Partition numbers above 16 bits leave room only for
+//! the generation's parity, which tells the valid one from the next.
 
 use bytes::Bytes;
 use std::io;
@@ -20,11 +21,31 @@ use trandb_runtime::engine::{Engine, EngineError};
 /// Bits of a number in the engine that name the partition.
 const PARTITION_BITS: u32 = 16;
 
-const _: () = assert!(PARTITION_NUMBER_MAX < 1 << PARTITION_BITS);
+/// The same for partitions whose numbers need more. Their numbers in the engine have [`WIDE`] set.
+const WIDE_PARTITION_BITS: u32 = 29;
+const WIDE: u32 = 1 << 31;
+
+/// The last generation before 1 follows again. It leaves [`WIDE`] clear, and is even.
+const GENERATION_MAX: u16 = 0x7ffe;
+
+const _: () = assert!(PARTITION_NUMBER_MAX < 1 << WIDE_PARTITION_BITS);
 
 /// Where generation `generation` of a partition lies in the engine.
 pub(super) fn slot(partition: PartitionId, generation: u16) -> PartitionId {
-    PartitionId(partition.0 | u32::from(generation) << PARTITION_BITS)
+    if partition.0 < 1 << PARTITION_BITS {
+        return PartitionId(partition.0 | u32::from(generation) << PARTITION_BITS);
+    }
+    let place = if generation == 0 { 0 } else { 1 + u32::from(generation % 2) };
+    PartitionId(WIDE | place << WIDE_PARTITION_BITS | partition.0)
+}
+
+/// Whether a number in the engine is that of a checkpoint, and not of generation zero.
+fn is_checkpoint(slot: PartitionId) -> bool {
+    if slot.0 & WIDE == 0 {
+        slot.0 >> PARTITION_BITS > 0
+    } else {
+        (slot.0 & !WIDE) >> WIDE_PARTITION_BITS > 0
+    }
 }
 
 /// The valid generation; 1 for a partition that was never replaced.
@@ -37,7 +58,7 @@ pub(super) fn valid_generation(engine: &dyn Engine, partition: PartitionId) -> R
 
 /// The generation after `generation`; never zero.
 pub(super) fn next_generation(generation: u16) -> u16 {
-    generation.checked_add(1).unwrap_or(1)
+    if generation < GENERATION_MAX { generation + 1 } else { 1 }
 }
 
 /// Makes `generation` the valid one and forgets the one before it.
@@ -94,7 +115,7 @@ pub(crate) fn checkpoint_index(engine: &dyn Engine, partition: PartitionId) -> i
 /// When the engine fails or a checkpoint cannot be decoded.
 pub(crate) fn listed_runs(engine: &dyn Engine) -> io::Result<Vec<RunInfo>> {
     let mut runs = Vec::new();
-    for slot in engine.partitions()?.into_iter().filter(|slot| slot.0 >> PARTITION_BITS > 0) {
+    for slot in engine.partitions()?.into_iter().filter(|slot| is_checkpoint(*slot)) {
         let meta =
             engine.meta(slot)?.map(|meta| StoredMeta::read(&meta)).transpose().map_err(io::Error::other)?;
         runs.extend(meta.and_then(|meta| meta.manifest).into_iter().flat_map(|manifest| manifest.runs));
@@ -107,4 +128,24 @@ pub(crate) fn listed_runs(engine: &dyn Engine) -> io::Result<Vec<RunInfo>> {
 pub(crate) fn checkpoint_meta(index: u64) -> Vec<u8> {
     let at = MembershipAt { id: LogId { term: 1, index }, ..MembershipAt::default() };
     wire::encode(&StoredMeta { at, ..StoredMeta::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn partitions_of_any_number_keep_their_generations_apart() {
+        let partitions = [1, 65_535, 65_536, 65_537, 1 << 17 | 1, PARTITION_NUMBER_MAX].map(PartitionId);
+        for valid in [1, 2, 3, GENERATION_MAX - 1, GENERATION_MAX] {
+            let mut slots = BTreeSet::new();
+            for (partition, generation) in
+                partitions.into_iter().flat_map(|id| [0, valid, next_generation(valid)].map(|it| (id, it)))
+            {
+                assert!(slots.insert(slot(partition, generation)), "{partition}, generation {generation}");
+                assert_eq!(is_checkpoint(slot(partition, generation)), generation > 0);
+            }
+        }
+    }
 }

@@ -73,7 +73,9 @@ impl Partition {
             has_requests: std::mem::replace(&mut self.ticks.reads, reads) != reads,
             election_spread: ELECTION_SPREAD_PER_REPLICA * context.local.load().len() as u32,
         };
-        self.core(|core| core.group_mut().tend_sleep(context.now(), idleness, |node| context.is_node_up(node)));
+        self.core(|core| {
+            core.group_mut().tend_sleep(context.now(), idleness, |node| context.is_node_up(node))
+        });
     }
 
     /// Sets the timer for the next tick. A partition rests only after a tick that found it asleep, which has updated its gauges.

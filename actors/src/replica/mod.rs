@@ -195,7 +195,8 @@ impl Replicas {
 
     /// Tells sleeping replicas when memory or disk space becomes short. They keep less history then.
     fn announce_pressure(&mut self) {
-        let was_under_pressure = std::mem::replace(&mut self.is_under_pressure, self.context.is_under_pressure());
+        let was_under_pressure =
+            std::mem::replace(&mut self.is_under_pressure, self.context.is_under_pressure());
         if self.is_under_pressure && !was_under_pressure {
             let sleeping = self.running.values().filter(|(replica, _)| replica.sleeps());
             for actor in sleeping.filter_map(|(replica, _)| replica.actor()) {

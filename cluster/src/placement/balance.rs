@@ -15,6 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What one unit of evenness is worth in moved partitions: more than all there can be.
 const EVEN: i64 = 1 << 20;
 
+/// Cycles that one call cancels. Each takes a pass over all partitions and ends in transfers; the next call continues.
+const CYCLES_MAX: usize = 256;
+
 /// A way to change the leaders: `partition`, if any, from one vertex to another.
 #[derive(Debug, Clone, Copy)]
 struct Edge {
@@ -54,7 +57,8 @@ pub(super) fn balance(
             Some(Seat { id, original: leader, leader, candidates })
         })
         .collect();
-    while let Some(cycle) = negative_cycle(&edges(&seats, nodes.len()), nodes.len() + 1) {
+    for _ in 0..CYCLES_MAX {
+        let Some(cycle) = negative_cycle(&edges(&seats, nodes.len()), nodes.len() + 1) else { break };
         for edge in cycle {
             if let Some(seat) = edge.partition {
                 seats[seat].leader = edge.to;

@@ -94,7 +94,7 @@ pub fn place(nodes: &[NodeId], seats: &[Seat]) -> BTreeMap<PartitionId, Vec<Node
 
 /// The fewest leadership transfers, as (partition, from, to), after which leaders are within one of even among
 /// the nodes that are up, or as even as the replicas allow. Leaders that are down cannot hand over and stay out of it,
-/// and so do partitions without a leader.
+/// and so do partitions without a leader. If many hundreds are needed, it returns a part of them.
 pub fn rebalance_leaders(
     leaders: &BTreeMap<PartitionId, NodeId>,
     replicas: &BTreeMap<PartitionId, Vec<NodeId>>,

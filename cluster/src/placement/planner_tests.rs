@@ -182,6 +182,19 @@ fn a_colocated_database_splits_by_size_or_saturation_but_not_by_rate_or_for_bala
 }
 
 #[test]
+fn partitions_grow_with_a_cluster_that_has_many() {
+    let settings = Settings::default();
+    let policy = ResizePolicy { settings: &settings, nodes: 100, mean_bytes: 1 << 40, is_stuck: false };
+    let partition =
+        |id, mib| Measured { id: PartitionId(id), bytes: mib * MIB, is_ready: true, ..Measured::default() };
+    let mut partitions: Vec<Measured> = (1..=8000).map(|id| partition(id, 4096)).collect();
+    assert_eq!(policy.next(&partitions[..100]), Some(Resize::SplitBySize(PartitionId(100))));
+    assert_eq!(policy.next(&partitions), None);
+    partitions[6] = partition(7, 9000);
+    assert_eq!(policy.next(&partitions), Some(Resize::SplitBySize(PartitionId(7))));
+}
+
+#[test]
 fn each_node_receives_a_limited_number_of_copies() {
     let mut model = Model::new(3, 1, &[MIB; 30]);
     (0..2).for_each(|_| model.add_node(1));

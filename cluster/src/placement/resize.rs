@@ -1,6 +1,7 @@
 //! Decides which partition to split or merge. The conditions for a merge are far below those for a split, so neither undoes the other.
 
 use crate::ids::PartitionId;
+use crate::limits::GROWN_PARTITIONS_MAX;
 use crate::settings::{MERGE, MERGE_AFTER, SPLIT, SPLIT_BYTES, SPLIT_RATE, Settings};
 use crate::span::Span;
 
@@ -9,6 +10,9 @@ const OBSERVED_MS_MIN: u64 = 10_000;
 
 /// Smaller partitions are not split for the sake of balance.
 const BALANCE_BYTES_MIN: u64 = 256 << 10;
+
+/// By default, a partition is split only if it has more than one part in so many of the cluster's data. Halves then use half of the limit.
+const SIZE_PARTS: u64 = GROWN_PARTITIONS_MAX as u64 / 4;
 
 /// An active partition.
 #[derive(Debug, Clone, Default)]
@@ -66,13 +70,20 @@ impl ResizePolicy<'_> {
         split.or_else(|| self.settings.is_on(MERGE).then(|| self.merge(partitions)).flatten())
     }
 
+    /// The size above which a partition is split. Unless it is set, it grows with the data, so that the partitions stay within their limit.
+    fn bytes_max(&self, partitions: &[Measured]) -> u64 {
+        let total: u64 = partitions.iter().map(|partition| partition.bytes).sum();
+        self.settings.explicit(SPLIT_BYTES).unwrap_or(SPLIT_BYTES.default.max(total / SIZE_PARTS))
+    }
+
     fn split(&self, partitions: &[Measured]) -> Option<Resize> {
+        let bytes_max = self.bytes_max(partitions);
         let ready = || partitions.iter().filter(|partition| partition.is_ready);
         let is_large = |partition: &&Measured| {
             let is_coarse = partition.replicas < self.nodes
                 && !partition.span.start.is_in_group()
                 && partition.bytes > BALANCE_BYTES_MIN.max(self.mean_bytes / 8);
-            partition.bytes > self.settings.get(SPLIT_BYTES) || self.is_stuck && is_coarse
+            partition.bytes > bytes_max || self.is_stuck && is_coarse
         };
         let largest = ready().filter(is_large).max_by_key(|partition| partition.bytes);
 
@@ -93,6 +104,7 @@ impl ResizePolicy<'_> {
     }
 
     fn merge(&self, partitions: &[Measured]) -> Option<Resize> {
+        let bytes_max = self.bytes_max(partitions);
         let is_idle = |partition: &Measured| {
             partition.is_ready && partition.observed_ms >= self.settings.get(MERGE_AFTER)
         };
@@ -101,7 +113,7 @@ impl ResizePolicy<'_> {
             let keeps_balance = first.replicas >= self.nodes
                 || first.span.start.is_in_group()
                 || bytes < (BALANCE_BYTES_MIN / 2).max(self.mean_bytes / 16);
-            let is_small = bytes < self.settings.get(SPLIT_BYTES) / 4 && keeps_balance;
+            let is_small = bytes < bytes_max / 4 && keeps_balance;
             let is_cold = first.rate + second.rate < self.settings.get(SPLIT_RATE) / 4;
             let is_adjacent = first.span.end.is_some() && second.is_automatic;
             (is_adjacent && is_small && is_cold && is_idle(first) && is_idle(second))

@@ -186,7 +186,9 @@ impl Group {
                 MessageType::MsgTimeoutNow => self.given_away = term,
                 _ => {}
             }
-            sent.extend(GroupMessage::of(message, stamp).map(|message| (NodeId(to), self.mark_sleep(message))));
+            sent.extend(
+                GroupMessage::of(message, stamp).map(|message| (NodeId(to), self.mark_sleep(message))),
+            );
         }
         sent
     }

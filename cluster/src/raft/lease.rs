@@ -46,8 +46,11 @@ impl Group {
 
     /// Whether this replica leads but has heard from no majority for so long that others may have another leader.
     pub fn is_cut_off(&self, now: Duration) -> bool {
-        let heard = self.heard_majority(now).unwrap_or_default().max(self.leads_since).max(self.sleep.woke_at);
-        self.leads() && !self.is_asleep() && now >= heard + (self.options.lease + self.round_trip()) * CUT_OFF_LEASES
+        let heard =
+            self.heard_majority(now).unwrap_or_default().max(self.leads_since).max(self.sleep.woke_at);
+        self.leads()
+            && !self.is_asleep()
+            && now >= heard + (self.options.lease + self.round_trip()) * CUT_OFF_LEASES
     }
 
     /// Asks all members to confirm that this replica leads: [`Group::heard_majority`] tells when they have.

@@ -120,7 +120,8 @@ impl Group {
         let has_all = |(&id, progress): (&u64, &::raft::Progress)| {
             progress.matched == last.index || absent.contains(&NodeId(id))
         };
-        let is_changing = self.membership().is_joint() || self.is_settling() || raft.lead_transferee.is_some();
+        let is_changing =
+            self.membership().is_joint() || self.is_settling() || raft.lead_transferee.is_some();
         let is_applied = self.applied() == last && self.leads_with_all() && self.tell_commit.is_none();
         is_applied
             && !is_changing
@@ -175,7 +176,10 @@ impl Group {
             self.election.hurry(now);
             return false;
         }
-        if !self.sleeps() || kind.is_of_leader() || kind.answers_leader() && !self.sleep.absent.contains(&from) {
+        if !self.sleeps()
+            || kind.is_of_leader()
+            || kind.answers_leader() && !self.sleep.absent.contains(&from)
+        {
             return true;
         }
         // The lease has expired although the leader may be well. It gets the time until the next attempt to renew it.

@@ -235,7 +235,8 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Option<LockAnswer> {
-        (self.locks_at_once() && self.group.has_lease(now, lease)).then(|| self.take_free(txn, keys, mode, now))
+        (self.locks_at_once() && self.group.has_lease(now, lease))
+            .then(|| self.take_free(txn, keys, mode, now))
     }
 
     /// Locks and reads keys without a turn, up to the first one for which either would have to wait. See [`Self::read_locked`].

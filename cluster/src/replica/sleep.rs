@@ -8,7 +8,11 @@ impl<C> Input<C> {
     pub(super) fn is_request(&self) -> bool {
         matches!(
             self,
-            Self::Keys { .. } | Self::Scan { .. } | Self::Step { .. } | Self::Lock { .. } | Self::HandOver { .. }
+            Self::Keys { .. }
+                | Self::Scan { .. }
+                | Self::Step { .. }
+                | Self::Lock { .. }
+                | Self::HandOver { .. }
         )
     }
 }

@@ -1,12 +1,11 @@
 //! Assigns SQL keyspaces to [colocation groups](crate::colocation), and relocates them.
 
 use super::apply::Refusal;
-use super::{PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
+use super::{PartitionInfo, SystemState};
 use crate::access::is_sql_keyspace;
 use crate::colocation::{PastRelocation, Relocation, TableHome};
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::keyspace::{NewKeyspace, Placement, STAGED_TABLE_SUFFIX, is_hidden};
-use crate::limits::PARTITIONS_MAX;
 use crate::settings::{PLACEMENT, PLACEMENT_AUTO, PLACEMENT_COLOCATE};
 use crate::span::Span;
 use crate::version::ClusterVersion;
@@ -100,8 +99,8 @@ impl SystemState {
         if let Some((group, _)) = small.iter().find(is_free) {
             return Some(GroupChoice::Reuse(*group, home.database));
         }
-        let has_room = self.partitions.len() < PARTITIONS_MAX as usize
-            && self.highest_partition().0 < PARTITION_NUMBER_MAX;
+        let has_room = self.partitions.len() < self.partitions_max()
+            && self.highest_partition().0 < self.partition_number_max();
         if has_room && small.len() < SMALL_GROUPS_MAX {
             return Some(GroupChoice::Create(home.database, self.founders_among(nodes)));
         }

@@ -7,14 +7,14 @@
 
 use super::apply::Refusal;
 use super::colocation::GroupChoice;
-use super::{DEFAULT_KEYSPACE, PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
+use super::{DEFAULT_KEYSPACE, PartitionInfo, SystemState};
 use crate::colocation::TableHome;
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::{Token, after_prefix};
 use crate::keyspace::{
     KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, SQL_PREFIX, check_name, is_hidden,
 };
-use crate::limits::{KEYSPACES_MAX, OLD_PARTITIONS_MAX, PARTITIONS_MAX};
+use crate::limits::{KEYSPACES_MAX, OLD_PARTITIONS_MAX};
 use crate::metadata::MetadataChange;
 use crate::partition_map::{PartitionMap, Territory};
 use crate::placement::{self, Seat};
@@ -169,19 +169,24 @@ impl SystemState {
             }
             Origin::Copy => self.copied_territories(id, &bounds, &settings),
         };
-        let limit = if self.version() >= ClusterVersion::V5 { PARTITIONS_MAX } else { OLD_PARTITIONS_MAX };
-        if self.partitions.len() + territories.len() > limit as usize {
+        let limit = if self.version() >= ClusterVersion::V5 {
+            self.partitions_max()
+        } else {
+            OLD_PARTITIONS_MAX as usize
+        };
+        if self.partitions.len() + territories.len() > limit {
             return Err(format!(
                 "the keyspace needs {} partitions of its own, the cluster has {} of {limit}",
                 territories.len(),
                 self.partitions.len()
             ));
         }
-        // Not gated by the cluster version: a release that accepts such a number overwrites another partition's checkpoint.
-        let numbers_left = PARTITION_NUMBER_MAX.saturating_sub(self.highest_partition().0);
+        // This limit holds at every cluster version: a release that accepts a higher number overwrites another partition's checkpoint.
+        let number_max = self.partition_number_max();
+        let numbers_left = number_max.saturating_sub(self.highest_partition().0);
         if territories.len() > numbers_left as usize {
             return Err(format!(
-                "the keyspace needs {} partitions of its own, and {numbers_left} of the cluster's {PARTITION_NUMBER_MAX} partition \
+                "the keyspace needs {} partitions of its own, and {numbers_left} of the cluster's {number_max} partition \
                 numbers are left",
                 territories.len()
             ));
@@ -213,10 +218,10 @@ impl SystemState {
         let mut territories = self.own_territories(id, bounds, settings);
         let total = self.partitions.len() + territories.len();
         if id.placement().is_ordered() {
-            if total > PARTITIONS_MAX as usize {
+            if total > self.partitions_max() {
                 territories = self.own_territories(id, &[], settings);
             }
-        } else if total > PARTITIONS_MAX as usize / 2 && !territories.is_empty() {
+        } else if total > self.partitions_max() / 2 && !territories.is_empty() {
             territories = vec![Territory { keyspace: Some(id), ..Territory::default() }];
         }
         territories

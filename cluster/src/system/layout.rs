@@ -1,10 +1,10 @@
 //! Applies the commands that change the [`Layout`](crate::layout::Layout).
 
 use super::apply::Refusal;
-use super::{PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
+use super::{OLD_PARTITION_NUMBER_MAX, PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::layout::{Departure, LayoutCommand, Reshape, Sharing};
-use crate::limits::PARTITIONS_MAX;
+use crate::limits::{GROWN_PARTITIONS_MAX, PARTITIONS_MAX};
 use crate::reshape::ANCHOR_MS;
 use crate::span::{Span, Territory};
 use crate::timestamp::Timestamp;
@@ -14,6 +14,19 @@ use crate::version::ClusterVersion;
 const RESHAPES_MAX: usize = 4;
 
 impl SystemState {
+    /// The partitions that the cluster can have at a time.
+    pub fn partitions_max(&self) -> usize {
+        if self.version() >= ClusterVersion::V10 {
+            GROWN_PARTITIONS_MAX as usize
+        } else {
+            PARTITIONS_MAX as usize
+        }
+    }
+
+    pub(super) fn partition_number_max(&self) -> u32 {
+        if self.version() >= ClusterVersion::V10 { PARTITION_NUMBER_MAX } else { OLD_PARTITION_NUMBER_MAX }
+    }
+
     /// The partitions that keys are routed to.
     pub fn active_partitions(&self) -> impl Iterator<Item = (PartitionId, &PartitionInfo)> {
         self.partitions.iter().map(|(&id, info)| (id, info)).filter(|(id, _)| self.layout.is_active(*id))
@@ -236,11 +249,10 @@ impl SystemState {
             return Err(format!("{RESHAPES_MAX} splits and merges are running, which is the limit"));
         }
         let first = self.highest_partition().0 + 1;
-        if self.partitions.len() + spans.len() > PARTITIONS_MAX as usize
-            || first + spans.len() as u32 > PARTITION_NUMBER_MAX
-        {
+        let (count_max, number_max) = (self.partitions_max(), self.partition_number_max());
+        if self.partitions.len() + spans.len() > count_max || first + spans.len() as u32 > number_max {
             return Err(format!(
-                "a cluster has at most {PARTITIONS_MAX} partitions at a time, and {PARTITION_NUMBER_MAX} in its life"
+                "a cluster has at most {count_max} partitions at a time, and {number_max} in its life"
             ));
         }
         let predecessor =

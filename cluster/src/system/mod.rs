@@ -34,8 +34,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The number of the newest [`ClusterVersion`] that this release supports, as its nodes report it.
 pub const LEVEL: u32 = ClusterVersion::CURRENT.number();
 
-/// The highest partition number. Numbers are never reused, and storage engines keep them in 16 bits.
-pub const PARTITION_NUMBER_MAX: u32 = u16::MAX as u32;
+/// The highest partition number. Numbers are never reused, and storage engines keep them in 29 bits.
+pub const PARTITION_NUMBER_MAX: u32 = (1 << 29) - 1;
+
+/// The same before cluster version 10.
+pub const OLD_PARTITION_NUMBER_MAX: u32 = u16::MAX as u32;
 
 /// What a node says of itself: where it can be reached, and what it is.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::{Instant, MissedTickBehavior};
 
-/// Largest gossip: it travels whole with a heartbeat and must not delay the next. At the limit: not sent,
-/// and logged.
-pub const GOSSIP_BYTES_MAX: usize = 256 << 10;
+/// Largest gossip: it travels whole with a heartbeat so it must fit a frame of the session. That is enough for a node that leads
+/// all partitions of the largest cluster. At the limit: not sent, and logged.
+pub const GOSSIP_BYTES_MAX: usize = 960 << 10;
 
 /// How long a peer is suspected before it counts as down: what a frozen one that comes back would need to
 /// get through a handshake that was under way.

@@ -71,7 +71,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     // Timestamps stay available, so that only the partitions' own failover counts.
     let oracle = cluster.leader_of(0).await.ok_or("the system group has no leader")?;
     let lost = (oracle + 1) % NODES;
-    let [writer, reader] = [oracle, lost].map(|node| clients[node].clone().with_timeout(PATIENCE));
+    let [writer, reader] = [oracle, lost].map(|node| clients[node].with_timeout(PATIENCE));
     until_asleep(&board).await?;
     cluster.isolate(lost);
     let failed = Instant::now();
@@ -89,19 +89,20 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     liveness.whole("after the isolation").await?;
 
     until_asleep(&board).await?;
-    cluster.kill(lost).await;
     let failed = Instant::now();
+    cluster.kill(lost).await;
     try_join_all(keys.iter().map(|key| put_within(&writer, key, "third", failed))).await?;
     sleep(WINDOW * 2).await;
     check_silence(&board).await?;
-    cluster.bounce(lost).await;
+    cluster.host(lost).set_killed(false);
     liveness.whole("after the restart").await?;
     liveness.ends_well().await
 }
 
 /// Waits for several seconds in which no replica falls asleep or wakes.
 async fn until_asleep(board: &Board) -> Result<(), String> {
-    let changes = || ["trandb_raft_sleeps_total", "trandb_raft_wakeups_total"].map(|name| board.coverage.sum(name));
+    let changes =
+        || ["trandb_raft_sleeps_total", "trandb_raft_wakeups_total"].map(|name| board.coverage.sum(name));
     let start = Instant::now();
     while start.elapsed() < ASLEEP_MAX {
         let before = changes();
@@ -116,14 +117,22 @@ async fn until_asleep(board: &Board) -> Result<(), String> {
 
 async fn check_silence(board: &Board) -> Result<(), String> {
     let sum = |name| board.coverage.sum(name);
-    let counts = || [board.coverage.messages(None), sum("trandb_partition_ticks_total"), sum("trandb_raft_elections_total")];
+    let counts = || {
+        [
+            board.coverage.messages(None),
+            sum("trandb_partition_ticks_total"),
+            sum("trandb_raft_elections_total"),
+        ]
+    };
     let before = counts();
     sleep(WINDOW).await;
     let after = counts();
 
     let [messages, ticks, elections] = [0, 1, 2].map(|nth| after[nth] - before[nth]);
     if messages > MESSAGES_MAX * WINDOW.as_secs() || ticks > TICKS_MAX * WINDOW.as_secs() || elections > 0 {
-        return Err(format!("an idle cluster had {messages} messages, {ticks} ticks and {elections} elections in {WINDOW:?}"));
+        return Err(format!(
+            "an idle cluster had {messages} messages, {ticks} ticks and {elections} elections in {WINDOW:?}"
+        ));
     }
     Ok(())
 }
@@ -140,7 +149,9 @@ async fn check_expiry(client: &Client, keys: &[String], board: &Board) -> turmoi
 
     let after = stored().await?;
     if after != before {
-        return Err(format!("sleeping partitions have {after} keys instead of {before} after their expiry").into());
+        return Err(
+            format!("sleeping partitions have {after} keys instead of {before} after their expiry").into()
+        );
     }
     if board.coverage.sum("trandb_raft_elections_total") != elections {
         return Err("waking has caused an election".into());

@@ -117,7 +117,13 @@ pub struct RaftConfig {
 
 impl Default for RaftConfig {
     fn default() -> Self {
-        Self { heartbeat_ms: 250, election_min_ms: 500, election_max_ms: 600, kept_entries: 4096, sleep_after_ms: 5000 }
+        Self {
+            heartbeat_ms: 250,
+            election_min_ms: 500,
+            election_max_ms: 600,
+            kept_entries: 4096,
+            sleep_after_ms: 5000,
+        }
     }
 }
 
