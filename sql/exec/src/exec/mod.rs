@@ -34,6 +34,7 @@ mod sent;
 mod sets;
 mod single_row;
 mod sort;
+mod sort_prefix;
 mod spatial;
 mod spill;
 mod subplan;

@@ -2,6 +2,7 @@
 
 use super::gather::Each;
 use super::pushdown::send_top;
+use super::sort_prefix::sort_keyed;
 use super::spill::{Held, Kept};
 use super::{BATCH, Exec, Operator, Outer, computed_weight};
 use trandb_sql_expr::eval::order;
@@ -90,7 +91,7 @@ impl<'p> Merge<'p> {
 
 fn sort_here(keys: &[SortKey], rows: &mut [Keyed]) -> Result<()> {
     spend(rows.len() * rows.len().max(1).ilog2() as usize * STEP)?;
-    rows.sort_by(|(left, _), (right, _)| order(keys, left, right));
+    sort_keyed(keys, rows);
     Ok(())
 }
 
