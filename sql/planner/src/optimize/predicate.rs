@@ -96,12 +96,30 @@ pub(super) fn not(expr: Expr) -> Expr {
     Expr::new(Kind::Not(Box::new(expr)), Type::Bool)
 }
 
-/// The two sides of an equality of scalars.
+/// The two sides of an equality that a hash table can decide. That of plain `record` values is NULL if a field is, so it is none.
 pub(super) fn equality(expr: &Expr) -> Option<[&Expr; 2]> {
     match &expr.kind {
-        Kind::Compare { op: Comparison::Equal, left, right } if !left.ty.is_record() => Some([left, right]),
+        Kind::Compare { op: Comparison::Equal, left, right } if left.ty != Type::Record => match &left.kind {
+            Kind::Call { function, args } if function.name == "btrecordcmp" && is_zero(right) => {
+                let [first, second, ..] = &args[..] else { return None };
+                have_same_fields(first.ty, second.ty).then_some([first, second])
+            }
+            _ => Some([left, right]),
+        },
         _ => None,
     }
+}
+
+fn is_zero(expr: &Expr) -> bool {
+    expr.as_const().and_then(|value| value.as_int()) == Some(0)
+}
+
+/// Whether records of two types can be compared without an error.
+fn have_same_fields(left: Type, right: Type) -> bool {
+    let Some((first, second)) = left.attributes().zip(right.attributes()) else { return false };
+    first.iter().map(|field| field.ty).eq(second.iter().map(|field| field.ty))
+        && left.check_equality().is_ok()
+        && !left.contains(&|ty| ty == Type::Record)
 }
 
 /// A comparison of an expression on the row with a row-independent value, in this order.

@@ -1,7 +1,7 @@
 //! The order of values.
 
-use super::Value;
 use super::range::{Cut, compare_ranges, cuts};
+use super::{Json, Value};
 use crate::types::Type;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -138,14 +138,28 @@ pub fn hash_into(value: &Value, hasher: &mut impl Hasher) {
         Value::Date(days) => hasher.write_i32(*days),
         Value::Interval(interval) => hasher.write_i128(interval.length()),
         Value::Uuid(bytes) => hasher.write(&bytes[..]),
-        // Equal numbers may be written differently, so only what cannot differ counts.
-        Value::Json(json) => hasher.write(json.kind().as_bytes()),
+        Value::Json(json) => hash_json(json, hasher),
         Value::Array(array) => array.elements.iter().for_each(|element| hash_into(element, hasher)),
         Value::Record(fields) => fields.iter().for_each(|field| hash_into(field, hasher)),
         Value::Scalar(scalar) => hasher.write(&scalar.to_key()),
         Value::Range(ranges) | Value::Multirange(ranges) => {
             cuts(ranges).filter_map(Cut::value).for_each(|bound| hash_into(bound, hasher))
         }
+    }
+}
+
+fn hash_json(json: &Json, hasher: &mut impl Hasher) {
+    hasher.write(json.kind().as_bytes());
+    match json {
+        Json::Null => {}
+        Json::Bool(value) => hasher.write_u8(u8::from(*value)),
+        Json::Number(number) => number.hash_into(hasher),
+        Json::Text(text) => hasher.write(text.as_bytes()),
+        Json::Array(elements) => elements.iter().for_each(|element| hash_json(element, hasher)),
+        Json::Object(members) => members.iter().for_each(|(name, value)| {
+            hasher.write(name.as_bytes());
+            hash_json(value, hasher);
+        }),
     }
 }
 
@@ -226,6 +240,7 @@ mod tests {
             (Type::Float8, "NaN", "nan"),
             (Type::Interval, "1 day", "24 hours"),
             (Type::Jsonb, "1.0", "1.00"),
+            (Type::Jsonb, r#"{"a": [1.0, "b"], "c": null}"#, r#"{"c": null, "a": [1, "b"]}"#),
             (Type::Char, "ab", "ab  "),
         ] {
             let (left, right) = (from_text(left, ty).expect("is one"), from_text(right, ty).expect("is one"));

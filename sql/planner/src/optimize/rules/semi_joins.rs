@@ -76,7 +76,7 @@ fn to_join(predicate: &Expr, width: usize, context: Context<'_>) -> Option<(Join
         }
         _ => return None,
     };
-    if predicate.is_volatile() || tested.iter().any(|expr| !expr.is_movable() || expr.ty.is_record()) {
+    if predicate.is_volatile() || tested.iter().any(|expr| !expr.is_movable() || expr.ty == Type::Record) {
         return None;
     }
 

@@ -1,0 +1,23 @@
+-- Joins, IN and set operations on composite values, arrays and jsonb. Within these, NULL equals NULL.
+CREATE TYPE pair AS (a int, b numeric);
+CREATE TABLE l (id int PRIMARY KEY, p pair, j jsonb);
+CREATE TABLE r (id int PRIMARY KEY, p pair, j jsonb);
+INSERT INTO l VALUES (1, (1, 1.0), '{"a": [1.0]}'), (2, (1, NULL), '[]'), (3, (NULL, NULL), 'null'), (4, NULL, NULL), (5, (2, 2), '{"a": 2}');
+INSERT INTO r VALUES (1, (1, 1.00), '{"a": [1]}'), (2, (1, NULL), '[]'), (3, (NULL, NULL), '{}'), (4, NULL, NULL), (6, (3, 3), '{"b": 2}');
+SELECT l.id, r.id FROM l JOIN r ON l.p = r.p ORDER BY 1;
+SELECT l.id, r.id FROM l FULL JOIN r ON l.p = r.p ORDER BY 1, 2;
+SELECT l.id, r.id FROM l JOIN r ON l = r ORDER BY 1;
+SELECT a.id FROM l a JOIN l b ON a = b ORDER BY 1;
+SELECT l.id, r.id FROM l JOIN r ON ((l.p).a, (l.p).b) = ((r.p).a, (r.p).b) ORDER BY 1;
+SELECT l.id, r.id FROM l JOIN r ON ROW((l.p).a, (l.p).b) = r.p ORDER BY 1, 2;
+SELECT l.id, r.id FROM l JOIN r ON ARRAY[l.p] = ARRAY[r.p] ORDER BY 1;
+SELECT l.id, r.id FROM l JOIN r USING (j) ORDER BY 1;
+SELECT id FROM l WHERE p IN (SELECT p FROM r) ORDER BY 1;
+SELECT id FROM l WHERE NOT EXISTS (SELECT FROM r WHERE r.p = l.p) ORDER BY 1;
+SELECT id FROM l WHERE EXISTS (SELECT FROM r WHERE r = l) ORDER BY 1;
+SELECT id, p IN (SELECT p FROM r), p NOT IN (SELECT p FROM r WHERE id <> 4) FROM l ORDER BY 1;
+SELECT count(*) FROM (SELECT p FROM l INTERSECT SELECT p FROM r) s;
+SELECT count(*) FROM (SELECT j FROM l UNION SELECT j FROM r) s;
+CREATE INDEX ON r (p);
+SET enable_seqscan = off;
+SELECT l.id, r.id FROM l JOIN r ON l.p = r.p ORDER BY 1;
