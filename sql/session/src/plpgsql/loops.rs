@@ -13,14 +13,20 @@ use trandb_sql_types::value::{Array, Row, Value, weight};
 /// The remaining iterations of a loop.
 enum Iterations<'a> {
     While(Option<&'a Sql>),
-    Integers { slot: Slot, next: i64, last: i64, step: i64 },
+    Integers {
+        slot: Slot,
+        next: i64,
+        last: i64,
+        step: i64,
+    },
     Rows(&'a [Target], Type, IntoIter<Row>),
     Cursor(&'a Target, String),
-    Elements(&'a [Target], Type, IntoIter<Value>),
+    /// With the position of the next one.
+    Elements(&'a [Target], Type, Arc<Array>, usize),
 }
 
 /// The elements of an array, or its slices of so many dimensions, with their type.
-fn elements((value, ty): Typed, slice: usize) -> Result<(Type, Vec<Value>)> {
+fn elements((value, ty): Typed, slice: usize) -> Result<(Type, Arc<Array>)> {
     let (Value::Array(array), Some(element)) = (&value, ty.element()) else {
         return Err(match value {
             Value::Null => {
@@ -33,7 +39,7 @@ fn elements((value, ty): Typed, slice: usize) -> Result<(Type, Vec<Value>)> {
         });
     };
     if slice == 0 {
-        return Ok((element, array.elements.clone()));
+        return Ok((element, array.clone()));
     }
     let count = array.dimensions.len();
     let out_of_range = || {
@@ -44,19 +50,15 @@ fn elements((value, ty): Typed, slice: usize) -> Result<(Type, Vec<Value>)> {
     };
     let dimensions = &array.dimensions[count.checked_sub(slice).ok_or_else(out_of_range)?..];
     let slices = array.elements.chunks(dimensions.iter().map(|(length, _)| length).product::<usize>().max(1));
-    Ok((
-        ty,
-        slices
-            .map(|part| {
-                Value::Array(Arc::new(Array { dimensions: dimensions.to_vec(), elements: part.to_vec() }))
-            })
-            .collect(),
-    ))
+    let slices =
+        slices.map(|part| Value::from(Array { dimensions: dimensions.to_vec(), elements: part.to_vec() }));
+    Ok((ty, Arc::new(Array::of(slices.collect()))))
 }
 
 impl<'a> Interpreter<'a> {
     pub(super) async fn repeat(&mut self, repeated: &'a Loop) -> Result<Flow> {
         let mut iterations = self.start(&repeated.kind).await?;
+        self.call.begin_loop();
         let held = if let Iterations::Rows(_, _, rows) = &iterations { weight(rows.as_slice()) } else { 0 };
         self.call.charge(held)?;
         let flow = self.iterate(repeated, &mut iterations).await;
@@ -75,7 +77,14 @@ impl<'a> Interpreter<'a> {
         let (mut has_run, mut flow) = (false, Flow::Next);
         while matches!(flow, Flow::Next) && self.advance(iterations).await? {
             has_run = true;
-            match self.statements(body).await? {
+            let rest = self.assign_leading(body)?;
+            if rest.is_empty() {
+                if self.call.count_step()? {
+                    Box::pin(self.call.end_turn()).await?;
+                }
+                continue;
+            }
+            match self.statements(rest).await? {
                 Flow::Continue(target) if target == *depth => {}
                 Flow::Exit(target) if target == *depth => break,
                 other => flow = other,
@@ -129,7 +138,7 @@ impl<'a> Interpreter<'a> {
                         "FOREACH loop variable must be of an array type if and only if the loop has SLICE";
                     return Err(SqlError::new(state::DATATYPE_MISMATCH, message));
                 }
-                Iterations::Elements(targets, ty, values.into_iter())
+                Iterations::Elements(targets, ty, values, 0)
             }
         })
     }
@@ -155,8 +164,10 @@ impl<'a> Interpreter<'a> {
                     .await?
                     > 0);
             }
-            Iterations::Elements(targets, ty, values) => {
-                match (values.next().map(|value| with_field_types((value, *ty))), &targets[..]) {
+            Iterations::Elements(targets, ty, array, next) => {
+                let value = array.elements.get(*next).map(|value| with_field_types((value.clone(), *ty)));
+                *next += 1;
+                match (value, &targets[..]) {
                     (None, _) => return Ok(false),
                     (Some(value), [target]) => self.assign(target, value)?,
                     (Some((Value::Record(fields), ty)), _) => {

@@ -3,6 +3,7 @@
 mod commands;
 mod cursors;
 mod exceptions;
+mod in_place;
 mod loops;
 mod results;
 mod variables;
@@ -13,7 +14,7 @@ use super::routines::{Activation, Demand, Typed};
 use futures_util::future::BoxFuture;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::parse::plpgsql::{Program, Slot, Sql, Statement, StatementKind};
+use trandb_sql_types::parse::plpgsql::{Program, Slot, Sql, Statement, StatementKind, Target};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
@@ -36,6 +37,8 @@ struct Interpreter<'a> {
     found: Slot,
     /// For each variable, whether it takes the type of each row that is assigned to it.
     is_record: Vec<bool>,
+    /// For each variable, the bytes that it may gain in place before its size is checked again.
+    unmeasured_room: Vec<usize>,
     row_count: u64,
     /// The rows that a set-returning function has produced.
     set: Vec<Value>,
@@ -65,6 +68,7 @@ pub(super) async fn run<'a>(
         returns,
         found,
         is_record,
+        unmeasured_room: Vec::new(),
         row_count: 0,
         set: Vec::new(),
         caught: None,
@@ -77,20 +81,42 @@ pub(super) async fn run<'a>(
 }
 
 impl<'a> Interpreter<'a> {
-    fn statements(&mut self, statements: &'a [Statement]) -> BoxFuture<'_, Result<Flow>> {
+    fn statements(&mut self, mut statements: &'a [Statement]) -> BoxFuture<'_, Result<Flow>> {
         Box::pin(async move {
-            self.call.step().await?;
-            for statement in statements {
-                if let Some((_, line, name)) = self.call.session.routines.stack.last_mut() {
-                    (*line, *name) = (statement.line, statement.kind.name());
-                }
+            loop {
+                self.call.step().await?;
+                let Some((statement, rest)) = self.assign_leading(statements)?.split_first() else {
+                    return Ok(Flow::Next);
+                };
                 match self.statement(&statement.kind).await? {
-                    Flow::Next => self.call.step().await?,
+                    Flow::Next => statements = rest,
                     flow => return Ok(flow),
                 }
             }
-            Ok(Flow::Next)
         })
+    }
+
+    /// Runs the leading assignments that need not wait, and returns the other statements. The first of these becomes the running one.
+    fn assign_leading(&mut self, mut statements: &'a [Statement]) -> Result<&'a [Statement]> {
+        while let [statement, rest @ ..] = statements {
+            if let Some((_, line, name)) = self.call.session.routines.stack.last_mut() {
+                (*line, *name) = (statement.line, statement.kind.name());
+            }
+            let StatementKind::Assign(target, value) = &statement.kind else { break };
+            let Some(value) =
+                (if self.is_array(target) { None } else { self.call.evaluate_at_once(value)? })
+            else {
+                break;
+            };
+            self.assign(target, value)?;
+            self.call.count_step()?;
+            statements = rest;
+        }
+        Ok(statements)
+    }
+
+    fn is_array(&self, target: &Target) -> bool {
+        target.field.is_none() && matches!(self.call.types[target.slot].0, Type::Array(_))
     }
 
     async fn statement(&mut self, statement: &'a StatementKind) -> Result<Flow> {
@@ -115,6 +141,9 @@ impl<'a> Interpreter<'a> {
             S::Return(Some(value)) => return Ok(Flow::Return(Some(self.call.evaluate(value).await?))),
             S::ReturnNext(value) => self.return_next(value.as_ref()).await?,
             S::ReturnQuery(query) => Box::pin(self.return_query(query)).await?,
+            S::Assign(target, value) if self.is_array(target) => {
+                Box::pin(self.assign_array(target.slot, value)).await?
+            }
             S::Assign(target, value) => {
                 let value = self.call.evaluate(value).await?;
                 self.assign(target, value)?;
@@ -150,20 +179,29 @@ impl<'a> Interpreter<'a> {
         branches: &'a [(Sql, Vec<Statement>)],
         otherwise: Option<&'a [Statement]>,
     ) -> Result<Flow> {
+        let mut chosen = otherwise;
         for (condition, body) in branches {
             if self.holds(Some(condition)).await? {
-                return self.statements(body).await;
+                chosen = Some(&body[..]);
+                break;
             }
         }
         let missing =
             || SqlError::new(CASE_NOT_FOUND, "case not found").hint("CASE statement is missing ELSE part.");
-        self.statements(otherwise.ok_or_else(missing)?).await
+        match self.assign_leading(chosen.ok_or_else(missing)?)? {
+            [] => Ok(Flow::Next),
+            rest => self.statements(rest).await,
+        }
     }
 
     /// A missing condition holds.
     async fn holds(&mut self, condition: Option<&Sql>) -> Result<bool> {
         let Some(condition) = condition else { return Ok(true) };
-        Ok(self.evaluate_as(condition, Type::Bool).await?.is_true())
+        let value = match self.call.evaluate_at_once(condition)? {
+            Some(value) => value,
+            None => self.call.evaluate(condition).await?,
+        };
+        Ok(self.convert(value, (Type::Bool, Modifier::NONE))?.is_true())
     }
 
     fn set_found(&mut self, found: bool) {

@@ -22,7 +22,11 @@ const RECORD_DEPTH_MAX: usize = 32;
 fn is_deeper(value: &Value, depth: usize) -> bool {
     let parts = match value {
         Value::Record(fields) => &fields[..],
-        Value::Array(array) => &array.elements,
+        // The elements of an array have one type.
+        Value::Array(array) => match array.elements.iter().find(|element| !element.is_null()) {
+            Some(Value::Record(_)) => &array.elements[..],
+            _ => &[],
+        },
         _ => return false,
     };
     depth == 0 || parts.iter().any(|part| is_deeper(part, depth - 1))
@@ -150,7 +154,7 @@ impl Interpreter<'_> {
         }
     }
 
-    fn assign_variable(&mut self, slot: Slot, (value, ty): Typed) -> Result<()> {
+    pub(super) fn assign_variable(&mut self, slot: Slot, (value, ty): Typed) -> Result<()> {
         let Variable { name, is_not_null, .. } = &self.program.variables[slot];
         if *is_not_null && value.is_null() {
             let message = format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
@@ -188,7 +192,13 @@ impl Interpreter<'_> {
             if let Value::Record(fields) = &self.call.values[*slot] { fields.to_vec() } else { Vec::new() };
         fields.resize(attributes.len(), Value::Null);
         fields[position] = self.convert(value, (attributes[position].ty, attributes[position].modifier))?;
-        self.assign_variable(*slot, (Value::Record(fields.into()), ty))
+        let record = Value::Record(fields.into());
+        if self.is_record[*slot] && !attributes[position].ty.contains(&|ty| ty == Type::Record) {
+            // Its type and its depth stay as they are.
+            self.call.values[*slot] = record;
+            return Ok(());
+        }
+        self.assign_variable(*slot, (record, ty))
     }
 
     /// Assigns a row to one row variable, or its fields to a list of variables. Without a row they become NULL.
@@ -247,8 +257,10 @@ impl Interpreter<'_> {
         part: &Sql,
         value: &Sql,
     ) -> Result<()> {
-        let (value, (ty, modifier), environment) =
-            (self.call.evaluate(value).await?, self.call.types[slot], self.call.environment());
+        let value = self.call.evaluate(value).await?;
+        let Some(value) = self.assign_in_place(slot, part, value).await? else { return Ok(()) };
+
+        let ((ty, modifier), environment) = (self.call.types[slot], self.call.environment());
         let read = part
             .expr
             .as_ref()

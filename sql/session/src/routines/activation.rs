@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::Outer;
+use trandb_sql_expr::eval::eval_integers;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Declared, Variables};
@@ -52,8 +53,8 @@ pub(super) struct Generation {
 pub(super) type InlinedVariant = (Arc<CallSignature>, Option<Arc<InlinedFunction>>);
 
 /// An expression that needs no statement.
-struct Simple {
-    expr: Expr,
+pub(crate) struct Simple {
+    pub(crate) expr: Expr,
     /// None if it needs an executor.
     calls: Option<InlinedCalls>,
 }
@@ -61,8 +62,15 @@ struct Simple {
 pub(super) struct Cached {
     generation: Arc<Generation>,
     pub(super) variables: Arc<Variables>,
-    simple: OnceLock<Option<Simple>>,
+    simple: OnceLock<Option<Arc<Simple>>>,
     pub(super) prepared: OnceLock<Prepared>,
+}
+
+impl Cached {
+    fn fits(&self, generation: &Arc<Generation>, types: &[Declared]) -> bool {
+        Arc::ptr_eq(&self.generation, generation)
+            && self.variables.names.iter().all(|(name, ty)| types[name.slot] == *ty)
+    }
 }
 
 #[derive(Default)]
@@ -162,11 +170,13 @@ pub(crate) struct Activation<'a> {
     pub(crate) types: Vec<Declared>,
     /// It is replaced when the session changes.
     state: Option<(Arc<Environment>, Arc<Generation>)>,
+    /// The plan that each statement has used last, by its ID. None before the first loop.
+    recent: Option<Vec<Option<Arc<Cached>>>>,
 }
 
 impl<'a> Activation<'a> {
     pub(super) fn new(session: &'a mut Session, code: &'a Code) -> Self {
-        Self { session, code, values: Vec::new(), types: Vec::new(), state: None }
+        Self { session, code, values: Vec::new(), types: Vec::new(), state: None, recent: None }
     }
 
     /// Sets the parameters, and returns the type of the result.
@@ -216,13 +226,37 @@ impl<'a> Activation<'a> {
         }
     }
 
+    /// From now on, statements are likely to run again.
+    pub(crate) fn begin_loop(&mut self) {
+        self.recent.get_or_insert_default();
+    }
+
+    /// The plan that a statement has used last, if it is still valid.
+    #[inline]
+    fn recent(&self, sql: &Sql) -> Option<(&Arc<Cached>, &Environment)> {
+        let (cached, (environment, generation)) =
+            (self.recent.as_ref()?.get(sql.id)?.as_ref()?, self.state.as_ref()?);
+        (cached.fits(generation, &self.types) && self.session.is_unchanged_since(environment))
+            .then_some((cached, &**environment))
+    }
+
     pub(super) fn cached(&mut self, sql: &Sql) -> Arc<Cached> {
+        if let Some((cached, _)) = self.recent(sql) {
+            return cached.clone();
+        }
+        let cached = self.shared_plan(sql);
+        if let Some(recent) = &mut self.recent {
+            recent.resize(recent.len().max(sql.id + 1), None);
+            recent[sql.id] = Some(cached.clone());
+        }
+        cached
+    }
+
+    /// The plan of a statement that all calls of the function share.
+    fn shared_plan(&mut self, sql: &Sql) -> Arc<Cached> {
         self.state();
         let (_, generation) = self.state.as_ref().expect("it was just brought up to date");
-        let fits = |known: &Cached| {
-            Arc::ptr_eq(&known.generation, generation)
-                && known.variables.names.iter().all(|(name, ty)| self.types[name.slot] == *ty)
-        };
+        let fits = |known: &Cached| known.fits(generation, &self.types);
         let mut plans = self.code.plans.by_id.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = plans.get(&sql.id).into_iter().flatten().find(|known| fits(known)) {
             return known.clone();
@@ -244,10 +278,44 @@ impl<'a> Activation<'a> {
         bind(&Binder::new(&environment, Vec::new()).seeing(&variables))
     }
 
-    fn bind_simple(&mut self, sql: &Sql) -> Option<Simple> {
+    fn bind_simple(&mut self, sql: &Sql) -> Option<Arc<Simple>> {
         let environment = self.environment();
         let expr = self.code.bind_expression(sql, &self.types, &environment)?;
-        Some(Simple { calls: self.session.inline_calls(&expr, &environment), expr })
+        Some(Arc::new(Simple { calls: self.session.inline_calls(&expr, &environment), expr }))
+    }
+
+    /// The bound form of an expression that needs no statement. None for any other.
+    pub(crate) fn simple(&mut self, sql: &Sql) -> Option<Arc<Simple>> {
+        sql.expr.as_ref()?;
+        self.cached(sql).simple.get_or_init(|| self.bind_simple(sql)).clone()
+    }
+
+    /// Evaluates a simple expression, or a part of it, unless that needs an executor.
+    #[inline]
+    fn inlined(&self, simple: &Simple, part: &Expr, environment: &Environment) -> Result<Option<Value>> {
+        if let Some(value) = eval_integers(part, &self.values) {
+            return Ok(Some(value));
+        }
+        let calls = simple.calls.as_ref().filter(|calls| calls.is_empty() || self.session.may_inline());
+        calls.map(|calls| calls.eval(part, &self.values, environment)).transpose()
+    }
+
+    /// Evaluates an expression of a loop without waiting. None if it is not known to allow that.
+    #[inline]
+    pub(crate) fn evaluate_at_once(&self, sql: &Sql) -> Result<Option<Typed>> {
+        let Some((cached, environment)) = self.recent(sql) else { return Ok(None) };
+        let Some(Some(simple)) = cached.simple.get() else { return Ok(None) };
+        Ok(self.inlined(simple, &simple.expr, environment)?.map(|value| (value, simple.expr.ty)))
+    }
+
+    /// Evaluates an operand within a simple expression.
+    pub(crate) async fn evaluate_part(&mut self, simple: &Simple, part: &Expr) -> Result<Value> {
+        self.state();
+        let (environment, _) = self.state.as_ref().expect("it was just brought up to date");
+        if let Some(value) = self.inlined(simple, part, environment)? {
+            return Ok(value);
+        }
+        Box::pin(self.compute(part)).await
     }
 
     /// Evaluates an expression that needs no statement. None for any other.
@@ -256,13 +324,14 @@ impl<'a> Activation<'a> {
             return Ok(None);
         }
         let cached = self.cached(sql);
-        let Some(Simple { expr, calls }) = cached.simple.get_or_init(|| self.bind_simple(sql)) else {
+        let Some(simple) = cached.simple.get_or_init(|| self.bind_simple(sql)) else {
             return Ok(None);
         };
-        if let Some(calls) = calls.as_ref().filter(|calls| calls.is_empty() || self.session.may_inline()) {
-            // `cached` has brought the state up to date.
-            let (environment, _) = self.state.as_ref().expect("the expression was just looked up");
-            return Ok(Some((calls.eval(expr, &self.values, environment)?, expr.ty)));
+        // `cached` has brought the state up to date.
+        let (expr, (environment, _)) =
+            (&simple.expr, self.state.as_ref().expect("the expression was just looked up"));
+        if let Some(value) = self.inlined(simple, expr, environment)? {
+            return Ok(Some((value, expr.ty)));
         }
         let value = Box::pin(self.compute(expr)).await?;
         let returned = self
@@ -292,6 +361,9 @@ impl<'a> Activation<'a> {
     }
 
     pub(crate) async fn evaluate(&mut self, sql: &Sql) -> Result<Typed> {
+        if let Some(typed) = self.evaluate_at_once(sql)? {
+            return Ok(typed);
+        }
         if let Some(typed) = self.evaluate_simple(sql).await? {
             return Ok(typed);
         }
@@ -324,12 +396,18 @@ impl<'a> Activation<'a> {
 
     /// Counts a statement. Now and then it yields, keeps the transaction alive, and notices a cancellation.
     pub(crate) async fn step(&mut self) -> Result<()> {
-        spend(STEP_UNITS)?;
-        self.session.routines.steps += 1;
-        if self.session.routines.steps < STEPS_AT_ONCE { Ok(()) } else { Box::pin(self.end_turn()).await }
+        if self.count_step()? { Box::pin(self.end_turn()).await } else { Ok(()) }
     }
 
-    async fn end_turn(&mut self) -> Result<()> {
+    /// Only counts a statement. Returns whether [`Self::end_turn`] is due.
+    #[inline]
+    pub(crate) fn count_step(&mut self) -> Result<bool> {
+        spend(STEP_UNITS)?;
+        self.session.routines.steps += 1;
+        Ok(self.session.routines.steps >= STEPS_AT_ONCE)
+    }
+
+    pub(crate) async fn end_turn(&mut self) -> Result<()> {
         self.session.routines.steps = 0;
         trandb_sql_types::budget::yield_now().await;
         let now = self.session.shared.database.now();

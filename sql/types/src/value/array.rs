@@ -24,18 +24,24 @@ impl Array {
 
     /// The element at these numbers; NULL where there is none.
     pub fn at(&self, numbers: &[i64]) -> Value {
+        self.position(numbers)
+            .and_then(|position| self.elements.get(position))
+            .cloned()
+            .unwrap_or(Value::Null)
+    }
+
+    /// The position of that element among all.
+    #[inline]
+    pub fn position(&self, numbers: &[i64]) -> Option<usize> {
         if numbers.len() != self.dimensions.len() {
-            return Value::Null;
+            return None;
         }
         let mut place = 0;
         for (&(length, first), &number) in self.dimensions.iter().zip(numbers) {
-            let Some(offset) = usize::try_from(number - i64::from(first)).ok().filter(|at| *at < length)
-            else {
-                return Value::Null;
-            };
+            let offset = usize::try_from(number - i64::from(first)).ok().filter(|at| *at < length)?;
             place = place * length + offset;
         }
-        self.elements.get(place).cloned().unwrap_or(Value::Null)
+        Some(place)
     }
 
     /// The part between a lower and an upper bound in each of the first dimensions. It is numbered from one.
@@ -62,6 +68,11 @@ impl Array {
 
     /// Checks the dimensions of a new array, and returns the number of its elements.
     pub fn check_dimensions(dimensions: &[(usize, i32)]) -> Result<usize> {
+        Self::check_growth(dimensions, 0)
+    }
+
+    /// The same for an array that has so many elements already.
+    pub(super) fn check_growth(dimensions: &[(usize, i32)], present: usize) -> Result<usize> {
         let exceeded = |message| Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         if dimensions.len() > Self::DIMENSIONS_MAX {
             return exceeded(format!(
@@ -77,7 +88,8 @@ impl Array {
         }
 
         let count = dimensions.iter().map(|(length, _)| *length).reduce(usize::saturating_mul).unwrap_or(0);
-        size::announce(count.saturating_mul(size_of::<Value>())).map(|()| count)
+        size::check(count.saturating_mul(size_of::<Value>()))?;
+        size::announce(count.saturating_sub(present) * size_of::<Value>()).map(|()| count)
     }
 
     /// Joins arrays of equal dimensions into one with a dimension more. NULL counts as an empty array.

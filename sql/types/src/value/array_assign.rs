@@ -21,8 +21,24 @@ impl Array {
         if subscripts.len() < self.dimensions.len() {
             return Err(subscript_error("wrong number of array subscripts"));
         }
+        if let (&[subscript], &[own]) = (subscripts, &self.dimensions[..])
+            && subscript == bounds_of(own)[1] + 1
+        {
+            return self.add_elements(std::slice::from_ref(value), true);
+        }
         let bounds: Vec<_> = subscripts.iter().map(|at| [Some(*at); 2]).collect();
         self.set_slice(&bounds, std::slice::from_ref(value))
+    }
+
+    /// Adds elements at the start or at the end of an array with one dimension. It keeps its lower bound.
+    pub fn add_elements(&mut self, added: &[Value], is_at_end: bool) -> Result<()> {
+        let &[(length, first)] = &self.dimensions[..] else {
+            return Err(subscript_error("wrong number of array subscripts"));
+        };
+        self.dimensions[0].0 = Self::check_growth(&[(length + added.len(), first)], length)?;
+        let at = if is_at_end { length } else { 0 };
+        self.elements.splice(at..at, added.iter().cloned());
+        Ok(())
     }
 
     /// Replaces a slice. Omitted bounds are those of the array.
@@ -75,7 +91,7 @@ impl Array {
             }
             _ => return Ok(()),
         };
-        self.elements.resize(Self::check_dimensions(&dimensions)?, Value::Null);
+        self.elements.resize(Self::check_growth(&dimensions, self.elements.len())?, Value::Null);
         self.elements.rotate_right(shift);
         self.dimensions = dimensions;
         Ok(())

@@ -88,6 +88,11 @@ fn has_any_key(args: &[Value], _: &Environment) -> Result<Value> {
 
 fn has_all_keys(args: &[Value], _: &Environment) -> Result<Value> {
     let json = json(args, 0)?;
+    if let Json::Object(_) = &*json {
+        return Ok(Value::Bool(
+            path(args).iter().filter_map(Value::as_text).all(|key| json.member(key).is_some()),
+        ));
+    }
     let keys: BTreeSet<&str> = json.top_level_keys().into_iter().collect();
     Ok(Value::Bool(path(args).iter().filter_map(Value::as_text).all(|key| keys.contains(key))))
 }
