@@ -77,8 +77,11 @@ pub trait TableRows: Any + Send + Sync {
     /// The primary key as a JSON object. It needs the row unless the stored keys are exact.
     fn key_json(&self, key: &Bytes, row: Option<Bytes>) -> Result<Bytes, Error>;
 
-    /// The row as a JSON object.
-    fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes, Error>;
+    /// The keys of the row's large values in the same keyspace, grouped into requests.
+    fn value_requests(&self, row: &[u8]) -> Result<Vec<Vec<Bytes>>, Error>;
+
+    /// The row as a JSON object. `large` has those values, as of the row's version.
+    fn row_json(&self, key: Bytes, value: Bytes, large: &BTreeMap<Bytes, Bytes>) -> Result<Bytes, Error>;
 
     /// The changes since an earlier definition with the same keyspace, if a reader of the rows can notice any.
     fn changes_since(&self, earlier: &dyn TableRows) -> Result<Option<SchemaChange>, Error>;

@@ -122,6 +122,8 @@ pub enum Planted {
     FollowerSkipsReadIndex,
     /// An update leaves the entries of an inverted index as they are.
     InvertedIndexIgnoresUpdates,
+    /// An update deletes the large values that the row still points to.
+    UpdatesFreeKeptValues,
     /// `AFTER` triggers do not fire for deleted rows.
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
@@ -213,6 +215,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("retired-serves-reads", Planted::RetiredServesReads),
     ("follower-skips-read-index", Planted::FollowerSkipsReadIndex),
     ("inverted-index-ignores-updates", Planted::InvertedIndexIgnoresUpdates),
+    ("updates-free-kept-values", Planted::UpdatesFreeKeptValues),
     ("triggers-ignore-deletes", Planted::TriggersIgnoreDeletes),
     ("table-locks-ignored", Planted::TableLocksIgnored),
     ("spatial-index-ignores-updates", Planted::SpatialIndexIgnoresUpdates),

@@ -263,6 +263,9 @@ pub fn is_hidden(name: &str) -> bool {
 /// What the names of keyspaces begin with that belong to SQL.
 pub const SQL_PREFIX: &str = "sql-";
 
+/// The prefix of the keys of a table's large values, from cluster version 10. They follow its rows, and change only with them.
+pub const SQL_LARGE_VALUES: &[u8] = &[u8::MAX];
+
 /// The keyspace that says which tables there are.
 pub const SQL_CATALOG: &str = "sql-catalog";
 

@@ -100,6 +100,7 @@ const PATHS: &[Path] = &[
     ("reshapes under SQL", Source::Line("a split or merge begins under SQL")),
     ("SQL schema changes", Source::Line("an SQL schema change has committed")),
     ("SQL document audits", Source::Line("an audit of SQL documents is complete")),
+    ("large SQL values", Source::Line("a large value is written or deleted")),
     ("data model audits", Source::Line("an audit of the data models is complete")),
     ("SQL policies", Source::Line("all SQL policies have run")),
     ("automatic indexes", Source::Line("a search has used an automatic index")),

@@ -208,3 +208,29 @@ fn a_row_whose_json_exceeds_a_frame_arrives_whole() {
     assert!(events[0].changes[0].value.as_deref() == Some(row.as_bytes()));
     assert_eq!(&events[1].changes[0].key[..], br#"{"id":1.0}"#);
 }
+
+#[test]
+#[ignore = "ci"]
+fn changes_carry_the_large_values_that_they_have_kept() {
+    let cluster = Cluster::start(1, &[]);
+    let (client, mut sql) = (cluster.client(), connect(&cluster.nodes[0].ports.postgres));
+    run(&mut sql, "CREATE TABLE t (k numeric PRIMARY KEY, n int, doc text)");
+    let start = now(&client);
+    for text in [
+        "INSERT INTO t VALUES (1, 0, repeat('a', 9000))",
+        "UPDATE t SET n = 1",
+        "UPDATE t SET doc = repeat('b', 9000)",
+        "DELETE FROM t",
+    ] {
+        run(&mut sql, text);
+    }
+
+    let (events, error) = read(client.watch_table(None, "t", Some(start)), now(&client));
+    assert_eq!(error, None);
+    let changes = events.into_iter().flat_map(|event| event.changes);
+    let rows: Vec<Option<Value>> = changes
+        .map(|change| change.value.map(|row| serde_json::from_slice(&row).expect("is JSON")))
+        .collect();
+    let row = |n: i32, letter: &str| Some(json!({"k": 1, "n": n, "doc": letter.repeat(9000)}));
+    assert_eq!(rows, [row(0, "a"), row(1, "a"), row(1, "b"), None]);
+}

@@ -6,11 +6,13 @@
 use super::feed::{FEED_PAGE_BYTES, start_over};
 use super::{Database, RequestContext};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use trandb_backend::TableRows;
 use trandb_cluster::feed::{FeedChange, FeedPosition};
 use trandb_cluster::history::KeyVersion;
+use trandb_cluster::keyspace::SQL_LARGE_VALUES;
 use trandb_cluster::wire::{KeyOp, KeyResult};
-use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp};
 
 /// Previous versions that are read at once.
 const LOOKUPS_MAX: usize = 64;
@@ -23,6 +25,7 @@ fn changes_of(
     rows: &dyn TableRows,
     version: &KeyVersion,
     previous: Option<Bytes>,
+    large: &BTreeMap<Bytes, Bytes>,
 ) -> Result<Vec<FeedChange>, Error> {
     let stored_key = version.key.user_key();
     let delete = |key| FeedChange::new(version, key, None);
@@ -36,7 +39,7 @@ fn changes_of(
     // An update from '1 day' to '24 hours' keeps the stored key, but a reader sees another one.
     let key = rows.key_json(&stored_key, Some(row.clone()))?;
     let replaced = old_key.filter(|old_key| *old_key != key).map(delete);
-    let put = FeedChange::new(version, key, Some(rows.row_json(stored_key, row.clone())?));
+    let put = FeedChange::new(version, key, Some(rows.row_json(stored_key, row.clone(), large)?));
     Ok(replaced.into_iter().chain([put]).collect())
 }
 
@@ -53,6 +56,8 @@ impl Database {
         end: FeedPosition,
         context: &RequestContext,
     ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
+        let is_row = |version: &&KeyVersion| !version.key.user_key().starts_with(SQL_LARGE_VALUES);
+        let versions: Vec<KeyVersion> = versions.iter().filter(is_row).cloned().collect();
         let (mut changes, mut bytes, mut lookups) = (Vec::new(), 0, 1);
         let mut previous = Vec::new().into_iter();
         for (nth, version) in versions.iter().enumerate() {
@@ -64,7 +69,9 @@ impl Database {
                 previous = found.into_iter();
             }
 
-            let converted = changes_of(rows, version, previous.next().flatten()).map_err(start_over)?;
+            let large = self.large_values(rows, version, context).await?;
+            let converted =
+                changes_of(rows, version, previous.next().flatten(), &large).map_err(start_over)?;
             bytes += version.weight() + converted.iter().map(size).sum::<usize>();
             if let Some(last) = versions[..nth].last().filter(|_| bytes > FEED_PAGE_BYTES) {
                 let key = (last.timestamp == version.timestamp).then(|| last.key.clone());
@@ -73,6 +80,31 @@ impl Database {
             changes.extend(converted);
         }
         Ok((changes, end))
+    }
+
+    /// The large values of a row, as of its version.
+    async fn large_values(
+        &self,
+        rows: &dyn TableRows,
+        version: &KeyVersion,
+        context: &RequestContext,
+    ) -> Result<BTreeMap<Bytes, Bytes>, Error> {
+        let mut large = BTreeMap::new();
+        let Some(row) = &version.value else { return Ok(large) };
+        let (keyspace, at) = (version.key.keyspace(), Some(version.timestamp));
+        for keys in rows.value_requests(row).map_err(start_over)? {
+            let gets: Vec<KeyOp> = keys
+                .iter()
+                .map(|key| KeyOp::Get { key: EncodedKey::from_parts(keyspace, key), at })
+                .collect();
+            let replies = Box::pin(self.execute_settled(gets, context)).await;
+            for (key, reply) in keys.into_iter().zip(replies) {
+                if let KeyResult::Value(Some(found)) = reply.result? {
+                    large.insert(key, found.value);
+                }
+            }
+        }
+        Ok(large)
     }
 
     /// The rows that the first of these versions have replaced, at least one. A feed's history includes them, because it begins at its cursor.

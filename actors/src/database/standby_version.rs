@@ -1,6 +1,7 @@
 //! Withholds from a standby what its cluster version cannot hold, so that it waits for its own upgrade instead of misreading data.
 //!
 //! Version 7 reads the rows of version 8. It cannot hold login restrictions, nor some stored SQL definitions.
+//! Version 9 cannot read the large values that version 10 stores out of line.
 
 use super::{Database, RequestContext};
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use trandb_backend::CATALOG_OBJECTS;
 use trandb_cluster::access::{Access, AccessCommand};
 use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::KeyVersion;
-use trandb_cluster::keyspace::SQL_CATALOG;
+use trandb_cluster::keyspace::{SQL_CATALOG, SQL_LARGE_VALUES, SQL_PREFIX};
 use trandb_cluster::metadata::MetadataChange;
 use trandb_cluster::replication::ReplicationResponse;
 use trandb_cluster::version::ClusterVersion;
@@ -18,8 +19,13 @@ use trandb_cluster::{Error, Timestamp};
 const LOGIN: &str = "a login restriction";
 
 fn needs_version_8(feature: &str) -> Error {
+    needs_version(ClusterVersion::V8, feature)
+}
+
+fn needs_version(version: ClusterVersion, feature: &str) -> Error {
+    let version = version.number();
     Error::invalid(format!(
-        "{feature} needs cluster version 8, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
+        "{feature} needs cluster version {version}, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
     ))
 }
 
@@ -48,8 +54,9 @@ fn limit_change(change: &mut MetadataChange) -> Result<(), Error> {
 }
 
 impl Database {
-    fn is_ahead_of(&self, standby_version: u32) -> bool {
-        self.context.cluster_version() >= ClusterVersion::V8 && standby_version < ClusterVersion::V8.number()
+    /// Whether this cluster has a version that the standby lacks.
+    fn is_ahead_of(&self, standby_version: u32, version: ClusterVersion) -> bool {
+        self.context.cluster_version() >= version && standby_version < version.number()
     }
 
     /// Ends a page of changes before the first transaction that the standby cannot hold. Fails if nothing is left.
@@ -59,13 +66,16 @@ impl Database {
         standby_version: u32,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        if !self.is_ahead_of(standby_version) {
-            return Ok(());
-        }
         match response {
-            ReplicationResponse::Metadata(change) => limit_change(change),
+            ReplicationResponse::Metadata(change)
+                if self.is_ahead_of(standby_version, ClusterVersion::V8) =>
+            {
+                limit_change(change)
+            }
             ReplicationResponse::Changes { versions, position, origin, .. } => {
-                let Some((at, refusal)) = self.first_of_version_8(versions, None, context).await? else {
+                let Some((at, refusal)) =
+                    self.first_too_new((versions, None), standby_version, context).await?
+                else {
                     return Ok(());
                 };
                 versions.retain(|version| version.timestamp < at);
@@ -85,13 +95,42 @@ impl Database {
         standby_version: u32,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        if !self.is_ahead_of(standby_version) {
-            return Ok(());
+        if self.is_ahead_of(standby_version, ClusterVersion::V8) {
+            check_logins(&self.context.system().access)?;
         }
-        check_logins(&self.context.system().access)?;
-        self.first_of_version_8(versions, Some(at), context)
+        self.first_too_new((versions, Some(at)), standby_version, context)
             .await?
             .map_or(Ok(()), |(_, refusal)| Err(refusal))
+    }
+
+    /// Finds the first commit that the standby cannot hold.
+    async fn first_too_new(
+        &self,
+        (versions, snapshot): (&[KeyVersion], Option<Timestamp>),
+        standby_version: u32,
+        context: &RequestContext,
+    ) -> Result<Option<(Timestamp, Error)>, Error> {
+        let mut found = Vec::new();
+        if self.is_ahead_of(standby_version, ClusterVersion::V8) {
+            found.extend(self.first_of_version_8(versions, snapshot, context).await?);
+        }
+        if self.is_ahead_of(standby_version, ClusterVersion::V10) {
+            let refusal = |at| (at, needs_version(ClusterVersion::V10, "a large SQL value"));
+            found.extend(self.first_large_value(versions).map(refusal));
+        }
+        Ok(found.into_iter().min_by_key(|(at, _)| *at))
+    }
+
+    fn first_large_value(&self, versions: &[KeyVersion]) -> Option<Timestamp> {
+        let system = self.context.system();
+        let is_large = |version: &&KeyVersion| {
+            version.key.user_key().starts_with(SQL_LARGE_VALUES)
+                && system
+                    .keyspaces
+                    .iter()
+                    .any(|(name, id)| *id == version.key.keyspace() && name.starts_with(SQL_PREFIX))
+        };
+        versions.iter().filter(is_large).map(|version| version.timestamp).min()
     }
 
     /// Finds the first commit with a definition of version 8. Each is read in the catalog of its commit, or of a `snapshot`.

@@ -9,6 +9,7 @@
 //! | `catalog` | the definitions of objects |
 //! | `row_version` | the versions of rows |
 //! | `stored` | the stored rows of a table |
+//! | `large` | values that are stored out of line |
 //! | `index` | index kinds |
 //! | `columnar` | compressed batches of a hypertable |
 //! | `advisor` | index selection |
@@ -24,6 +25,7 @@ pub mod columnar;
 pub mod deferred;
 pub mod encoding;
 pub mod index;
+pub mod large;
 pub mod privileges;
 pub mod row_version;
 pub mod statistics;

@@ -2,7 +2,8 @@
 
 use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::encoding::{
-    Cell, KeyBuilder, Locator, Part, decode_columns, decode_row, each_key_column, encode_row, is_exact,
+    Cell, KeyBuilder, Locator, Part, Pointer, decode_columns, decode_row, each_key_column, encode_row,
+    is_exact, is_part_of_pointers, pointers,
 };
 use crate::row_version::{RowVersion, VERSION_CELL, scan_column};
 use bytes::Bytes;
@@ -26,6 +27,8 @@ pub struct StoredRow {
     pub others: Vec<(u64, Bytes)>,
     /// Only [`read_row`] sets it.
     pub version: RowVersion,
+    /// Its values that are stored out of line, whether they are loaded or not. Only [`read_row`] sets it.
+    pub large: Vec<Pointer>,
 }
 
 impl StoredRow {
@@ -36,10 +39,10 @@ impl StoredRow {
 
     #[inline]
     pub fn with_key(key: Bytes, values: Row) -> Self {
-        Self { key, values, others: Vec::new(), version: RowVersion::NONE }
+        Self { key, values, others: Vec::new(), version: RowVersion::NONE, large: Vec::new() }
     }
 
-    /// Its stored value, with the version that it has.
+    /// Its encoding with all values inline, and with the version that it has.
     ///
     /// # Errors
     /// As of [`row_value`].
@@ -105,10 +108,24 @@ pub fn versioned_value(
     others: &[(u64, Bytes)],
     version: RowVersion,
 ) -> Result<Bytes> {
+    encode_columns(table, values, others, version, &[])
+}
+
+/// The same without some columns.
+#[inline]
+pub(crate) fn encode_columns(
+    table: &Table,
+    values: &[Value],
+    others: &[(u64, Bytes)],
+    version: RowVersion,
+    omitted: &[u32],
+) -> Result<Bytes> {
     let version = if version == RowVersion::NONE { Value::Null } else { version.into() };
     let version = Cell { id: VERSION_CELL, ty: Type::Int8, value: &version, writes_null: false };
     let cell = |(column, value)| {
-        let is_stored = |column: &&Column| !column.is_dropped && !table.is_in_key(column);
+        let is_stored = |column: &&Column| {
+            !column.is_dropped && !table.is_in_key(column) && !omitted.contains(&column.id)
+        };
         Some(column).filter(is_stored).map(|column| Cell {
             id: column.id,
             ty: column.ty(),
@@ -130,6 +147,9 @@ pub struct RowReader {
     columns: Vec<Option<(usize, Type)>>,
     /// The parts of the key, and the places of those that are read.
     key: Option<(Vec<Part>, Vec<Option<usize>>)>,
+    /// The numbers of the columns whose large values a fragment does not load. Empty below cluster version 10.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused: Vec<u32>,
 }
 
 impl RowReader {
@@ -159,7 +179,7 @@ impl RowReader {
         let in_key: Vec<Option<usize>> =
             table.rows.columns.iter().map(|part| read_from_key(part.column)).collect();
         let key = in_key.iter().any(Option::is_some).then(|| (table.parts(&table.rows), in_key));
-        Ok(Self { places: places.to_vec(), empty, columns, key })
+        Ok(Self { places: places.to_vec(), empty, columns, key, unused: Vec::new() })
     }
 
     /// A reader of an index's entries. None unless their keys hold the exact values of these columns.
@@ -175,7 +195,24 @@ impl RowReader {
             empty: vec![Value::Null; places.len()],
             columns: Vec::new(),
             key: (!places.is_empty()).then_some((parts, in_key)),
+            unused: Vec::new(),
         })
+    }
+
+    /// Whether it decodes the column of this number.
+    #[inline]
+    pub fn reads(&self, column: u32) -> bool {
+        self.columns.get(column as usize).is_some_and(Option::is_some)
+    }
+
+    /// Whether it needs the large values of this column.
+    pub fn loads(&self, column: u32) -> bool {
+        self.reads(column) && !self.unused.contains(&column)
+    }
+
+    /// Whether it decodes a column that can have large values.
+    pub fn may_meet_pointers(&self) -> bool {
+        self.columns.iter().flatten().any(|(_, ty)| ty.size() < 0)
     }
 
     /// Reads a row.
@@ -243,7 +280,7 @@ pub enum Source {
     Key(usize, Type),
 }
 
-/// Reads a row with everything in it.
+/// Reads a row with everything in it. One with large values must be [resolved](crate::encoding::resolve) first.
 ///
 /// # Errors
 /// `XX001`.
@@ -265,7 +302,9 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         let dropped = || table.columns.iter().position(|column| column.id == id);
         table.place(id).or_else(dropped).map(|place| (place, table.columns[place].ty()))
     };
-    let others = decode_row(value, &mut values, place)?;
+    let large = pointers(&value)?;
+    let mut others = decode_row(value, &mut values, place)?;
+    others.retain(|cell| !is_part_of_pointers(cell));
     let version = values.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
     for (column, value) in table.columns.iter().zip(&mut values) {
         if column.is_dropped {
@@ -282,5 +321,5 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         })?;
     }
     debug_assert!(table.columns.iter().all(|column| column.ty() != Type::Unknown));
-    Ok(StoredRow { key, values, others, version })
+    Ok(StoredRow { key, values, others, version, large })
 }

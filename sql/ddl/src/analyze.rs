@@ -28,10 +28,11 @@ pub fn sample_table<'f>(
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
             let (keyspace, how) = (table.rows.keyspace.clone(), Reading::Snapshot);
-            let page = trandb_sql_exec::kv::rows::scan_rows(
+            let page = trandb_sql_exec::kv::rows::scan_columns(
                 store,
                 table,
                 Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how },
+                &|_| false,
             )
             .await?;
             for (key, value) in page.entries {

@@ -8,8 +8,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId, Sequence, Table};
+use trandb_sql_catalog::large::split;
 use trandb_sql_catalog::store::{Amendment, Reading, Taken};
 use trandb_sql_catalog::stored::row_key;
+use trandb_sql_exec::kv::large::salt;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
@@ -70,14 +72,17 @@ impl Schema<'_> {
                     self.sequences.row_ids.assign(table, &mut row.values, self.environment);
                 }
                 refuse_null(table, &row.values)?;
-                let value = row.value(table)?;
+                let key = row_key(table, &row.values);
+                let encoded = split(table, &key, row.value(table)?, &|| salt(self.database))?;
                 let name = table.rows.name.clone();
                 let taken: Taken = Box::new(move || {
                     let message = format!("could not create unique index \"{name}\"");
                     SqlError::new(state::UNIQUE_VIOLATION, message).detail("A key is duplicated.")
                 });
-                let key = row_key(table, &row.values);
-                self.store.put(&table.rows.keyspace, key, Some(value), Some(taken)).await?;
+                self.store.put(&table.rows.keyspace, key, Some(encoded.row), Some(taken)).await?;
+                for (key, value) in encoded.writes {
+                    self.store.put(&table.rows.keyspace, key, value, None).await?;
+                }
             }
         }
         self.store.flush().await?;

@@ -1,4 +1,4 @@
-//! Storage parameters and other physical properties. Except for `placement`, they are hints that are validated, stored and shown.
+//! Storage parameters and other physical properties. Except for `placement`, `toast_tuple_target` and a column's storage, they are hints that are validated, stored and shown.
 
 use super::Schema;
 use super::errors::{fail, invalid_table, wrong_object};

@@ -11,10 +11,12 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, Table};
 use trandb_sql_catalog::columnar::{Batch, BatchKey, series_of};
 use trandb_sql_catalog::index::entries;
+use trandb_sql_catalog::large::{Encoded, split};
 use trandb_sql_catalog::store::{Begin, Put, Range, Reading};
 use trandb_sql_catalog::stored::{StoredRow, read_row, row_key};
 use trandb_sql_ddl::{ROWS_AT_ONCE, SchemaHost, write_entries};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::rows::scan_stored;
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
@@ -167,7 +169,13 @@ impl Rewriter<'_> {
                 put(index, entry.key, entry.value, is_new);
             }
         }
-        put(&table.rows, key, row.value(&table)?, true);
+        // With a constant salt, a page that is repeated writes the same keys.
+        let salt = self.session.shared.database.has_version_10().then_some(0);
+        let Encoded { row, writes: values } = split(&table, &key, row.value(&table)?, &|| salt)?;
+        put(&table.rows, key, row, true);
+        for (key, value) in values {
+            put(&table.rows, key, value.unwrap_or_default(), false);
+        }
         Ok(())
     }
 
@@ -198,7 +206,10 @@ impl Rewriter<'_> {
         range: Range,
         store: &mut dyn KvTransaction,
     ) -> Result<Option<Bytes>> {
-        let page = store.scan(range).await?;
+        let page = match source.batches {
+            Some(_) => store.scan(range).await?,
+            None => scan_stored(store, range, &|column| !source.table.has_dropped(column)).await?,
+        };
         let (mut writes, mut batches) = (Writes::new(), Vec::new());
         for (key, value) in page.entries {
             let Some(keyspace) = source.batches else {

@@ -6,12 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
+use trandb_sql::encoding::{LARGE_VALUES, Loaded};
 use trandb_sql::kv::{
     AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
     KvTransaction, Resources, Runtime, Scratch, Transactions, VersionGates,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
-use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
+use trandb_sql::pushdown::{
+    Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+};
 use trandb_sql::store::{
     Amendment, Begin, Lease, Lock, Notification, Page, Placement, Put, Range, Reading, Values,
 };
@@ -57,6 +60,8 @@ pub(crate) struct Memory {
     drawn: Arc<AtomicU64>,
     /// Fragments that it was given.
     pub(crate) fragments: Arc<AtomicU64>,
+    /// The reads and the writes of large values so far.
+    pub(crate) large_accesses: Arc<[AtomicU64; 2]>,
     /// The cluster has version 1.
     is_old: bool,
     /// The cluster has version 5.
@@ -73,6 +78,7 @@ impl Default for Memory {
             time: Arc::default(),
             drawn: Arc::default(),
             fragments: Arc::default(),
+            large_accesses: Arc::default(),
             is_old: false,
             lacks_extended_catalog: false,
             lacks_data_models: false,
@@ -113,6 +119,11 @@ impl Memory {
         Self { lacks_version_8: true, ..self.clone() }
     }
 
+    /// The number of values that are stored out of line.
+    pub(crate) fn large_values(&self) -> usize {
+        self.state().values.keys().filter(|(_, key)| key.starts_with(LARGE_VALUES)).count()
+    }
+
     /// The number of stored records that contain this text.
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn records_with(&self, text: &str) -> usize {
@@ -149,14 +160,31 @@ impl Txn {
         Page { entries, next }
     }
 
+    /// A page with the large values that a fragment needs.
+    fn with_values(
+        &self,
+        run: &mut Run,
+        page: Page,
+        keyspace: &Arc<str>,
+        has_parents: bool,
+    ) -> Result<PackedPage> {
+        let page = PackedPage::from(page);
+        let Some(incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
+        let keys = incomplete.pointers.iter().map(|pointer| pointer.key.clone());
+        let loaded: Loaded =
+            keys.filter_map(|key| Some((key.clone(), self.read(&(keyspace.clone(), key))?))).collect();
+        incomplete.complete(&loaded)
+    }
+
     fn read(&self, key: &Key) -> Option<Bytes> {
+        self.memory.large_accesses[0].fetch_add(key.1.starts_with(LARGE_VALUES).into(), Ordering::Relaxed);
         self.written.get(key).cloned().unwrap_or_else(|| self.snapshot.get(key).cloned())
     }
 
     /// The first or the last entries of a range.
     fn entries(&self, range: &Range, limit: usize, is_reverse: bool) -> Vec<(Bytes, Bytes)> {
         let start = (range.keyspace.clone(), range.start.clone());
-        let end = match &range.end {
+        let end = match &range.stored_end() {
             Some(end) => (range.keyspace.clone(), end.clone()).max(start.clone()),
             None => (format!("{}\0", range.keyspace).into(), Bytes::new()),
         };
@@ -232,7 +260,8 @@ impl KvTransaction for Txn {
     }
 
     fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        let keys = self.written.keys().filter(|key| key.0 == range.keyspace);
+        let keys =
+            self.written.keys().filter(|key| key.0 == range.keyspace && !key.1.starts_with(LARGE_VALUES));
         ready(Ok(Page { entries: keys.map(|key| (key.1.clone(), Bytes::new())).collect(), next: None }))
     }
 
@@ -269,10 +298,16 @@ impl KvTransaction for Txn {
             let end = first_key(node + 1).or_else(|| range.end.clone());
             let mut unread = if node == 0 { Some(range.start.clone()) } else { first_key(node) };
             while let Some(start) = unread {
-                let page = Page { entries: own.to_vec(), next: None }.into();
+                let page = Page { entries: own.to_vec(), next: None };
+                let page = self.with_values(&mut run, page, &range.keyspace, false)?;
                 let scanned = Range { start, end: end.clone(), limit: PARENTS_PER_PAGE, ..range.clone() };
-                let parents = run.parents_of(&page, &scanned).map(|range| self.page(&range, range.limit));
-                let (found, next) = run.take(&page, &parents.unwrap_or_default().into())?;
+                let parents = match run.parents_of(&page, &scanned) {
+                    Some(range) => {
+                        self.with_values(&mut run, self.page(&range, range.limit), &range.keyspace, true)?
+                    }
+                    None => PackedPage::default(),
+                };
+                let (found, next) = run.take(&page, &parents)?;
                 rows.extend(found);
                 own = &own
                     [next.as_ref().map_or(own.len(), |next| own.partition_point(|(key, _)| key < next))..];
@@ -310,6 +345,8 @@ impl KvTransaction for Txn {
                     return ready(Ok(done));
                 }
             }
+            let is_large = key.1.starts_with(LARGE_VALUES) && put.value.is_some();
+            self.memory.large_accesses[1].fetch_add(is_large.into(), Ordering::Relaxed);
             self.written.insert(key, put.value);
         }
         ready(Ok(count))
@@ -497,6 +534,10 @@ impl VersionGates for Memory {
 
     fn has_version_8(&self) -> bool {
         self.has_data_models() && !self.lacks_version_8
+    }
+
+    fn has_version_10(&self) -> bool {
+        self.has_version_8()
     }
 }
 

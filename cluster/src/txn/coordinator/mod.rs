@@ -461,8 +461,12 @@ impl Coordinator {
     /// then refused. Otherwise it would go where nobody reads.
     pub fn close(&mut self, keyspace: KeyspaceId) {
         let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
-        // Pages that were read at one time are one range.
-        if let Some(whole) = self.ranges.iter_mut().find(|range| range.start <= start && end <= range.end) {
+        let rows_end = EncodedKey::from_parts(keyspace, crate::keyspace::SQL_LARGE_VALUES);
+        // Pages that were read at one time are one range. A scan of a table ends before its large values.
+        if let Some(whole) =
+            self.ranges.iter_mut().find(|range| range.start <= start && rows_end <= range.end)
+        {
+            whole.end = end.max(whole.end.clone());
             whole.closes = true;
         }
     }

@@ -1,4 +1,5 @@
 //! Documents with a GIN index, a row security policy, and a trigger that copies them to a second table. Audits compare each with a plain scan.
+//! Their bodies are stored out of line.
 
 use super::session::{Failure, Session};
 use super::{Board, tolerate};
@@ -15,19 +16,21 @@ const TAGS: i64 = 3;
 
 /// Can be repeated.
 const SCHEMA: &str = "
-    CREATE TABLE IF NOT EXISTS documents (id int PRIMARY KEY, tenant int, tags int[]);
+    CREATE TABLE IF NOT EXISTS documents (id int PRIMARY KEY, tenant int, tags int[], body text DEFAULT 'z')
+        WITH (toast_tuple_target = 128);
     CREATE INDEX IF NOT EXISTS documents_tags ON documents USING gin (tags);
-    CREATE TABLE IF NOT EXISTS copies (id int PRIMARY KEY, tenant int, tags int[]);
+    CREATE TABLE IF NOT EXISTS copies (id int PRIMARY KEY, tenant int, tags int[], body text) WITH (toast_tuple_target = 128);
     CREATE OR REPLACE FUNCTION copy_document() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$
     BEGIN
         IF TG_OP = 'DELETE' THEN
             DELETE FROM copies WHERE id = OLD.id;
         ELSE
-            INSERT INTO copies VALUES (NEW.id, NEW.tenant, NEW.tags);
+            INSERT INTO copies VALUES (NEW.id, NEW.tenant, NEW.tags, NEW.body);
         END IF;
         RETURN NULL;
     EXCEPTION WHEN unique_violation THEN
         UPDATE copies SET tenant = NEW.tenant, tags = NEW.tags WHERE id = NEW.id;
+        UPDATE copies SET body = NEW.body WHERE id = NEW.id AND NEW.body <> OLD.body;
         RETURN NULL;
     END $$;
     CREATE OR REPLACE TRIGGER copy_document AFTER INSERT OR UPDATE OR DELETE ON documents FOR EACH ROW EXECUTE FUNCTION copy_document();
@@ -85,8 +88,8 @@ fn change(random: &mut StdRng) -> String {
             "SET LOCAL ROLE tenant; UPDATE documents SET tags = ARRAY[{second}, tags[1]] WHERE tags @> ARRAY[{first}]"
         ),
         _ => format!(
-            "INSERT INTO documents VALUES ({id}, {tenant}, ARRAY[{first}, {second}]) \
-             ON CONFLICT (id) DO UPDATE SET tenant = excluded.tenant, tags = excluded.tags"
+            "INSERT INTO documents VALUES ({id}, {tenant}, ARRAY[{first}, {second}], repeat('{first}', 100 * (1 + {second}))) \
+             ON CONFLICT (id) DO UPDATE SET tenant = excluded.tenant, tags = excluded.tags, body = excluded.body"
         ),
     };
     format!(
@@ -101,12 +104,21 @@ async fn rows(session: &mut Session, source: &str) -> Result<Vec<[i64; 4]>, Fail
     Ok(rows)
 }
 
+async fn bodies(session: &mut Session, table: &str) -> Result<Vec<[i64; 4]>, Failure> {
+    session.integers(&format!("SELECT id, tenant, length(body), ascii(body) FROM {table} ORDER BY id")).await
+}
+
 async fn audit(session: &mut Session) -> Verdict {
     session.query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
     let all = rows(session, "documents").await?;
     let only = |keep: &dyn Fn(&[i64; 4]) -> bool| all.iter().copied().filter(keep).collect::<Vec<_>>();
 
     let mut checks = vec![("trigger", rows(session, "copies").await?, all.clone())];
+    checks.push((
+        "copy of large values",
+        bodies(session, "copies").await?,
+        bodies(session, "documents").await?,
+    ));
     for tag in 0..TAGS {
         checks.push((
             "GIN index",

@@ -1,6 +1,7 @@
 //! What `ANALYZE` has found out about the rows of a table. Plans go by it, and people see it in `pg_stats`.
 
 use super::{Column, Table};
+use crate::encoding::unloaded_bytes;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::mem::discriminant;
@@ -71,7 +72,8 @@ impl ColumnStatistics {
         let size = sample.len().max(1) as f64;
         let mut values: Vec<&Value> = sample.into_iter().filter(|value| !value.is_null()).collect();
         let nulls = 1.0 - values.len() as f64 / size;
-        let bytes: usize = values.iter().map(|value| value.weight()).sum();
+        let bytes: usize =
+            values.iter().map(|value| unloaded_bytes(value).unwrap_or_else(|| value.weight())).sum();
         let width = (bytes / values.len().max(1)).saturating_sub(size_of::<Value>() / 2) as u32;
         let ty = column.ty();
         if matches!(ty, Type::Json | Type::Jsonb) {
@@ -94,7 +96,9 @@ impl ColumnStatistics {
             }
         }
         let distinct = distinct(&groups, values.len(), rows as f64 * (1.0 - nulls));
-        let text = |value: &Value| Some(to_text(value, ty)).filter(|text| text.len() <= TEXT_MAX);
+        let text = |value: &Value| {
+            (!value.is_unloaded()).then(|| to_text(value, ty)).filter(|text| text.len() <= TEXT_MAX)
+        };
 
         let average = values.len() as f64 / groups.len().max(1) as f64;
         let lists_all = groups.len() <= LISTED_MAX && (groups.len() as f64) >= distinct;

@@ -5,6 +5,7 @@
 #[cfg(test)]
 mod codec_tests;
 mod nested;
+pub(super) mod pointers;
 
 use bytes::{Buf, Bytes};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -64,6 +65,9 @@ fn put_value(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
                 None => out.extend(number.to_bytes()),
             }
         }
+        Value::Scalar(_) if value.is_unloaded() => {
+            return Err(SqlError::internal("a large value was not loaded"));
+        }
         value if nested::applies_to(ty) => nested::put(value, ty, out)?,
         value => to_binary(value, stored(ty), out)?,
     }
@@ -122,6 +126,21 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
         ty if nested::applies_to(ty) => nested::take(row, bytes, ty)?,
         ty => from_binary(row.slice_ref(bytes), stored(ty))?,
     })
+}
+
+/// Decodes a value that is stored out of line.
+///
+/// # Errors
+/// `XX001` for bytes that are no value of that type.
+pub fn decode_value(cell: &Bytes, ty: Type) -> Result<Value> {
+    trandb_sql_types::budget::spend(cell.len())?;
+    take_value(cell, cell, ty)
+}
+
+/// Reads a cell that is marked as NULL.
+#[inline]
+fn take_null(row: &[u8], cell: &[u8]) -> Result<Value> {
+    if cell.is_empty() { Ok(Value::Null) } else { pointers::take_pointer(row, cell) }
 }
 
 /// A column that a row is written with.
@@ -199,7 +218,7 @@ pub fn decode_row(
     while !rest.is_empty() {
         let (marked, bytes) = take_cell(&mut rest)?;
         match place((marked >> 1) as u32) {
-            Some((place, _)) if marked & 1 == 1 => values[place] = Value::Null,
+            Some((place, _)) if marked & 1 == 1 => values[place] = take_null(&row, bytes)?,
             Some((place, ty)) => values[place] = take_value(&row, bytes, ty)?,
             None => others.push((marked, row.slice_ref(bytes))),
         }
@@ -212,15 +231,16 @@ pub fn decode_row(
 /// # Errors
 /// `XX001` for bytes that are no row.
 pub fn decode_columns(
-    (mut rest, memory): (&[u8], &Bytes),
+    (row, memory): (&[u8], &Bytes),
     values: &mut [Value],
     columns: &[Option<(usize, Type)>],
 ) -> Result<()> {
-    let mut wanted = values.len();
+    let (mut rest, mut wanted) = (row, values.len());
     while wanted > 0 && !rest.is_empty() && !columns.is_empty() {
         let (marked, bytes) = take_cell(&mut rest)?;
         if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
-            values[*place] = if marked & 1 == 1 { Value::Null } else { take_value(memory, bytes, *ty)? };
+            values[*place] =
+                if marked & 1 == 1 { take_null(row, bytes)? } else { take_value(memory, bytes, *ty)? };
             wanted -= 1;
         }
     }
@@ -241,7 +261,7 @@ impl Locator {
         Self { positions, wanted: columns.iter().flatten().count() }
     }
 
-    /// Absent and NULL columns keep their entry in `cells`. None for a damaged row.
+    /// Absent and NULL columns keep their entry in `cells`. None for a damaged row, and for a pointer to a large value.
     #[inline]
     pub fn locate<'a>(&self, mut row: &'a [u8], cells: &mut [Option<&'a [u8]>]) -> Option<()> {
         let mut remaining = self.wanted;
@@ -255,6 +275,9 @@ impl Locator {
                 _ => take_long_cell(row)?,
             };
             if let Some(Some(position)) = self.positions.get(marked >> 1) {
+                if marked & 1 == 1 && !bytes.is_empty() {
+                    return None;
+                }
                 cells[usize::from(*position)] = (marked & 1 == 0).then_some(bytes);
                 remaining -= 1;
             }

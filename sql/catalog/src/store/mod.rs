@@ -17,6 +17,7 @@ pub use lock::{AdvisoryMode, Lock, LockAhead, LockMode, LockTimeout, LockedAhead
 pub use notification::{Notification, check_notification};
 pub use snapshot::{ReadAt, Snapshot};
 
+use crate::encoding::LARGE_VALUES;
 use trandb_sql_types::error::SqlError;
 
 use bytes::Bytes;
@@ -43,12 +44,19 @@ pub struct Range {
     pub keyspace: Arc<str>,
     /// The first one that may be.
     pub start: Bytes,
-    /// The first one behind them; none: up to the last.
+    /// The first one behind them; none: up to the last, apart from the large values of a table.
     pub end: Option<Bytes>,
     /// As many at the most.
     pub limit: usize,
     /// How they are read.
     pub how: Reading,
+}
+
+impl Range {
+    /// The end that a store must use. The catalog has no large values.
+    pub fn stored_end(&self) -> Option<Bytes> {
+        self.end.clone().or_else(|| (&*self.keyspace != CATALOG).then_some(Bytes::from_static(LARGE_VALUES)))
+    }
 }
 
 /// A key that is to be written.
@@ -90,8 +98,8 @@ impl Page {
     /// The start and the end of the part of its range that it covers.
     pub fn bounds(&self, range: &Range, is_reverse: bool) -> (Bytes, Option<Bytes>) {
         match &self.next {
-            Some(next) if is_reverse => (next.clone(), range.end.clone()),
-            next => (range.start.clone(), next.clone().or_else(|| range.end.clone())),
+            Some(next) if is_reverse => (next.clone(), range.stored_end()),
+            next => (range.start.clone(), next.clone().or_else(|| range.stored_end())),
         }
     }
 

@@ -6,8 +6,11 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Range, Reading};
 use trandb_sql_catalog::stored::read_row;
+use trandb_sql_exec::kv::large::{load, puts_of};
+use trandb_sql_exec::kv::rows::scan_stored;
 use trandb_sql_exec::kv::{Database, KvTransaction};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
@@ -39,6 +42,16 @@ pub fn duplicate(table: &Table, index: &Index) -> SqlError {
 /// The session that runs the user-defined functions of index expressions, if there are any.
 type Functions<'a> = Option<&'a mut dyn SchemaHost>;
 
+/// The numbers of the columns whose large values [`entries_of`] needs.
+fn needed_columns(table: &Table, index: &Index, environment: &Environment) -> Result<Vec<u32>> {
+    let mut needed: Vec<u32> = index.needs().collect();
+    for (place, expr) in computed(table, environment)? {
+        needed.push(table.columns[place].id);
+        expr.columns(0, &mut |place| needed.extend(table.columns.get(place).map(|column| column.id)));
+    }
+    Ok(needed)
+}
+
 /// The entries of rows in an index, and the rows whose computed columns were missing.
 async fn entries_of(
     rows: Vec<(Bytes, Bytes)>,
@@ -52,7 +65,7 @@ async fn entries_of(
     let mut puts = Vec::with_capacity(rows.len());
     for (key, value) in rows {
         let mut row = read_row(table, key, value)?;
-        let before = row.values.clone();
+        let before = row.clone();
         for (place, expr) in &computed {
             row.values[*place] = match &mut functions {
                 Some(host) if expr.needs_database() => host.evaluate(expr, &row.values, environment).await?,
@@ -63,14 +76,11 @@ async fn entries_of(
                 )?,
             };
         }
-        if row.values != before {
-            let value = Some(row.value(table)?);
-            puts.push(Put {
-                keyspace: table.rows.keyspace.clone(),
-                key: row.key.clone(),
-                value,
-                is_new: false,
-            });
+        if row.values != before.values {
+            // A new large value stays inline until the row's next update.
+            let encoded =
+                encode_update(table, &before, (&row.key[..], &row.values[..], row.version), &|| None)?;
+            puts.extend(puts_of(table, row.key.clone(), encoded, false));
         }
         for entry in trandb_sql_catalog::index::entries(table, index, &row.values, &row.key) {
             trandb_sql_types::budget::reserve(size_of::<Put>() + entry.key.len())?;
@@ -131,13 +141,17 @@ async fn fill_locked(
     functions: Functions<'_>,
 ) -> Result<Option<Bytes>> {
     let busy = || SqlError::new(state::SERIALIZATION_FAILURE, "a row is locked");
-    let page = store.scan(rows_from(table, start, limit)).await?;
+    let needed = needed_columns(table, index, environment)?;
+    let mut page = store.scan(rows_from(table, start, limit)).await?;
+    page.limit_values(false, &|column| needed.contains(&column))?;
     let keys: Vec<Bytes> = page.entries.into_iter().map(|(key, _)| key).collect();
     let wait = if limit == 1 { ROW_WAIT } else { Duration::ZERO };
-    let values = store
+    let mut values = store
         .try_lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Update), wait)
         .await?
         .ok_or_else(busy)?;
+    let is_wanted = |_, column| needed.contains(&column);
+    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), Reading::Current, &is_wanted).await?;
     let rows = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
     let puts = entries_of(rows, table, index, environment, functions).await?;
     if index.is_unique {
@@ -156,9 +170,13 @@ impl Schema<'_> {
     pub(crate) async fn fill_here(&mut self, table: &Table, index: &Index) -> Result<()> {
         let environment = self.environment_for(table);
         let rows = if index.options.method.is_inverted() { ROWS_AT_ONCE } else { BATCH_ENTRIES };
+        let needed = needed_columns(table, index, &environment)?;
         let (mut next, mut puts, mut bytes) = (Some(Bytes::new()), Vec::new(), 0);
         while let Some(start) = next {
-            let page = self.store.scan(rows_from(table, start, rows)).await?;
+            let page = scan_stored(&mut *self.store, rows_from(table, start, rows), &|column| {
+                needed.contains(&column)
+            })
+            .await?;
             let entries =
                 entries_of(page.entries, table, index, &environment, Some(&mut *self.store.0)).await?;
             bytes += entries.iter().map(Put::bytes).sum::<usize>();

@@ -3,15 +3,17 @@
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
 use super::scan::ScanState;
-use super::{Exec, Outer, place_of};
+use super::{Exec, NO_OUTER, Outer, place_of};
+use crate::kv::large::load;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
-use trandb_sql_catalog::encoding::KeyBuilder;
+use trandb_sql_catalog::encoding::{KeyBuilder, has_pointers, wanted_pointers, without_values};
 use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
 use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
+use trandb_sql_expr::eval::is_rejected;
 use trandb_sql_expr::plan::{Access, Direction, Expr, Kind, Scan};
 use trandb_sql_planner::optimize::{Optimizer, Options};
 use trandb_sql_types::error::Result;
@@ -61,7 +63,36 @@ pub(super) fn decode(scan: &Scan, key: Bytes, value: Bytes) -> Result<StoredRow>
     }
 }
 
-/// The row of each entry of an access path's index.
+/// [`decode`] for rows with large values. A row that the scan's filter rejects for its other columns may be left out.
+pub(super) async fn load_and_decode(
+    scan: &Scan,
+    keys: Vec<Bytes>,
+    mut rows: Vec<Option<Bytes>>,
+    how: Reading,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Option<StoredRow>>> {
+    // `EXPLAIN ANALYZE` counts the rows that the filter removes.
+    if let Some(filter) = scan.filter.as_ref().filter(|_| exec.measured.is_none() && !scan.tests_only_key()) {
+        for (key, row) in keys.iter().zip(&mut rows) {
+            if let Some(stored) = row.as_ref()
+                && !wanted_pointers(stored, &|column| scan.loads(column))?.is_empty()
+            {
+                let values = decode(scan, key.clone(), without_values(stored.clone())?)?.values;
+                if is_rejected(filter, &values, exec.context(&NO_OUTER)) {
+                    *row = None;
+                }
+            }
+        }
+    }
+
+    let is_wanted = |_, column| scan.loads(column);
+    load(&mut *exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), how, &is_wanted).await?;
+    collect_exact(
+        keys.into_iter().zip(rows).map(|(key, row)| row.map(|row| decode(scan, key, row)).transpose()),
+    )
+}
+
+/// The row of each entry of an access path's index. The caller applies the scan's filter.
 pub(super) async fn rows_of(
     scan: &Scan,
     access: &Access,
@@ -72,6 +103,10 @@ pub(super) async fn rows_of(
     let (table, index) = (&scan.table, access.index_of(&scan.table));
     let read = |key, value| decode(scan, key, value);
     if access.index.is_none() {
+        if entries.iter().any(|(_, row)| has_pointers(row)) {
+            let (keys, rows) = entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
+            return Box::pin(load_and_decode(scan, keys, rows, how, exec)).await;
+        }
         return collect_exact(entries.into_iter().map(|(key, value)| read(key, value).map(Some)));
     }
     let row_keys = RowKeys::new(table, index);
@@ -94,6 +129,9 @@ pub(super) async fn rows_of(
     }
     let keys: Vec<Bytes> = collect_exact(keys)?;
     let values = get(&table.rows, keys.clone(), how, exec).await?;
+    if values.iter().flatten().any(|row| has_pointers(row)) {
+        return Box::pin(load_and_decode(scan, keys, values, how, exec)).await;
+    }
     collect_exact(
         keys.into_iter().zip(values).map(|(key, value)| value.map(|value| read(key, value)).transpose()),
     )
@@ -197,7 +235,7 @@ pub async fn key_of(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<O
     Ok(Some(key.finish()))
 }
 
-/// The row that has these values in a unique index, if there is one.
+/// The row that has these values in a unique index, if there is one. Of its large values, only those of key columns are loaded.
 pub(crate) async fn find_unique(
     exec: &mut Exec<'_>,
     table: &Arc<Table>,
@@ -215,8 +253,17 @@ pub(crate) async fn find_unique(
             None => return Ok(None),
         }
     }
-    let value = exec.store.get(&table.rows.keyspace, key.clone(), how).await?;
+    let mut rows = [exec.store.get(&table.rows.keyspace, key.clone(), how).await?];
+    let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
+    load(&mut *exec.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
+    let [value] = rows;
     value.map(|value| read_row(table, key, value)).transpose()
+}
+
+/// [`Scan::unused`] for a scan that needs only the key columns, and `used`.
+pub(crate) fn columns_beside_keys(table: &Table, used: &[u32]) -> Vec<u32> {
+    let ids = table.columns.iter().filter(|column| column.ty().size() < 0).map(|column| column.id);
+    ids.filter(|id| !used.contains(id) && !table.is_key_column(*id)).collect()
 }
 
 /// The conditions under which a column equals a value, as the value's own type compares them.
@@ -246,7 +293,7 @@ fn equals(column: Expr, value: &Value) -> Vec<Expr> {
     }
 }
 
-/// The rows that have these values, as of [`Reading::Current`].
+/// The rows that have these values, as of [`Reading::Current`]. Of their large values, only those of key columns are loaded.
 pub(crate) async fn rows_with(
     exec: &mut Exec<'_>,
     table: &Arc<Table>,
@@ -262,6 +309,7 @@ pub(crate) async fn rows_with(
     let mut scan = Scan {
         filter: Expr::all(conditions),
         order: Some(Direction::Forward),
+        unused: columns_beside_keys(table, columns),
         ..Scan::new(table.clone(), Arc::from([]))
     };
     Optimizer::new(exec.environment, Options::default()).scan(&mut scan);

@@ -183,8 +183,12 @@ impl<'p> Pipeline<'p> {
 
     /// Moves the steps into a fragment.
     pub(super) fn take_fragment(&mut self, groups: Option<Groups>, exec: &Exec<'_>) -> Result<Arc<Fragment>> {
+        let (scan, mut reader) = (self.nodes.scan, reader_of(self.nodes.scan)?);
+        if !scan.unused.is_empty() && exec.database.has_version_10() {
+            reader.unused.clone_from(&scan.unused);
+        }
         Ok(Arc::new(Fragment {
-            reader: reader_of(self.nodes.scan)?,
+            reader,
             steps: std::mem::take(&mut self.steps),
             groups,
             zone: trandb_sql_types::value::zone::present(),

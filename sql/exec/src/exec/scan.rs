@@ -265,11 +265,17 @@ impl<'p> ScanState<'p> {
         }
 
         let is_backward = self.scan.order == Some(Direction::Backward);
-        let pages = match &ranges[..] {
+        let mut pages = match &ranges[..] {
             [range] if is_backward => vec![exec.store.scan_reverse(range.clone()).await?],
             [range] => vec![exec.store.scan(range.clone()).await?],
             _ => exec.store.scan_all(ranges.clone()).await?,
         };
+        let scan = self.scan;
+        for page in pages.iter_mut().filter(|_| access.index.is_none()) {
+            if page.limit_values(is_backward, &|column| scan.loads(column))? {
+                self.page_size = page.entries.len();
+            }
+        }
         for (Range { start, end, .. }, page) in ranges.into_iter().zip(&pages).rev() {
             if let Some(next) = page.next.clone() {
                 let rest = if is_backward { Keys::Range(start, Some(next)) } else { Keys::Range(next, end) };

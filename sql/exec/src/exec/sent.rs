@@ -4,6 +4,7 @@ use super::keys::{Keys, keys_in_range, keys_of};
 use super::measured::FragmentNodes;
 use super::pushdown::{Groups, Pipeline};
 use super::{Exec, Outer, place_of};
+use crate::kv::large::fetch;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use std::sync::Arc;
@@ -152,11 +153,25 @@ async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Optio
     }
 }
 
+async fn read_page(
+    run: &mut Run,
+    range: Range,
+    has_parents: bool,
+    exec: &mut Exec<'_>,
+) -> Result<PackedPage> {
+    let keyspace = range.keyspace.clone();
+    let page: PackedPage = exec.store.scan(range).await?.into();
+    let Some(mut incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
+    let pointers = std::mem::take(&mut incomplete.pointers);
+    let loaded = fetch(&mut *exec.store, &keyspace, pointers, Reading::Snapshot).await?;
+    incomplete.complete(&loaded)
+}
+
 async fn run_page(run: &mut Run, unread: &mut Option<Range>, exec: &mut Exec<'_>) -> Result<Option<Found>> {
     let Some(range) = unread.take() else { return Ok(None) };
-    let page = exec.store.scan(range.clone()).await?.into();
+    let page = read_page(run, range.clone(), false, exec).await?;
     let parents = match run.parents_of(&page, &range) {
-        Some(parents) => exec.store.scan(parents).await?.into(),
+        Some(parents) => read_page(run, parents, true, exec).await?,
         None => PackedPage::default(),
     };
     let (mut rows, next) = run.take(&page, &parents)?;

@@ -1,7 +1,8 @@
 //! Runs a query that returns at most one row without an operator tree: a lookup by primary key, or a `SELECT` without `FROM`.
 
-use super::fetch::{decode, key_of};
+use super::fetch::{decode, key_of, load_and_decode};
 use super::{Exec, NO_OUTER, Outer};
+use trandb_sql_catalog::encoding::has_pointers;
 use trandb_sql_catalog::store::Reading;
 use trandb_sql_expr::plan::{Expr, Plan, Scan, returns_sets};
 use trandb_sql_types::error::Result;
@@ -63,7 +64,13 @@ async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Opti
     let Some(value) = exec.store.get(&scan.table.rows.keyspace, key.clone(), Reading::Snapshot).await? else {
         return Ok(None);
     };
-    let row = decode(scan, key, value)?.values;
+    let row = if has_pointers(&value) {
+        let loading = load_and_decode(scan, vec![key], vec![Some(value)], Reading::Snapshot, exec);
+        let Some(row) = Box::pin(loading).await?.pop().flatten() else { return Ok(None) };
+        row.values
+    } else {
+        decode(scan, key, value)?.values
+    };
     let is_met = match &scan.filter {
         Some(filter) => exec.compute(filter, &row, outer).await?.is_true(),
         None => true,

@@ -175,6 +175,8 @@ pub trait VersionGates: Send + Sync {
     fn has_data_models(&self) -> bool;
     /// Whether all nodes understand the records, messages and plan fragments of cluster version 8.
     fn has_version_8(&self) -> bool;
+    /// Whether all nodes understand the formats of cluster version 10.
+    fn has_version_10(&self) -> bool;
 }
 
 /// Privileges, roles and the audit log. No method has a default, so an implementation cannot skip one by omission.

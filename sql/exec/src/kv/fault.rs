@@ -25,6 +25,8 @@ pub enum Fault {
     AutomaticIndexRegresses,
     /// A renewal of the catalog copy that is in flight overwrites an invalidation.
     RenewalOverwritesInvalidation,
+    /// An update deletes the large values that the row still points to.
+    UpdatesFreeKeptValues,
 }
 
 impl Fault {

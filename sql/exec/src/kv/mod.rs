@@ -5,6 +5,7 @@ mod database;
 mod epoch;
 mod fault;
 pub mod jobs;
+pub mod large;
 pub mod rows;
 mod transaction;
 

@@ -1,10 +1,12 @@
 //! Reads all rows of a table without an executor, including the compressed ones.
 
 use super::KvTransaction;
+use super::large::load_page;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::columnar::{BATCH_ROWS_MAX, Batch, BatchKey};
+use trandb_sql_catalog::encoding::Wanted;
 use trandb_sql_catalog::store::{Page, Range};
 use trandb_sql_catalog::stored::{row_key, row_value};
 use trandb_sql_types::error::Result;
@@ -18,11 +20,36 @@ pub fn scan_rows<'f>(
     table: &'f Table,
     range: Range,
 ) -> BoxFuture<'f, Result<Page>> {
+    Box::pin(async move { scan_columns(store, table, range, &|column| !table.has_dropped(column)).await })
+}
+
+/// [`KvTransaction::scan`] for rows that are stored under their keys. Loads the wanted ones among their large values.
+pub fn scan_stored<'f>(
+    store: &'f mut dyn KvTransaction,
+    range: Range,
+    is_wanted: Wanted<'f>,
+) -> BoxFuture<'f, Result<Page>> {
     Box::pin(async move {
-        let Some(keyspace) = table.batch_keyspace() else { return store.scan(range).await };
+        let (keyspace, how) = (range.keyspace.clone(), range.how);
+        let page = store.scan(range).await?;
+        load_page(store, &keyspace, page, how, is_wanted).await
+    })
+}
+
+/// [`scan_rows`] with the large values of some columns only.
+pub fn scan_columns<'f>(
+    store: &'f mut dyn KvTransaction,
+    table: &'f Table,
+    range: Range,
+    is_wanted: Wanted<'f>,
+) -> BoxFuture<'f, Result<Page>> {
+    Box::pin(async move {
+        let Some(keyspace) = table.batch_keyspace() else {
+            return scan_stored(store, range, is_wanted).await;
+        };
         let cursor = |key: &[u8]| Bytes::from([IN_BATCHES, key].concat());
         let Some(start) = range.start.strip_prefix(IN_BATCHES) else {
-            let page = store.scan(range).await?;
+            let page = scan_stored(store, range, is_wanted).await?;
             return Ok(Page { next: page.next.or_else(|| Some(cursor(BatchKey::FIRST))), ..page });
         };
 

@@ -2,6 +2,7 @@
 
 mod accumulator;
 mod containers;
+mod integers;
 mod membership;
 mod moments;
 mod order;
@@ -9,6 +10,7 @@ mod ordered_set;
 
 pub use accumulator::Accumulator;
 pub use containers::compare_rows;
+pub use integers::eval_integers;
 pub use membership::LONG_LIST;
 pub(crate) use membership::is_searchable;
 pub use order::order;
@@ -83,7 +85,16 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
     apply(expr, row, context, &|operand| eval(operand, row, context))
 }
 
-/// The same, if some of its operands have been evaluated already. These are given in their order.
+/// Whether a filter rejects a row whatever its unloaded values are. An error is left to the filter's own evaluation.
+pub fn is_rejected(filter: &Expr, row: &[Value], context: Context<'_>) -> bool {
+    Expr::conjuncts_of(Some(filter)).into_iter().any(|conjunct| {
+        let mut is_known = conjunct.is_movable();
+        conjunct.columns(0, &mut |column| is_known &= !row.get(column).is_some_and(Value::is_unloaded));
+        is_known && eval(conjunct, row, context).is_ok_and(|holds| !holds.is_true())
+    })
+}
+
+/// [`eval`], if some of the operands have been evaluated already. These are given in their order.
 ///
 /// # Errors
 /// The same.
@@ -180,9 +191,9 @@ fn apply(
                 }
                 values.push(value);
             }
-            // A list of arguments may name one large array many times.
+            // A list of arguments may name one large array many times. Measuring the first would cost more than a lookup in it.
             if values.len() > 2 {
-                reserve(values.iter().map(Value::weight).sum())?;
+                reserve(values[1..].iter().map(Value::weight).sum())?;
             }
             call(function, &values, context.environment)?
         }

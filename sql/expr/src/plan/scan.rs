@@ -19,6 +19,8 @@ pub struct Scan {
     pub computed: Arc<[(usize, Expr)]>,
     /// Decodes a subset of the columns. `filter` then refers to that subset.
     pub reader: Option<Arc<RowReader>>,
+    /// The numbers of the columns that it returns only to complete the row. Their large values stay unloaded.
+    pub unused: Vec<u32>,
     /// Set if the rows must come in the order of their keys.
     pub order: Option<Direction>,
     /// The number of keys to request first, if the consumer is expected to stop early.
@@ -194,6 +196,7 @@ impl Scan {
             filter: None,
             computed,
             reader: None,
+            unused: Vec::new(),
             order: None,
             first_page: None,
             estimate: None,
@@ -217,6 +220,15 @@ impl Scan {
         self.reads_one_key()
             && conjuncts.len() == self.access.prefix.len()
             && conjuncts.iter().all(is_equality)
+    }
+
+    /// Whether it needs the large values of the column with this number.
+    pub fn loads(&self, column: u32) -> bool {
+        let is_read = match &self.reader {
+            Some(reader) => reader.reads(column),
+            None => self.table.place(column).is_some(),
+        };
+        is_read && !self.unused.contains(&column)
     }
 
     /// The ordinal in the table of one of its output columns.

@@ -3,7 +3,7 @@
 use super::batches::{self, Residual};
 use super::join::{Cursor, covered, parent_key};
 use super::top::Top;
-use super::{Count, Fragment, HashJoin, PackedPage, Parent, Step};
+use super::{Count, Fragment, HashJoin, Incomplete, PackedPage, Parent, Step};
 use crate::eval::{Accumulator, Context, Slot, eval};
 use crate::functions::Environment;
 use crate::plan::{Aggregate, Expr};
@@ -59,6 +59,30 @@ impl Run {
             count: Count::default(),
             page_start: Bytes::new(),
         }
+    }
+
+    /// None if a page of the scan, or one of parents, is ready for [`Self::take`].
+    ///
+    /// # Errors
+    /// A stored row is damaged.
+    pub fn incomplete(&mut self, page: &PackedPage, has_parents: bool) -> Result<Option<Incomplete>> {
+        let fragment = &*self.fragment;
+        let (reader, steps) = match fragment.parent().filter(|_| has_parents) {
+            Some(parent) => (&parent.reader, &parent.steps[..]),
+            None => (&fragment.reader, &fragment.steps[..]),
+        };
+        let steps = if fragment.counts_steps { &[][..] } else { steps };
+
+        let _clock = trandb_sql_types::value::zone::Clock::set(fragment.times.0);
+        let find = || Incomplete::of(page, reader, steps, context(&self.environment));
+        let Some((incomplete, rejected)) = fragment.date_order.within(|| within(&fragment.zone, find))?
+        else {
+            return Ok(None);
+        };
+        if !has_parents {
+            self.count.read += rejected;
+        }
+        Ok(Some(incomplete))
     }
 
     /// For a join, returns the range of the same partition from which [`Self::take`] needs a page. `page` is the first one of `scanned`.

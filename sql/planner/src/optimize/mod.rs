@@ -16,6 +16,7 @@ mod rules;
 mod search;
 mod selectivity;
 mod spatial;
+mod unused_values;
 
 pub use advice::suggested_index;
 pub use estimate::Estimator;
@@ -142,6 +143,7 @@ fn optimize(plan: &mut Plan, context: Context<'_>) {
             (rule.apply)(plan, context);
         }
     }
+    unused_values::mark_in_query(plan);
 }
 
 /// Optimizes the subqueries and the data-modifying CTEs in a plan.
@@ -158,6 +160,7 @@ fn optimize_change(change: &mut Change, context: Context<'_>) {
     optimize(&mut source, Context { is_rechecked, row_goal: None, outside: &change.exprs(), ..context });
     *change.source_mut() = source;
     change.exprs_mut().into_iter().for_each(|expr| optimize_subqueries(expr, context));
+    unused_values::mark_in_change(change);
 }
 
 fn optimize_subqueries(expr: &mut Expr, context: Context<'_>) {

@@ -14,7 +14,7 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
 use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
-use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Values};
+use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Snapshot, Values};
 use trandb_sql::{Result, SqlError};
 
 /// See the [module](self).
@@ -104,6 +104,14 @@ impl KvTransaction for Autocommit {
 
     fn read_at(&self) -> u64 {
         self.at.map_or(0, |at| at.0)
+    }
+
+    /// A query of one key has none before this.
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        Box::pin(async move {
+            self.once = Once::More;
+            Ok(Snapshot(self.moment().await?.map_or(0, |at| at.0)))
+        })
     }
 
     fn has_single_snapshot(&self) -> bool {

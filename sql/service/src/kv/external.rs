@@ -10,7 +10,7 @@ use trandb_backend::{
 };
 use trandb_cluster::Error;
 use trandb_cluster::access::{Access, Acl, AclChange, Grantee, Rules, UserId};
-use trandb_cluster::keyspace::SQL_PREFIX;
+use trandb_cluster::keyspace::{SQL_LARGE_VALUES, SQL_PREFIX};
 use trandb_sql::kv::catalog;
 use trandb_sql::privileges::Privileges;
 use trandb_sql::{DATABASE, SqlError, external, state};
@@ -19,6 +19,7 @@ use trandb_sql::{DATABASE, SqlError, external, state};
 const _: () = assert!(matches!(catalog::VERSION, CATALOG_VERSION));
 const _: () = assert!(matches!(catalog::OBJECTS, CATALOG_OBJECTS));
 const _: () = assert!(matches!(external::OID_COUNTER, OID_COUNTER));
+const _: () = assert!(matches!(trandb_sql::encoding::LARGE_VALUES, SQL_LARGE_VALUES));
 
 /// An error of SQL as the key-value protocols report it.
 pub fn from_sql(error: SqlError) -> Error {
@@ -153,8 +154,12 @@ impl TableRows for Rows {
         self.0.key_json(key, row).map_err(from_sql)
     }
 
-    fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes, Error> {
-        self.0.row_json(key, value).map_err(from_sql)
+    fn value_requests(&self, row: &[u8]) -> Result<Vec<Vec<Bytes>>, Error> {
+        self.0.value_requests(row).map_err(from_sql)
+    }
+
+    fn row_json(&self, key: Bytes, value: Bytes, large: &BTreeMap<Bytes, Bytes>) -> Result<Bytes, Error> {
+        self.0.row_json(key, value, large).map_err(from_sql)
     }
 
     fn changes_since(&self, earlier: &dyn TableRows) -> Result<Option<SchemaChange>, Error> {

@@ -17,9 +17,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::keyspace::Placement;
-use trandb_cluster::wire::{self, ScanRequest};
-use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
+use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
+use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
 use trandb_runtime::telemetry::{WaitMeter, metered};
+use trandb_sql::encoding::{Loaded, requests};
 use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
@@ -82,10 +83,10 @@ impl Rest {
     }
 
     /// Reads the next page and runs a fragment on it. Returns the rows that are ready, and whether there are more pages.
-    async fn step<E, F: Future<Output = Result<PackedPage, E>>>(
+    async fn step<E, F: Future<Output = Result<PackedPage, E>>, G: Future<Output = Result<Loaded, E>>>(
         &mut self,
         run: &mut Run,
-        scan: impl Fn(ScanRequest) -> F,
+        (scan, get): (impl Fn(ScanRequest) -> F, impl Fn(ValueRequest) -> G),
         failed: impl Fn(SqlError) -> E,
     ) -> Result<(Vec<Row>, bool), E> {
         let range = Range {
@@ -95,9 +96,9 @@ impl Rest {
             limit: PAGE,
             how: Reading::Snapshot,
         };
-        let page = scan(self.request(range.clone())).await?;
+        let page = self.read_page(run, (range.clone(), false), (&scan, &get), &failed).await?;
         let parents = match run.parents_of(&page, &range) {
-            Some(range) => scan(self.request(range)).await?,
+            Some(range) => self.read_page(run, (range, true), (&scan, &get), &failed).await?,
             None => PackedPage::default(),
         };
         let (rows, next) = run.take(&page, &parents).map_err(failed)?;
@@ -105,6 +106,61 @@ impl Rest {
         self.start = next.unwrap_or_default();
         Ok((rows, has_more))
     }
+
+    /// Reads a page, with the large values that the fragment needs.
+    async fn read_page<
+        E,
+        F: Future<Output = Result<PackedPage, E>>,
+        G: Future<Output = Result<Loaded, E>>,
+    >(
+        &self,
+        run: &mut Run,
+        (range, has_parents): (Range, bool),
+        (scan, get): (&impl Fn(ScanRequest) -> F, &impl Fn(ValueRequest) -> G),
+        failed: &impl Fn(SqlError) -> E,
+    ) -> Result<PackedPage, E> {
+        let keyspace = range.keyspace.clone();
+        let page = scan(self.request(range)).await?;
+        let Some(mut incomplete) = run.incomplete(&page, has_parents).map_err(failed)? else {
+            return Ok(page);
+        };
+        let (mut loaded, all) =
+            (Loaded::new(), requests(std::mem::take(&mut incomplete.pointers)).map_err(failed)?);
+        for keys in all {
+            let mut values = get(ValueRequest { keyspace: keyspace.clone(), keys, at: self.at }).await?;
+            loaded.append(&mut values);
+        }
+        incomplete.complete(&loaded).map_err(failed)
+    }
+}
+
+/// Large values of a table. They may be in other partitions than their rows.
+#[derive(Clone)]
+struct ValueRequest {
+    keyspace: Arc<str>,
+    keys: Vec<Bytes>,
+    at: Timestamp,
+}
+
+async fn read_values(
+    backend: &dyn Backend,
+    request: ValueRequest,
+    context: RequestContext,
+) -> Result<Loaded, Error> {
+    let (keyspace, at) = (backend.keyspace(Some(&*request.keyspace))?, Some(request.at));
+    let gets = request
+        .keys
+        .iter()
+        .map(|key| KeyOp::Get { key: EncodedKey::from_parts(keyspace, key), at })
+        .collect();
+    let replies = backend.execute(gets, context).await;
+    let mut loaded = Loaded::new();
+    for (key, reply) in request.keys.into_iter().zip(replies) {
+        if let KeyResult::Value(Some(found)) = reply.result? {
+            loaded.insert(key, found.value);
+        }
+    }
+    Ok(loaded)
 }
 
 /// Reads a page of one partition.
@@ -141,7 +197,11 @@ pub(crate) async fn filter_rows(
     let results = async {
         let mut run = Run::new(Arc::new(Fragment::from_bytes(&filter)?));
         let passes = |row| {
-            let page = PackedPage::from(trandb_sql::store::Page { entries: vec![row], next: None });
+            let mut page = PackedPage::from(trandb_sql::store::Page { entries: vec![row], next: None });
+            // A filter that needs a large value fails, and is left to its session.
+            if let Some(incomplete) = run.incomplete(&page, false)? {
+                page = incomplete.complete(&Loaded::new())?;
+            }
             match run.take(&page, &PackedPage::default())? {
                 (found, None) => Ok(!found.is_empty()),
                 (_, Some(_)) => Err(SqlError::internal("a filter did not finish its row")),
@@ -163,7 +223,13 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
     let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
     while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {
-        let (found, more) = rest.step(&mut run, |scan| read(backend, scan, context), failed).await?;
+        let (found, more) = rest
+            .step(
+                &mut run,
+                (|scan| read(backend, scan, context), |values| read_values(backend, values, context)),
+                failed,
+            )
+            .await?;
         has_more = more;
         rows.extend(rows_to_bytes(&found));
         count += run.count();
@@ -209,7 +275,11 @@ impl Work {
                 has_more = self.ask(node, &mut rest).await?;
             }
             while has_more {
-                let (rows, more) = rest.step(&mut run, |scan| self.read(scan), |error| error).await?;
+                let (rows, more) = rest
+                    .step(&mut run, (|scan| self.read(scan), |values| self.read_values(values)), |error| {
+                        error
+                    })
+                    .await?;
                 has_more = more;
                 if !self.answer(rows, run.count()).await {
                     return Ok(());
@@ -223,6 +293,11 @@ impl Work {
 
     async fn read(&self, scan: ScanRequest) -> Result<PackedPage> {
         let read = |context| read(&*self.source.backend, scan.clone(), context);
+        self.source.ask(REQUEST_MAX, read).await.map_err(translated)
+    }
+
+    async fn read_values(&self, request: ValueRequest) -> Result<Loaded> {
+        let read = |context| read_values(&*self.source.backend, request.clone(), context);
         self.source.ask(REQUEST_MAX, read).await.map_err(translated)
     }
 

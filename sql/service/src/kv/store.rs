@@ -371,6 +371,10 @@ impl VersionGates for Source {
     fn has_version_8(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V8
     }
+
+    fn has_version_10(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V10
+    }
 }
 
 impl AccessControl for Source {
@@ -485,6 +489,7 @@ impl Runtime for Source {
     fn is_planted(&self, fault: Fault) -> bool {
         is_planted(match fault {
             Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
+            Fault::UpdatesFreeKeptValues => Planted::UpdatesFreeKeptValues,
             Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
             Fault::TableLocksIgnored => Planted::TableLocksIgnored,
             Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,

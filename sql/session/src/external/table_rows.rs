@@ -5,7 +5,10 @@ use bytes::Bytes;
 use std::fmt::{self, Write};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, Column, Object, Relation, Table, has_lost_attributes};
-use trandb_sql_catalog::encoding::{decode_key, is_exact};
+use trandb_sql_catalog::encoding::{
+    Loaded, decode_key, has_pointers, is_exact, missing_value, requests, resolve, wanted_pointers,
+    without_values,
+};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_expr::functions::names::{qualified_name, type_name};
@@ -174,15 +177,31 @@ impl TableRows {
             return self.object(places.map(|place| &table.columns[place]).zip(&values));
         }
         let row = row.ok_or_else(|| SqlError::internal("the primary key is only in the row"))?;
-        let row = read_row(table, key.clone(), row)?;
+        let row = read_row(table, key.clone(), without_values(row)?)?;
         self.object(places.map(|place| (&table.columns[place], &row.values[place])))
+    }
+
+    /// The keys of the large values that [`Self::row_json`] needs, grouped into requests.
+    ///
+    /// # Errors
+    /// `XX001`.
+    pub fn value_requests(&self, row: &[u8]) -> Result<Vec<Vec<Bytes>>> {
+        requests(wanted_pointers(row, &|column| self.shows_number(column))?)
+    }
+
+    fn shows_number(&self, column: u32) -> bool {
+        self.table.column(column).is_some_and(|column| self.shows(column))
     }
 
     /// The visible columns of a row.
     ///
     /// # Errors
     /// `XX001`, `54000`.
-    pub fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes> {
+    pub fn row_json(&self, key: Bytes, mut value: Bytes, loaded: &Loaded) -> Result<Bytes> {
+        if has_pointers(&value) {
+            value =
+                resolve(&value, &|column| self.shows_number(column), loaded)?.ok_or_else(missing_value)?;
+        }
         let row = read_row(&self.table, key, value)?;
         self.object(self.table.columns.iter().zip(row.values.iter()).filter(|(column, _)| self.shows(column)))
     }

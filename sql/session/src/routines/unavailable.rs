@@ -104,6 +104,10 @@ impl VersionGates for Unavailable {
         self.has_extended_catalog()
     }
 
+    fn has_version_10(&self) -> bool {
+        false
+    }
+
     fn has_version_8(&self) -> bool {
         self.has_extended_catalog()
     }

@@ -1,7 +1,7 @@
 //! Values as bytes that say themselves what they are, for rows that leave memory for a while.
 
 use super::scalar::Input;
-use super::scalars::{CallTypes, input};
+use super::scalars::{CallTypes, Unloaded, input};
 use super::{Array, Cut, Decimal, Interval, Json, Range, Value};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
@@ -146,6 +146,7 @@ fn unpack_ranges(from: &mut &[u8]) -> Result<Arc<[Range]>> {
 fn unpack_scalar(from: &mut &[u8]) -> Result<Value> {
     let input = match Type::of_oid(take_int(from)? as u32) {
         Some(Type::Internal) => Input::of::<CallTypes>(),
+        Some(Type::Void) => Input::of::<Unloaded>(),
         ty => ty.and_then(input).ok_or_else(corrupt)?,
     };
     (input.binary)(take_bytes(from)?)

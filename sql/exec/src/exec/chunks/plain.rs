@@ -64,7 +64,9 @@ impl RowCursor {
             limit: self.limit,
             how: Reading::Current,
         };
-        let page = exec.store.scan(range).await?;
+        let page =
+            crate::kv::rows::scan_stored(&mut *exec.store, range, &|column| !table.has_dropped(column))
+                .await?;
         exec.pause(page.entries.len()).await?;
         let rows = page
             .entries

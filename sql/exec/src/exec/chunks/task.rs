@@ -198,13 +198,20 @@ impl Task {
         let mut keys: Vec<Bytes> = self.ready.iter().take(self.handled).flat_map(Group::keys).collect();
         keys.sort_unstable();
         keys.dedup();
-        let values = self.lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
+        let mut values =
+            self.lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
         if exec.store.has_single_snapshot()
             && !keys.is_empty()
             && exec.store.get_all(&table.rows.keyspace, keys.clone(), Reading::Checked).await? != values
         {
             return Err(concurrent_update());
         }
+
+        let compresses = self.operation == Operation::Compress;
+        let is_wanted = |_, column| compresses && !table.has_dropped(column) || table.is_key_column(column);
+        let locked = (&keys[..], &mut values[..]);
+        crate::kv::large::load(&mut *exec.store, &table.rows.keyspace, locked, Reading::Current, &is_wanted)
+            .await?;
 
         let mut rows = Vec::with_capacity(keys.len());
         for (key, value) in keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))) {

@@ -73,10 +73,8 @@ impl Batch<'_> {
         let (mut rows, mut taken) = (Vec::new(), Taken::default());
         while let Some(start) = next {
             let keyspace = self.table.rows.keyspace.clone();
-            let page = exec
-                .store
-                .scan(Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, how: Reading::Snapshot })
-                .await?;
+            let range = Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, how: Reading::Snapshot };
+            let page = crate::kv::rows::scan_stored(&mut *exec.store, range, &|_| true).await?;
             exec.pause(page.entries.len()).await?;
             for (key, value) in page.entries {
                 let row = read_row(self.table, key, value)?;

@@ -6,6 +6,8 @@ use super::insert::whole_row;
 use super::part::Part;
 use super::write;
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
+use crate::kv::large::{puts_of, salt};
+use trandb_sql_catalog::large::split;
 use trandb_sql_catalog::store::Put;
 use trandb_sql_catalog::stored::{row_key, versioned_value};
 use trandb_sql_expr::plan::{ChangeKind, Plan};
@@ -65,7 +67,8 @@ pub(super) async fn append(
 
             let (key, value) = (row_key(table, &row), versioned_value(table, &row, &[], version)?);
             bytes += key.len() + value.len();
-            puts.push(Put { keyspace: table.rows.keyspace.clone(), key, value: Some(value), is_new: false });
+            let encoded = split(table, &key, value, &|| salt(&*exec.database))?;
+            puts.extend(puts_of(table, key, encoded, false));
         }
 
         // The session learns from its buffer which tables it has written.

@@ -5,13 +5,15 @@ use super::statement::run_queues;
 use super::{automatic, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS};
 use crate::kv::KvTransaction;
+use crate::kv::large::{load, salt};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Deferral, OnChange, Table};
+use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::store::{Begin, Once, Range, Reading, TransactionSize};
-use trandb_sql_catalog::stored::{StoredRow, read_row, versioned_value};
+use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Rows that are looked at together.
@@ -88,18 +90,18 @@ pub fn catch_up<'f>(
         }
         next = Some(Bytes::new());
         while let Some(keys) = written_keys(table, &mut next, exec).await? {
-            for StoredRow { key, mut values, others, version } in rows(&mut *exec.store, table, keys).await? {
+            for mut row in rows(&mut *exec.store, table, keys).await? {
+                let is_needed = |place: usize| !table.columns[place].is_dropped && !is_only_automatic;
+                super::large::complete(table, (&mut row, None), is_needed, exec).await?;
+                let (key, mut values) = (row.key.clone(), row.values.clone());
                 if !is_only_automatic {
                     write::generate(&rules, &mut values, exec).await?;
                     write::check(table, &rules, &values, exec).await?;
                     write::check_partition(table, &rules, &values, exec).await?;
-                    exec.store
-                        .write(
-                            &table.rows.keyspace,
-                            key.clone(),
-                            Some(versioned_value(table, &values, &others, version)?),
-                        )
-                        .await?;
+                    let next = (&key[..], &values[..], row.version);
+                    let encoded = encode_update(table, &row, next, &|| salt(&*exec.database))?;
+                    super::large::write_values(table, encoded.writes, exec).await?;
+                    exec.store.write(&table.rows.keyspace, key.clone(), Some(encoded.row)).await?;
                 }
                 let values = Arc::from(values);
                 for &place in &indexes {
@@ -164,8 +166,10 @@ async fn written_keys(
     Ok(Some(page.entries.into_iter().map(|(key, _)| key).collect()))
 }
 
-/// The rows of those keys that have one.
+/// The rows of those keys that have one, with the large values of their key columns.
 async fn rows(store: &mut dyn KvTransaction, table: &Table, keys: Vec<Bytes>) -> Result<Vec<StoredRow>> {
-    let values = store.get_all(&table.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
+    let mut values = store.get_all(&table.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
+    let is_wanted = |_, column| table.is_key_column(column);
+    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), Reading::Snapshot, &is_wanted).await?;
     keys.into_iter().zip(values).filter_map(|(key, value)| Some(read_row(table, key, value?))).collect()
 }

@@ -1,10 +1,10 @@
 //! `INSERT`, with `ON CONFLICT`.
 
-use super::append;
 use super::part::{Part, assigned};
 use super::source::{begin_row_by_row, is_row_by_row};
 use super::write::written_version;
 use super::writer::Locked;
+use super::{append, large};
 use crate::exec::{BATCH, Exec, Operator, Outer, table_access};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent};
@@ -127,7 +127,7 @@ async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut E
     let Some((member, row)) = part.writer.prepare_insert(row, TriggerEvent::Insert, exec).await? else {
         return Ok(());
     };
-    let Some(existing) = conflicting_row(member.table(), conflict, &row, exec).await? else {
+    let Some(mut existing) = conflicting_row(member.table(), conflict, &row, exec).await? else {
         let row = part.writer.finish_insert(&member, row, exec).await?;
         return part.output(Some(row), XMAX_INSERTED, exec).await;
     };
@@ -135,6 +135,18 @@ async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut E
     if exec.pending().has_touched(member.table(), &existing.key) {
         return Err(SqlError::new(state::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
             .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
+    }
+
+    if !existing.large.is_empty() {
+        let used = large::used_by(part.change.exprs());
+        let width = part.change.table.columns.len();
+        let places: Vec<usize> = used
+            .into_iter()
+            .filter(|place| *place < width)
+            .filter_map(|place| member.layout.place(place))
+            .collect();
+        let is_needed = move |place| places.contains(&place);
+        Box::pin(large::complete(member.table(), (&mut existing, None), is_needed, exec)).await?;
     }
 
     let mut both = member.layout.in_target(&existing.values).into_owned();

@@ -1,5 +1,6 @@
 //! Locks the rows that constraints find. These bypass the snapshot and the policies.
 
+use super::large::{is_loaded, read_locked};
 use super::recheck::{concurrent_update, is_updated};
 use super::references::columns;
 use crate::exec::{Exec, find_unique, rows_with, table_access};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, Reading};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, equal};
@@ -30,10 +31,11 @@ pub(super) async fn lock(
 ) -> Result<Option<StoredRow>> {
     let rows = [(&seen.key, &seen.values[..])];
     let locked = table_access(table).lock_rows(table, &rows, (mode, LockWait::Wait), exec).await?;
-    let Some(value) = locked.and_then(|mut values| values.pop()?) else {
+    let value = locked.and_then(|mut values| values.pop()?);
+    let is_wanted = |column| is_loaded(table, &seen.values, column);
+    let Some(newest) = read_locked(table, seen.key.clone(), value, is_wanted, exec).await? else {
         return if exec.store.has_single_snapshot() { Err(concurrent_update()) } else { Ok(None) };
     };
-    let newest = read_row(table, seen.key.clone(), value)?;
     let version = if mode == LockMode::KeyShare { seen.version } else { newest.version };
     is_updated((&seen.values, seen.version), (&newest.values, version), exec)?;
     Ok(Some(newest))
@@ -56,7 +58,7 @@ async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Opt
     {
         return Err(concurrent_update());
     }
-    read_row(table, key, value).map(Some)
+    read_locked(table, key, Some(value), |_| false, exec).await
 }
 
 /// The value of a key that another transaction has locked. Waits for that one, unless it has only locked the row.
@@ -96,7 +98,7 @@ pub(super) async fn find_in_index(
     }
     if is_primary && !has_single_snapshot {
         let value = exec.lock(&index.keyspace, &entry, Lock::Any(LockMode::Update)).await?;
-        return value.map(|value| read_row(table, entry, value)).transpose();
+        return read_locked(table, entry, value, |_| false, exec).await;
     }
     let still_conflicts =
         |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;

@@ -2,6 +2,7 @@
 //!
 //! The request carries the scan's filter, which includes the table's policies. So it locks, and waits for, only rows that the scan returns.
 
+use super::large::read_locked;
 use crate::exec::keys::{Keys, keys_of};
 use crate::exec::pushdown::row_filter;
 use crate::exec::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
 use trandb_sql_catalog::store::{LockAhead, LockMode, LockedAhead};
-use trandb_sql_catalog::stored::{StoredRow, read_row};
+use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
@@ -85,8 +86,7 @@ pub(super) async fn lock_by_key(
     let (Some(key), LockedAhead::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
 
     let (mut result, exists) = (None, value.is_some());
-    if let Some(value) = value {
-        let row = read_row(&scan.table, key, value)?;
+    if let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
         let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
         result = exec.is_met(scan.filter.as_ref(), &found).await?.then_some((found, row));
     }

@@ -1,5 +1,6 @@
 //! The operator of `FOR UPDATE` and `FOR SHARE`.
 
+use super::large::read_locked;
 use super::lock_ahead::{is_by_primary_key, lock_remote_rows};
 use super::member::{Layout, locate};
 use super::movement::{Slots, read_slots};
@@ -9,7 +10,7 @@ use crate::exec::{Exec, Operator, Outer, table_access};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::store::{FORWARDING, LockAhead, LockMode, LockedAhead, Range, Reading, is_temporary};
-use trandb_sql_catalog::stored::{StoredRow, read_row};
+use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{LockWait, LockedTable, Plan, Recheck, Scan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
@@ -214,8 +215,11 @@ async fn has_own_change(layout: &Layout, key: &Bytes, seen: &[Value], exec: &mut
         }
     }
 
-    let Some(value) = exec.store.get(keyspace, key.clone(), Reading::Current).await? else { return Ok(true) };
-    let now = read_row(&layout.table, key.clone(), value)?;
+    let value = exec.store.get(keyspace, key.clone(), Reading::Current).await?;
+    let is_wanted = |column| layout.is_loaded(seen, column);
+    let Some(now) = read_locked(&layout.table, key.clone(), value, is_wanted, exec).await? else {
+        return Ok(true);
+    };
     let current = layout.in_target(&now.values);
     let has_other_values = *current != seen[..current.len()] && !equal(&current, &seen[..current.len()]);
     // Decompression also writes a row, without changing it.

@@ -18,6 +18,7 @@ mod catch_up;
 mod deferred;
 mod find;
 mod insert;
+mod large;
 mod lock;
 mod lock_ahead;
 mod lock_rows;

@@ -14,6 +14,7 @@
 //!
 //! **Caveat:** below cluster version 8 there is only a flag for each partition and hypertable that a row has ever left.
 
+use super::large::read_locked;
 use super::member::Layout;
 use super::write::own_version;
 use crate::exec::keys::after;
@@ -25,7 +26,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
 use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, Reading};
-use trandb_sql_catalog::stored::{StoredRow, read_row};
+use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -142,15 +143,14 @@ pub(super) async fn follow(
                 false if is_new => return Err(may_have_moved()),
                 false => break,
             }
-            let read = |value: Option<Bytes>| -> Result<Option<StoredRow>> {
-                let row = value.map(|value| read_row(table, key.clone(), value)).transpose()?;
-                Ok(row.filter(|row| is_same_row(table, sought, row)))
-            };
+            let is_sought = |row: &StoredRow| is_same_row(table, sought, row);
+            let value = exec.store.get(&table.rows.keyspace, key.clone(), Reading::Current).await?;
             // Another row may have that key by now, and must not be locked.
-            if read(exec.store.get(&table.rows.keyspace, key.clone(), Reading::Current).await?)?.is_some() {
+            if read_locked(table, key.clone(), value, |_| false, exec).await?.as_ref().is_some_and(is_sought)
+            {
                 let locked = exec.try_lock(&table.rows.keyspace, &key, Lock::Present(mode), wait).await?;
                 let Some(value) = locked else { return Ok(None) };
-                found = read(value)?;
+                found = read_locked(table, key.clone(), value, |_| false, exec).await?.filter(is_sought);
             }
         }
         rows.push(found);

@@ -9,11 +9,13 @@ use super::member::Layout;
 use super::movement::{self, is_same_row};
 use super::write::own_version;
 use crate::exec::{Exec, Outer, table_access};
+use crate::kv::large::load;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::encoding::has_pointers;
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::LockMode;
+use trandb_sql_catalog::store::{LockMode, Reading};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{Expr, LockWait, Recheck};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -37,7 +39,12 @@ pub(super) async fn lock_newest(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
-    let Some(values) = table_access(table).lock_rows(table, seen, how, exec).await? else { return Ok(None) };
+    let Some(mut values) = table_access(table).lock_rows(table, seen, how, exec).await? else {
+        return Ok(None);
+    };
+    if values.iter().flatten().any(|row| has_pointers(row)) {
+        Box::pin(load_like_seen(layout, seen, &mut values, how.0, exec)).await?;
+    }
 
     let (mut rows, mut gone) = (Vec::with_capacity(seen.len()), Vec::new());
     for (&(key, row), value) in seen.iter().zip(values) {
@@ -59,9 +66,32 @@ pub(super) async fn lock_newest(
         let Some(moved) = Box::pin(movement::follow(layout, &gone, how, exec)).await? else {
             return Ok(None);
         };
-        places.into_iter().zip(moved).for_each(|(place, row)| rows[place] = row);
+        for (place, mut row) in places.into_iter().zip(moved) {
+            if let Some(row) = row.as_mut().filter(|row| !row.large.is_empty()) {
+                let found = seen[place].1;
+                let is_needed = |place: usize| layout.is_loaded(found, table.columns[place].id);
+                Box::pin(super::large::complete(table, (row, None), is_needed, exec)).await?;
+            }
+            rows[place] = row;
+        }
     }
     Ok(Some(rows))
+}
+
+/// Loads the large values of locked rows, in the columns in which the statement has seen values.
+async fn load_like_seen(
+    layout: &Layout,
+    seen: &[Seen<'_>],
+    rows: &mut [Option<Bytes>],
+    mode: LockMode,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let (table, keys) = (&layout.table, Vec::from_iter(seen.iter().map(|(key, _)| Bytes::clone(key))));
+    let is_wanted = |row: usize, column| table.is_key_column(column) || layout.is_loaded(seen[row].1, column);
+    // This mode accepts a row whose other columns have changed since the snapshot.
+    let is_lenient = mode == LockMode::KeyShare && exec.store.has_single_snapshot();
+    let how = if is_lenient { Reading::Snapshot } else { Reading::Current };
+    load(&mut *exec.store, &table.rows.keyspace, (&keys[..], rows), how, &is_wanted).await
 }
 
 /// Whether a row was updated between two reads, possibly to equal values.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Index, ObjectId, OnChange, Table};
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::store::{LockAhead, Reading};
-use trandb_sql_catalog::stored::{read_row, row_key};
+use trandb_sql_catalog::stored::row_key;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
 
@@ -212,9 +212,9 @@ pub(super) async fn still_refers(
     exec: &mut Exec<'_>,
 ) -> Result<bool> {
     let value = exec.store.get(&table.rows.keyspace, place.clone(), Reading::Current).await?;
-    let Some(value) = value else { return Ok(false) };
-    let now = read_row(table, place.clone(), value)?.values;
-    Ok(equal(&columns(table, &key.columns, &now), wanted))
+    let now =
+        super::large::read_locked(table, place.clone(), value, |id| key.columns.contains(&id), exec).await?;
+    Ok(now.is_some_and(|now| equal(&columns(table, &key.columns, &now.values), wanted)))
 }
 
 /// Locks the parents of a few queued rows ahead, together with the statement's new keys.

@@ -1,12 +1,14 @@
 //! Writing single rows, with their index entries.
 
-use super::movement;
+use super::{large, movement};
 use crate::exec::Exec;
 use crate::kv::Fault;
+use crate::kv::large::salt;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::index::{Entry, entries, remove_common};
+use trandb_sql_catalog::large::{Encoded, encode_update, split};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, Taken};
 use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
@@ -98,8 +100,10 @@ fn is_special_numeric(value: &Value) -> bool {
 
 fn shown(table: &Table, row: &[Value]) -> String {
     let visible = table.columns.iter().zip(row).filter(|(column, _)| column.is_visible());
-    let text = |(column, value): (&trandb_sql_catalog::catalog::Column, &Value)| {
-        if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) }
+    let text = |(column, value): (&trandb_sql_catalog::catalog::Column, &Value)| match value {
+        Value::Null => "null".to_owned(),
+        _ if value.is_unloaded() => "...".to_owned(),
+        _ => to_text(value, column.ty()),
     };
     visible.map(text).collect::<Vec<_>>().join(", ")
 }
@@ -227,6 +231,8 @@ pub(in crate::exec) async fn insert_version(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
+    let Encoded { row: value, writes } = split(table, &key, value, &|| salt(&*exec.database))?;
+    large::write_values(table, writes, exec).await?;
     // A key that was made up for the row is new.
     if !table.has_primary_key() && table.indexes.is_empty() {
         return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
@@ -268,7 +274,10 @@ pub(in crate::exec) async fn update(
         true => before.version.updated_by(own_version(exec), &before.key),
         false => RowVersion::NONE,
     };
-    let value = versioned_value(table, row, &before.others, version)?;
+    let Encoded { row: value, mut writes } =
+        encode_update(table, before, (&key[..], row, version), &|| salt(&*exec.database))?;
+    writes.append(&mut large::planted_deletions(before, exec));
+    large::write_values(table, writes, exec).await?;
     let is_moved = key != before.key;
     if is_moved {
         Box::pin(movement::record(table, before, Some(&key), exec)).await?;
@@ -300,6 +309,7 @@ pub(in crate::exec) async fn update(
 /// Those of the store.
 pub(in crate::exec) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
     exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    large::write_values(table, large::deletions(before), exec).await?;
     for index in &table.indexes {
         unindex_row(table, index, before, exec).await?;
     }

@@ -2,12 +2,12 @@
 
 use super::member::{Member, Members};
 use super::triggers::{self, Firing};
-use super::{movement, references, unique, write};
+use super::{large, movement, references, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS, table_access};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Table, TriggerEvent};
 use trandb_sql_catalog::store::{Lock, LockMode};
-use trandb_sql_catalog::stored::{StoredRow, read_row, row_key};
+use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_expr::plan::{Change, CheckedRow, RowCheck, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
@@ -173,7 +173,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Deletes a row from its partition and inserts it into another. Transition tables and foreign keys see an update.
-    async fn move_row(&mut self, old: &mut Locked, row: Row, exec: &mut Exec<'_>) -> Result<Option<Row>> {
+    async fn move_row(&mut self, old: &mut Locked, mut row: Row, exec: &mut Exec<'_>) -> Result<Option<Row>> {
         if !self.may_move {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification")
                 .detail("The result tuple would appear in a different partition than the original tuple."));
@@ -182,6 +182,7 @@ impl<'a> Writer<'a> {
             return Err(write::outside_partition(old.member.table(), &row));
         }
         exec.lock(&old.member.table().rows.keyspace, &old.row.key, Lock::Any(LockMode::Exclusive)).await?;
+        large::complete(old.member.table(), (&mut old.row, Some(&mut row[..])), |_| true, exec).await?;
         if !self.remove(old, exec).await? {
             return Ok(None);
         }
@@ -235,10 +236,15 @@ impl<'a> Writer<'a> {
     async fn before_change(
         &self,
         old: &mut Locked,
-        new: Option<&mut Row>,
+        mut new: Option<&mut Row>,
         exec: &mut Exec<'_>,
     ) -> Result<bool> {
         self.require_unchanged(old, "updated", exec).await?;
+        if !old.row.large.is_empty() {
+            let tables = (&**self.members.root.table(), &*old.member);
+            let rows = (&mut old.row, new.as_deref_mut().map(|new| &mut new[..]));
+            Box::pin(large::complete_for_rules(tables, rows, exec)).await?;
+        }
         self.firing.before_row(&old.member, Some(&old.row.values), new, exec).await
     }
 
@@ -249,9 +255,13 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         let (table, key) = (old.member.table(), &old.row.key);
-        if let Some(value) = exec.lock(&table.rows.keyspace, key, Lock::Present(LockMode::Update)).await?
-            && equal(&read_row(table, key.clone(), value)?.values, &old.row.values)
+        let value = exec.lock(&table.rows.keyspace, key, Lock::Present(LockMode::Update)).await?;
+        let is_wanted = |column| large::is_loaded(table, &old.row.values, column);
+        if let Some(now) = Box::pin(large::read_locked(table, key.clone(), value, is_wanted, exec)).await?
+            && equal(&now.values, &old.row.values)
         {
+            // The same values may be stored under other keys by now.
+            old.row.large = now.large;
             return Ok(());
         }
         let message = format!(

@@ -235,10 +235,12 @@ impl<'p> NearestScan<'p> {
         let (mut next, mut evicted) = (Some(Bytes::new()), None);
         while let Some(start) = next {
             let keyspace = self.scan.table.rows.keyspace.clone();
-            let page = exec
+            let mut page = exec
                 .store
                 .scan(Range { keyspace, start, end: None, limit: KEYS_AT_ONCE, how: Reading::Snapshot })
                 .await?;
+            let scan = self.scan;
+            page.limit_values(false, &|column| scan.loads(column))?;
             self.enqueue(&Access::WHOLE_TABLE, page.entries, evicted.as_ref(), exec).await?;
             while self.row_bytes > queue_bytes_max(exec)
                 && self.rows.len() > 1

@@ -214,7 +214,10 @@ impl Transaction {
 
     fn writes(&mut self, puts: Vec<Put>) -> Vec<SessionWrite> {
         self.written = self.written.saturating_add(puts.len() as u32);
-        for Put { keyspace, .. } in &puts {
+        for Put { keyspace, key, .. } in &puts {
+            if key.starts_with(trandb_sql::encoding::LARGE_VALUES) {
+                tracing::debug!("a large value is written or deleted");
+            }
             if !self.keyspaces.contains_key(keyspace)
                 && let Ok(id) = self.source.backend.keyspace(Some(keyspace))
             {
@@ -288,10 +291,11 @@ fn common_prefix(start: &[u8], end: Option<&Bytes>) -> Bytes {
 }
 
 pub(crate) fn scan_of(range: Range) -> (ScanRequest, Reading) {
+    let end = range.stored_end();
     let scan = ScanRequest {
         prefix: common_prefix(&range.start, range.end.as_ref()),
         start: Some(range.start).filter(|start| !start.is_empty()),
-        end: range.end,
+        end,
         limit: range.limit as u32,
         keyspace: Some(range.keyspace.to_string()),
         ..ScanRequest::default()

@@ -7,6 +7,7 @@ mod inet;
 mod macaddr;
 mod point;
 mod tid;
+mod unloaded;
 
 pub use bits::Bits;
 pub use call_types::CallTypes;
@@ -15,6 +16,7 @@ pub use inet::{Address, Cidr, Inet};
 pub use macaddr::Macaddr;
 pub use point::Point;
 pub(crate) use tid::Tid;
+pub use unloaded::Unloaded;
 
 use super::scalar::Input;
 use super::{datetime, jsonpath, spatial, text_search};

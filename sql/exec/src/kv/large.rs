@@ -1,0 +1,161 @@
+//! Loads and writes the large values of rows. `trandb_sql_catalog::large` decides which values these are.
+
+use super::{Database, KvTransaction};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::encoding::{
+    Loaded, Pointer, Wanted, has_pointers, missing_value, requests, resolve, wanted_pointers,
+};
+use trandb_sql_catalog::large::Encoded;
+use trandb_sql_catalog::store::{Page, Put, Reading};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// Selects the large values to load, by the position of their row and the number of their column.
+pub type WantedInRows<'a> = &'a (dyn Fn(usize, u32) -> bool + Sync);
+
+/// The salt of [`trandb_sql_catalog::large::split`].
+pub fn salt(database: &dyn Database) -> Option<u64> {
+    database.has_version_10().then(|| database.random())
+}
+
+/// The writes of an encoded row: the row first, then its large values.
+pub fn puts_of(
+    table: &Table,
+    key: Bytes,
+    encoded: Encoded,
+    is_new: bool,
+) -> impl Iterator<Item = Put> + use<> {
+    let keyspace = table.rows.keyspace.clone();
+    let row = Put { keyspace: keyspace.clone(), key, value: Some(encoded.row), is_new };
+    let value = move |(key, value)| Put { keyspace: keyspace.clone(), key, value, is_new: false };
+    std::iter::once(row).chain(encoded.writes.into_iter().map(value))
+}
+
+/// Fetches values. Those that do not exist are left out.
+///
+/// # Errors
+/// Those of the store.
+pub fn fetch<'f>(
+    store: &'f mut dyn KvTransaction,
+    keyspace: &'f Arc<str>,
+    pointers: Vec<Pointer>,
+    how: Reading,
+) -> BoxFuture<'f, Result<Loaded>> {
+    Box::pin(async move {
+        let mut loaded = Loaded::new();
+        for keys in requests(pointers)? {
+            let values = match &keys[..] {
+                [key] => vec![store.get(keyspace, key.clone(), how).await?],
+                _ => store.get_all(keyspace, keys.clone(), how).await?,
+            };
+            loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
+        }
+        Ok(loaded)
+    })
+}
+
+/// Makes stored rows decodable. `how` is the way they were read, and [`Reading::Current`] for those that a lock has returned.
+///
+/// A row that was read without a snapshot may have been replaced since, together with its values. It is then read again.
+///
+/// # Errors
+/// `40001` if a lock has returned a version that the transaction's snapshot does not show, and those of the store.
+#[inline]
+pub async fn load(
+    store: &mut dyn KvTransaction,
+    keyspace: &Arc<str>,
+    (keys, rows): (&[Bytes], &mut [Option<Bytes>]),
+    how: Reading,
+    is_wanted: WantedInRows<'_>,
+) -> Result<()> {
+    if !rows.iter().flatten().any(|row| has_pointers(row)) {
+        return Ok(());
+    }
+    follow_pointers(store, keyspace, keys, rows, how, is_wanted).await
+}
+
+fn follow_pointers<'f>(
+    store: &'f mut dyn KvTransaction,
+    keyspace: &'f Arc<str>,
+    keys: &'f [Bytes],
+    rows: &'f mut [Option<Bytes>],
+    how: Reading,
+    is_wanted: WantedInRows<'f>,
+) -> BoxFuture<'f, Result<()>> {
+    Box::pin(async move {
+        // A value does not change without its row, so it needs no check of its own.
+        let how = if how == Reading::Checked { Reading::Current } else { how };
+        let mut pointers = Vec::new();
+        for (position, row) in rows.iter().enumerate() {
+            let Some(row) = row else { continue };
+            pointers.extend(wanted_pointers(row, &|column| is_wanted(position, column))?);
+        }
+        let loaded = fetch(store, keyspace, pointers, how).await?;
+
+        for (position, row) in rows.iter_mut().enumerate() {
+            let Some(stored) = row.as_ref().filter(|row| has_pointers(row)) else { continue };
+            let is_wanted = |column: u32| is_wanted(position, column);
+            *row = match resolve(stored, &is_wanted, &loaded)? {
+                Some(resolved) => Some(resolved),
+                None => read_again(store, keyspace, &keys[position], how, &is_wanted).await?,
+            };
+        }
+        Ok(())
+    })
+}
+
+/// Reads a row and its values at one time.
+async fn read_again(
+    store: &mut dyn KvTransaction,
+    keyspace: &Arc<str>,
+    key: &Bytes,
+    how: Reading,
+    is_wanted: Wanted<'_>,
+) -> Result<Option<Bytes>> {
+    let changed =
+        || SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update");
+    match how {
+        Reading::Snapshot => _ = store.snapshot().await?,
+        _ if store.has_single_snapshot() => return Err(changed()),
+        _ => {}
+    }
+
+    // Unlike `get`, `get_all` never reads the latest version instead of the snapshot.
+    let row = match store.get_all(keyspace, vec![key.clone()], how).await?.pop().flatten() {
+        Some(row) if has_pointers(&row) => row,
+        other => return Ok(other),
+    };
+    let mut loaded = Loaded::new();
+    for keys in requests(wanted_pointers(&row, is_wanted)?)? {
+        let values = store.get_all(keyspace, keys.clone(), how).await?;
+        loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
+    }
+    let resolved = resolve(&row, is_wanted, &loaded)?;
+    resolved.map(Some).ok_or_else(|| if how == Reading::Snapshot { missing_value() } else { changed() })
+}
+
+/// [`load`] for a page of a forward scan, which may then end earlier.
+///
+/// # Errors
+/// The same.
+pub fn load_page<'f>(
+    store: &'f mut dyn KvTransaction,
+    keyspace: &'f Arc<str>,
+    mut page: Page,
+    how: Reading,
+    is_wanted: Wanted<'f>,
+) -> BoxFuture<'f, Result<Page>> {
+    Box::pin(async move {
+        if !page.entries.iter().any(|(_, row)| has_pointers(row)) {
+            return Ok(page);
+        }
+        page.limit_values(false, is_wanted)?;
+        let (keys, mut rows): (Vec<Bytes>, Vec<Option<Bytes>>) =
+            page.entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
+        follow_pointers(store, keyspace, &keys, &mut rows, how, &|_, column| is_wanted(column)).await?;
+        let entries = keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?))).collect();
+        Ok(Page { entries, next: page.next })
+    })
+}
