@@ -156,6 +156,8 @@ pub enum Planted {
     PartitionsIgnoreFence,
     /// A partition drops the intents of a node that has reportedly exited, without the anchor's decision.
     OrphansSkipAnchor,
+    /// The staged parts of a spilled transaction keep no reader or writer from their keys.
+    StagedPartsUnguarded,
 }
 
 /// All of them, by name.
@@ -232,6 +234,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("switchover-assumes-demotion", Planted::SwitchoverAssumesDemotion),
     ("partitions-ignore-fence", Planted::PartitionsIgnoreFence),
     ("orphans-skip-anchor", Planted::OrphansSkipAnchor),
+    ("staged-parts-unguarded", Planted::StagedPartsUnguarded),
 ];
 
 #[cfg(debug_assertions)]

@@ -147,6 +147,14 @@ impl Window {
         self.cut.as_ref().map_or(self.upto, |(timestamp, _)| *timestamp)
     }
 
+    /// The same for the keys from `key` on. A scan can then skip the rest of a large transaction.
+    pub fn upto_from(&self, key: &EncodedKey) -> Timestamp {
+        match &self.cut {
+            Some((timestamp, cut)) if cut <= key => Timestamp(timestamp.0 - 1),
+            _ => self.upto(),
+        }
+    }
+
     /// The key from which on it accepts no version, if it has narrowed to a part of one transaction.
     pub fn end_key(&self) -> Option<&EncodedKey> {
         self.cut.as_ref().filter(|(at, _)| *at == self.start.resolved().plus(1)).map(|(_, key)| key)

@@ -100,6 +100,9 @@ pub const TXN_LIFE_MS_MAX: u64 = 3_600_000;
 /// Then whoever meets it has it aborted.
 pub const TXN_LEASE_MS: u64 = 3_000;
 
+/// The same for a transaction that has staged parts. Its commit is long, and must survive a stall of a busy node.
+pub const TXN_STAGED_LEASE_MS: u64 = 3 * TXN_LEASE_MS;
+
 /// Outcomes of transactions that have a record each in a partition, of about 250 bytes: 4 MiB. Beyond it the oldest are packed that
 /// are older than [`TXN_OUTCOME_MS_MIN`].
 pub const TXN_OUTCOMES_LOOSE_MAX: usize = 16_384;

@@ -65,6 +65,8 @@ const PATHS: &[Path] = &[
     ("transactions", Source::Metric("trandb_txn_commits_total")),
     ("commits in one partition", Source::Metric("trandb_txn_commits_total kind=one")),
     ("commits across partitions", Source::Metric("trandb_txn_commits_total kind=several")),
+    ("spilled transactions", Source::Metric("trandb_txn_spills_total")),
+    ("staged commits", Source::Metric("trandb_txn_staged_commits_total")),
     ("forwarded statements and batches", Source::Metric("trandb_txn_forwarded_total")),
     ("transactions aborted", Source::Metric("trandb_txn_aborts_total")),
     ("pushes", Source::Metric("trandb_txn_pushes_total")),

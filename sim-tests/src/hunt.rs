@@ -50,6 +50,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
     (Planted::CachedSnapshot, "hot_rows"),
     (Planted::GrantIgnoresPendingWrites, "hot_rows"),
+    (Planted::StagedPartsUnguarded, "spills"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

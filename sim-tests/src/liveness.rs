@@ -19,7 +19,7 @@ const JOINED_MAX: Duration = Duration::from_secs(40);
 const TAKE_OVER_MAX: Duration = Duration::from_secs(5);
 
 /// How long transactions may hold something after their clients have ended and all is well: a lease, and whoever then looks.
-const HELD_MAX: Duration = Duration::from_secs(10);
+const HELD_MAX: Duration = Duration::from_millis(trandb_cluster::limits::TXN_STAGED_LEASE_MS + 7_000);
 
 /// How long a node that was cut off may take to know that it is: its leases and its peers' heartbeats end first.
 pub const CUT_OFF_KNOWN: Duration = Duration::from_millis(1_500);

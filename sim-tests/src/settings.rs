@@ -22,6 +22,7 @@ pub struct Settings {
     raft_ms: (u64, u64, u64),
     kept_entries: u64,
     sleep_after_ms: u64,
+    spill_bytes: u64,
     transport: Transport,
     evicts: bool,
 }
@@ -43,6 +44,7 @@ impl Default for Settings {
             raft_ms: (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms),
             kept_entries: config.raft.kept_entries,
             sleep_after_ms: config.raft.sleep_after_ms,
+            spill_bytes: config.txn.spill_bytes,
             transport: config.peer.transport,
             evicts: false,
         }
@@ -80,6 +82,11 @@ impl Settings {
         Self { sleep_after_ms, ..self }
     }
 
+    /// The same with transactions that spill at this size.
+    pub fn with_spill_bytes(self, spill_bytes: u64) -> Self {
+        Self { spill_bytes, ..self }
+    }
+
     /// The same with this transport.
     pub fn with_transport(self, transport: Transport) -> Self {
         Self { transport, ..self }
@@ -105,6 +112,7 @@ impl Settings {
             raft_ms: pick(random, &[(100, 300, 400), default.raft_ms, (100, 1_200, 1_500)]),
             kept_entries: pick(random, &[0, 0, 20, default.kept_entries]),
             wal_lz4_bytes: pick(random, &[default.wal_lz4_bytes, 64, 4096]),
+            spill_bytes: default.spill_bytes,
             transport: default.transport,
         }
     }
@@ -134,6 +142,7 @@ impl Settings {
         (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms) = self.raft_ms;
         config.raft.kept_entries = self.kept_entries;
         config.raft.sleep_after_ms = self.sleep_after_ms;
+        config.txn.spill_bytes = self.spill_bytes;
     }
 }
 
@@ -142,7 +151,7 @@ impl fmt::Display for Settings {
         let Self { checkpoint_interval_ms, checkpoint_log_bytes, wal_segment_bytes, history_ms, .. } = self;
         let Self { peer_heartbeat_ms, calls_in_flight, leader_wait_ms, in_flight_per_connection, .. } = self;
         let (heartbeat, election_min, election_max) = self.raft_ms;
-        let Self { kept_entries, sleep_after_ms, wal_lz4_bytes, transport, .. } = self;
+        let Self { kept_entries, sleep_after_ms, spill_bytes, wal_lz4_bytes, transport, .. } = self;
         let eviction = if self.evicts { "random" } else { "no" };
         write!(
             f,
@@ -150,7 +159,7 @@ impl fmt::Display for Settings {
              {wal_segment_bytes} bytes, history of {history_ms} ms, links beat each {peer_heartbeat_ms} ms, \
              {calls_in_flight} calls to a peer, {in_flight_per_connection} requests of a client, leaders \
              waited for {leader_wait_ms} ms, raft {heartbeat}/{election_min}/{election_max} ms, \
-             {kept_entries} entries kept, sleep after {sleep_after_ms} ms, \
+             {kept_entries} entries kept, sleep after {sleep_after_ms} ms, spills at {spill_bytes} bytes, \
              compressed from {wal_lz4_bytes} bytes, {eviction} eviction, transport {transport:?}"
         )
     }

@@ -194,6 +194,13 @@ fn hot_rows_hold_across_partitions() {
     }
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+fn spilled_transactions_hold() {
+    let (ok, report) = simulate(&["--scenario", "spills"]);
+    assert!(ok && covered(&report, "staged commits") > 0, "{report}");
+}
+
 /// Almost every seed finds each fault.
 #[test]
 #[ignore = "ci/scenarios"]
@@ -280,6 +287,7 @@ fn named_scenarios_find_their_bugs() {
         "base-from-old-checkpoint",
         "reroute-ignores-gather",
         "follower-skips-read-index",
+        "staged-parts-unguarded",
     ] {
         find(planted, 1);
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use trandb_client::{Batch, Client};
+use trandb_client::{Batch, Client, Error, Txn};
 use trandb_cluster::layout::LayoutRequest;
 
 /// Clients that write single keys, each of its own.
@@ -177,15 +177,34 @@ impl Writer {
     async fn write_pair(&mut self, name: String) {
         let keys = [format!("pair/a/{name}"), format!("pair/b/{name}")];
         let bytes = self.random.random_range(0..SMALL);
-        let mut batch = Batch::new();
-        for key in &keys {
-            let number = self.begin(key, Some(bytes));
-            batch = batch.put(key, value(key, number, bytes));
-        }
-        self.client.batch(batch).await.unwrap_or_else(|error| panic!("{name}: {error}"));
+        let puts = keys.clone().map(|key| {
+            let number = self.begin(&key, Some(bytes));
+            (value(&key, number, bytes), key)
+        });
+        let done = if self.number == WRITERS {
+            self.write_spilled(&puts).await
+        } else {
+            let batch = puts.into_iter().fold(Batch::new(), |batch, (value, key)| batch.put(&key, value));
+            self.client.batch(batch).await.map(drop)
+        };
+        done.unwrap_or_else(|error| panic!("{name}: {error}"));
         for key in &keys {
             self.told(key);
         }
+    }
+
+    /// Unlike a batch, an open transaction spills.
+    async fn write_spilled(&self, puts: &[(Bytes, String); 2]) -> Result<(), Error> {
+        let write = |txn: Txn| {
+            let puts = puts.clone();
+            async move {
+                for (value, key) in puts {
+                    txn.put(key, value).await?;
+                }
+                Ok::<_, Error>(())
+            }
+        };
+        self.client.transact(write).await.map(drop)
     }
 }
 

@@ -38,6 +38,9 @@ const KEPT_ENTRIES: u64 = 16;
 const HISTORY_MS: u64 = 1000;
 const PARTITIONS: u32 = 3;
 
+/// Every open transaction with two writes spills.
+const SPILL_BYTES: u64 = 1;
+
 /// The smallest that may be configured.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
@@ -55,6 +58,7 @@ pub(crate) fn config(dir: &Path) -> Config {
     config.storage.checkpoint_log_bytes = SEGMENT_BYTES;
     config.storage.wal_segment_bytes = SEGMENT_BYTES;
     config.storage.history_ms = HISTORY_MS;
+    config.txn.spill_bytes = SPILL_BYTES;
     config.shutdown.drain_ms = 0;
     config
 }
@@ -75,5 +79,6 @@ pub(crate) fn environment(engine: EngineKind) -> Vec<(&'static str, String)> {
         ("TRANDB_STORAGE__CHECKPOINT_LOG_BYTES", SEGMENT_BYTES.to_string()),
         ("TRANDB_STORAGE__WAL_SEGMENT_BYTES", SEGMENT_BYTES.to_string()),
         ("TRANDB_STORAGE__HISTORY_MS", HISTORY_MS.to_string()),
+        ("TRANDB_TXN__SPILL_BYTES", SPILL_BYTES.to_string()),
     ]
 }

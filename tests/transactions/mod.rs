@@ -14,4 +14,5 @@ mod prompt;
 mod protocols;
 mod rechecks;
 mod snapshots;
+mod spills;
 mod sql;

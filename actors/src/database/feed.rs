@@ -337,13 +337,8 @@ impl Database {
             let scan = {
                 let window = lock(window);
                 let end = window.end_key().unwrap_or(end).clone();
-                HistoryScan {
-                    start,
-                    end,
-                    since: Some(from.resolved()),
-                    upto: window.upto(),
-                    bytes_max: PAGE_BYTES,
-                }
+                let upto = window.upto_from(&start.key);
+                HistoryScan { start, end, since: Some(from.resolved()), upto, bytes_max: PAGE_BYTES }
             };
             let page = self.history_page(partition, &scan, context).await?;
             let mut window = lock(window);

@@ -58,7 +58,13 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
     tokio::time::timeout_at(request().deadline, forgotten).await.unwrap().unwrap();
 
     let dropped = TxnApplied::Refused(Conflict::Dropped);
-    let prepare = Prepare { txn: begin().await, anchor: partition, part: 0, effects: effects.clone() };
+    let prepare = Prepare {
+        txn: begin().await,
+        anchor: partition,
+        part: 0,
+        effects: effects.clone(),
+        is_staged: false,
+    };
     assert_eq!(step(TxnStep::Prepare(prepare)).await, dropped);
     assert_eq!(step(commit(begin().await)).await, dropped);
     assert_eq!(step(commit(first)).await, committed, "a repeated commit keeps its outcome");

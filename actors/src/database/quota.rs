@@ -5,9 +5,10 @@
 use super::{Database, OpReply, RequestContext};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use std::collections::BTreeMap;
 use trandb_cluster::change::Change;
 use trandb_cluster::keyspace::Usage;
-use trandb_cluster::txn::Coordinator;
+use trandb_cluster::txn::{Coordinator, TxnPut};
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, compression};
 
@@ -22,7 +23,50 @@ fn usage_of(key: &EncodedKey, value: Option<&Bytes>) -> Usage {
     })
 }
 
+/// The usage that a spilled transaction adds to each keyspace with a limit, and that it removes.
+#[derive(Debug, Default)]
+pub(super) struct Growth(BTreeMap<KeyspaceId, (Usage, Usage)>);
+
 impl Database {
+    /// Counts some writes of a spilled transaction, before they are staged.
+    pub(super) async fn add_growth(
+        &self,
+        growth: &mut Growth,
+        writes: &[TxnPut],
+        request: &RequestContext,
+    ) -> Result<(), Error> {
+        let table = self.routes.borrow().table.clone();
+        if self.is_job || table.limits().is_empty() {
+            return Ok(());
+        }
+        let by_keyspace: Vec<&[TxnPut]> =
+            writes.chunk_by(|one, next| one.key.keyspace() == next.key.keyspace()).collect();
+        for writes in by_keyspace {
+            let keyspace = writes[0].key.keyspace();
+            if !table.limits().contains_key(&keyspace) {
+                continue;
+            }
+            let keys: Vec<&EncodedKey> = writes.iter().map(|write| &write.key).collect();
+            let old = self.read_usage(&keys, request).await?;
+            let (added, removed) = growth.0.entry(keyspace).or_default();
+            *removed += old;
+            for TxnPut { key, value, .. } in writes {
+                let stored =
+                    |value: &Bytes| Usage { keys: 1, bytes: (key.as_bytes().len() + value.len()) as u64 };
+                *added += value.as_ref().map_or_else(Usage::default, stored);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks all writes of a spilled transaction together.
+    pub(super) fn check_total_growth(&self, growth: &Growth) -> Result<(), Error> {
+        growth
+            .0
+            .iter()
+            .try_for_each(|(&keyspace, &(added, removed))| self.check_growth(keyspace, added, removed))
+    }
+
     /// Whether a keyspace has reached one of its limits.
     fn is_full(&self, keyspace: KeyspaceId) -> bool {
         let routes = self.routes.borrow();

@@ -114,6 +114,8 @@ impl Database {
                 handle.actor.call(|reply| message(SessionRequest::Op(op, context, reply)), timeout).await
             }
             TxnRequest::Commit { .. } => {
+                // A commit ends by itself unless it is staging parts, or waiting for one that is. SQL and jobs wait as long as that takes.
+                let timeout = timeout.filter(|_| !self.is_sql && !self.is_job);
                 let called = handle
                     .actor
                     .call(
@@ -248,6 +250,11 @@ impl Database {
     ) -> Result<LockAnswer, Error> {
         let weight = match ask {
             LockAsk::Lower(keys) => keys.iter().map(|(key, _)| key.as_bytes().len() + 32).sum(),
+            LockAsk::Spans(all) => all
+                .spans
+                .iter()
+                .map(|(span, _)| span.first.as_bytes().len() + span.last.as_bytes().len() + 32)
+                .sum(),
             LockAsk::Free { keys, .. } => keys.iter().map(|key| key.as_bytes().len() + 16).sum(),
             _ => 256,
         };

@@ -1,17 +1,12 @@
 //! A serializable transaction of a job. It is aborted when it is dropped.
 
 use super::run::request;
-use crate::database::{Database, RequestContext};
+use crate::database::Database;
 use bytes::Bytes;
-use std::time::Duration;
-use tokio::time::Instant;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{Isolation, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::{Error, Timestamp, TxnId};
-
-/// How long a commit is awaited. A large one continues after a shorter wait, and its repetition would compete with it.
-const COMMIT_MAX: Duration = Duration::from_secs(600);
 
 /// See the module.
 pub(super) struct Transaction {
@@ -81,8 +76,7 @@ impl Transaction {
 
     pub(super) async fn commit(mut self) -> Result<(), Error> {
         self.is_open = false;
-        let context = RequestContext::until(Instant::now() + COMMIT_MAX);
-        match Box::pin(self.database.txn(TxnRequest::Commit { txn: self.id }, &context)).await? {
+        match send(&self.database, TxnRequest::Commit { txn: self.id }).await? {
             TxnResponse::Outcome(TxnOutcome::Committed(_)) => Ok(()),
             TxnResponse::Outcome(TxnOutcome::Aborted(why)) => Err(Error::conflict(why)),
             _ => Err(Error::unknown("the outcome of the commit is unknown")),

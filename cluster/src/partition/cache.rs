@@ -8,6 +8,7 @@ use super::chain::Chain;
 use super::dropped::bounds_of;
 use super::gc::Horizon;
 use super::load::{Load, Loaded};
+use super::txn::part_of;
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, keyspace_of};
 use crate::mvcc::{StoredVersion, Version};
@@ -93,6 +94,10 @@ impl PartitionState {
 
     /// Caches the version that the runs have of a key at `at`, if that must be its newest.
     fn cache_key(&mut self, key: &[u8], at: Timestamp, version: Option<&Version>) {
+        if let Some(part) = part_of(key) {
+            let encoded = version.and_then(|version| version.value.as_ref());
+            return encoded.into_iter().for_each(|encoded| self.holdings.stages.set_loaded(part, encoded));
+        }
         if self.is_purged(key) {
             return;
         }
@@ -223,7 +228,7 @@ impl PartitionState {
             || encoded.is_internal()
             || self.is_purged(key)
             || self.reserved.contains(key)
-            || self.holdings.writer(encoded, None).is_some();
+            || self.holdings.has_intent(encoded);
         if stays {
             return;
         }

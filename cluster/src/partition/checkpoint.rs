@@ -336,5 +336,8 @@ impl PartitionState {
     /// removals again.
     pub fn end_checkpoint(&mut self, committed: bool) {
         self.checkpoints.end(committed);
+        if self.has_runs() {
+            self.holdings.stages.flushed(self.checkpoints.committed());
+        }
     }
 }

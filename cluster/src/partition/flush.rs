@@ -46,13 +46,19 @@ impl PartitionState {
             true => (self.checkpoints.committed(), changed),
             false => (0, Arc::new(self.keys.iter().map(|chain| chain.key()).collect())),
         };
-        let held =
-            if after < self.applied { records::encode(&self.holdings, self.applied) } else { Vec::new() };
+        let held = if after < self.applied {
+            records::encode_for_run(&self.holdings, self.applied)
+        } else {
+            Vec::new()
+        };
         let entries: u64 = self.counters.keyspaces.values().map(|totals| totals.usage.keys).sum();
         Flush {
             header: self.header(),
             totals: self.counters.totals(),
-            live_bytes: self.live_bytes() + self.held_bytes() + entries * ENTRY_OVERHEAD_BYTES as u64,
+            live_bytes: self.live_bytes()
+                + self.held_bytes()
+                + self.holdings.stages.bytes()
+                + entries * ENTRY_OVERHEAD_BYTES as u64,
             after,
             keys,
             remaining: Vec::new(),

@@ -28,9 +28,11 @@ impl PartitionState {
             || matches!(self.lifecycle.stage, Stage::Retired { at, is_cleared: false, .. } if upto <= at)
     }
 
-    /// The floor stands still while history is copied.
+    /// The floor stands still while history is copied. It stays below a commit that is being installed, which no feed could read yet.
     pub(super) fn raise_gc_floor(&mut self, floor: Timestamp) {
         if matches!(self.lifecycle.stage, Stage::Serving | Stage::Retired { is_cleared: true, .. }) {
+            let floor =
+                self.installing().fold(floor, |floor, (_, at)| floor.min(Timestamp(at.0.saturating_sub(1))));
             self.gc_floor = self.gc_floor.max(floor);
         }
     }

@@ -1,6 +1,7 @@
 //! Reads from a partition's runs. The state describes a [`Load`], another thread runs it, and the state takes the [`Loaded`] result.
 
 use super::stored_versions::add_stored;
+use super::txn::part_of;
 use crate::history::{HistoryPage, HistoryScan};
 use crate::key::EncodedKey;
 use crate::mvcc::Version;
@@ -93,6 +94,10 @@ impl Load {
                 let (mut versions, mut bytes) = (Vec::with_capacity(keys.len()), 0);
                 for KeyLoad { key, at, is_stub_enough } in keys {
                     let found = get(key, *at, *is_stub_enough)?;
+                    if found.is_none() && part_of(key.as_bytes()).is_some() {
+                        let newest = runs.last().map_or(0, |run| run.id());
+                        return Err(RunError::damaged(newest, "a staged part of a transaction is missing"));
+                    }
                     bytes += found.as_ref().map_or(0, Version::weight);
                     versions.push(found);
                     if bytes >= KEYS_BYTES_MAX {

@@ -89,6 +89,7 @@ use crate::key::EncodedKey;
 use crate::keyspace::Usage;
 use crate::reshape::Lifecycle;
 use crate::timestamp::Timestamp;
+use crate::txn::TxnId;
 use cache::Cache;
 use checkpoint::Checkpoints;
 use counters::Counters;
@@ -130,6 +131,9 @@ pub struct PartitionHeader {
     /// Its part in splits and merges.
     #[serde(default, skip_serializing_if = "Lifecycle::is_default")]
     pub lifecycle: Lifecycle,
+    /// Spilled transactions with staged parts, each with the first part that is not installed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub staged: Vec<(TxnId, u32)>,
 }
 
 /// The state of one data partition on one replica. See the [module](self) for how it works.
@@ -252,6 +256,7 @@ impl PartitionState {
             ended: self.ends.last(),
             purged: self.purged.all.clone(),
             lifecycle: self.lifecycle,
+            staged: self.holdings.stages.remaining(),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | a write, or a check that a key exists | the key's newest version; its value only for a read-modify-write |
 //! | a check that a key or range is unchanged since a snapshot | nothing, unless versions above the snapshot have left memory |
+//! | the installation of a staged part | that part, and then the newest versions of its keys |
 //! | a drop of keys with tombstones | the next keys of the keyspace |
 
 use super::PartitionState;
@@ -89,6 +90,9 @@ fn effects_of(step: &TxnStep) -> Option<&Effects> {
 impl PartitionState {
     /// The next load that the command needs; none if it can be applied. The caller passes the result to [`Self::finish_load`] and asks again.
     pub fn prepare_apply(&mut self, command: &Command) -> Option<Load> {
+        if let Some(load) = self.staged_load(command) {
+            return Some(load);
+        }
         if !self.has_runs() || is_planted(Planted::ApplyWithoutLoad) {
             return None;
         }
@@ -185,6 +189,9 @@ impl PartitionState {
             }
         }
         for (&txn, &(at, steps)) in &installed {
+            if let Some((effects, at)) = self.holdings.stages.next_part(txn) {
+                visit_installed(effects, at, visit);
+            }
             let parts = self.holdings.get(txn).into_iter().flat_map(|held| held.parts.values());
             parts
                 .take(if entry.in_steps { steps } else { usize::MAX })

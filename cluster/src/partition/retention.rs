@@ -1,13 +1,14 @@
 //! Decides which versions a merge of a partition's runs keeps.
 
 use super::PartitionHeader;
-use super::txn::{is_mark, records};
+use super::txn::{is_mark, part_of, records};
 
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, is_internal, keyspace_of};
 use crate::run::{Entry, MergeFilter, Verdict};
 use crate::timestamp::Timestamp;
-use std::collections::BTreeSet;
+use crate::txn::TxnId;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Keeps what a replica needs that restarts from a checkpoint, or from a later one.
 #[derive(Debug)]
@@ -18,6 +19,8 @@ pub struct Retention {
     purged: BTreeSet<KeyspaceId>,
     /// Records of undecided transactions below this key belong to earlier checkpoints.
     first_holding: EncodedKey,
+    /// The first staged part of each transaction that is still needed.
+    staged: BTreeMap<TxnId, u32>,
     includes_oldest: bool,
 }
 
@@ -33,6 +36,7 @@ impl Retention {
                 .map_or(Timestamp::ZERO, |(end, _)| header.gc_floor.min(*end)),
             purged: if header.lifecycle.is_pinned() { BTreeSet::new() } else { header.purged.clone() },
             first_holding: records::first_key(header.index),
+            staged: header.staged.iter().copied().collect(),
             includes_oldest,
         }
     }
@@ -43,6 +47,7 @@ impl MergeFilter for Retention {
         let Entry { key, timestamp, value, expires } = *entry;
         if self.purged.contains(&keyspace_of(key))
             || records::is_holding(key) && *key < **self.first_holding.as_bytes()
+            || part_of(key).is_some_and(|(txn, part)| self.staged.get(&txn).is_none_or(|&first| part < first))
         {
             return Verdict::Discard;
         }

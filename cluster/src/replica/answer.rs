@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::history::HistoryPage;
 use crate::ids::NodeId;
 use crate::key::EncodedKey;
-use crate::txn::{LockMode, TxnApplied, TxnId};
+use crate::txn::{LockMode, LockSpans, TxnApplied, TxnId};
 use crate::wire::{KeyResult, RangePage};
 use serde::{Deserialize, Serialize};
 
@@ -77,6 +77,8 @@ pub enum LockAsk {
     Release,
     /// The transaction's coordinator is alive.
     Keep,
+    /// The same, and these are its escalated locks. Requires cluster version 10.
+    Spans(LockSpans),
 }
 
 /// The answer to a [`LockAsk`].

@@ -140,7 +140,7 @@ impl<C: Caller> Replica<C> {
             (Applied::Txns(answers), Batch::Steps(steps)) => {
                 effects.committed.push((steps.len(), took));
                 for (step, answer) in steps.into_iter().zip(answers) {
-                    if answer == TxnApplied::ResolvedPart {
+                    if answer == TxnApplied::ResolvedPart && !self.state.has_staged(step.step.txn()) {
                         self.writes.push_step(step, effects);
                         continue;
                     }
@@ -181,6 +181,10 @@ impl<C: Caller> Replica<C> {
 
     pub(super) fn after_apply(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.wake_released(now, effects);
+        // While memory is used up, only the tick installs a part.
+        if !now.lacks_memory {
+            self.install_staged(now, effects);
+        }
         if !self.state.is_serving() {
             self.forget_old_locks(effects);
         }

@@ -195,6 +195,9 @@ impl<C: Caller> Replica<C> {
     /// Asks the anchor what became of a transaction, unless that is being done.
     fn push(&mut self, by: Blocker, now: &Now, effects: &mut Effects<C>) {
         let txn = by.txn;
+        if self.state.installs_at(txn).is_some() {
+            return;
+        }
         let is_resolving = self.resolve_soon(txn, effects);
         let waiting = self.blocked.by.entry(txn).or_default();
         if waiting.is_pushing || waiting.is_resolving {
@@ -281,6 +284,42 @@ impl<C: Caller> Replica<C> {
         for txn in gone {
             self.released(txn, now, effects);
         }
+        for (txn, _) in self.state.installing().collect::<Vec<_>>() {
+            self.wake_installed(txn, now, effects);
+        }
+    }
+
+    /// A spilled transaction releases its keys part by part. Reads that still meet it return here.
+    fn wake_installed(&mut self, txn: TxnId, now: &Now, effects: &mut Effects<C>) {
+        let Some(waiting) = self.blocked.by.get_mut(&txn) else { return };
+        let is_free = |blocked: &mut BlockedWrites<C>| {
+            !blocked.writes.writes.iter().any(|write| self.state.is_held(&write.key))
+        };
+        let writes: Vec<_> = waiting.writes.extract_if(.., is_free).collect();
+        let reads = std::mem::take(&mut waiting.reads);
+        self.blocked.waiting -= reads.len() + writes.len();
+        for blocked in writes {
+            self.writes.push(blocked.writes, effects);
+        }
+        for read in reads {
+            self.read(read, now, effects);
+        }
+    }
+
+    /// The commit of a spilled transaction can outlast any deadline. So its waiters are told the reason, and that they had no effect.
+    fn refuse_behind_staged(&mut self, effects: &mut Effects<C>) {
+        for (&txn, waiting) in self.blocked.by.iter_mut().filter(|(txn, _)| self.state.has_staged(**txn)) {
+            let error = Error::behind_staged_commit();
+            self.blocked.waiting -= waiting.writes.len();
+            waiting.writes.drain(..).for_each(|blocked| blocked.writes.fail_rest(&error, effects));
+            if self.state.installs_at(txn).is_some() {
+                self.blocked.waiting -= waiting.reads.len();
+                waiting
+                    .reads
+                    .drain(..)
+                    .for_each(|read| read.refuse(&Refusal::Failed(error.clone()), effects));
+            }
+        }
     }
 
     fn released(&mut self, txn: TxnId, now: &Now, effects: &mut Effects<C>) {
@@ -315,6 +354,7 @@ impl<C: Caller> Replica<C> {
             self.blocked.finishing.clear();
             return;
         }
+        self.refuse_behind_staged(effects);
         let timestamp = Timestamp::from_millis(self.blocked.now_ms(now, self.state.last_timestamp()));
         let abandoned: Vec<Blocker> =
             self.state.held().filter(|held| held.expires < timestamp).take(PER_TICK_MAX).collect();

@@ -177,6 +177,7 @@ impl<C: Caller> Replica<C> {
             }
             LockAsk::Release => self.release_locks(txn, effects),
             LockAsk::Keep => self.locks.core.keep(txn, now_ms),
+            LockAsk::Spans(spans) => events = self.locks.core.set_spans(txn, spans, now_ms),
         }
         self.lock_events(events, effects);
         effects.answer(caller, Reply::Lock(answer));
@@ -259,7 +260,7 @@ impl<C: Caller> Replica<C> {
             // The holder of an unwanted key may be about to change that. Weakening one's own lock takes a turn.
             let is_done = match is_kept {
                 true => self.locks.core.take_free(&lock.key, txn, lock.mode, now.as_millis() as u64),
-                false => !self.locks.core.is_locked(&lock.key),
+                false => !self.locks.core.is_locked_besides(&lock.key, Some(txn)),
             };
             is_done.then(|| KeyOutcome { grant: is_kept.then_some(grant), found: Some(found) })
         };

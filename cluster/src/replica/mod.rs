@@ -23,6 +23,7 @@
 //! | `reads.rs` | when a read may be answered |
 //! | `blocked.rs` | what to do about undecided transactions in the way |
 //! | `lazy_resolve.rs` | steps that are not urgent |
+//! | `staged.rs` | when the next part of a spilled transaction is installed |
 //! | `key_locks.rs` | who waits for a key lock |
 //! | `locked_reads.rs` | which value comes with a lock |
 //! | `orphans.rs` | which transactions end early because their process has exited |
@@ -43,6 +44,7 @@ mod orphans;
 mod propose;
 mod reads;
 mod sleep;
+mod staged;
 mod stamping;
 mod turn;
 mod unstamped;
@@ -232,6 +234,7 @@ impl<C: Caller> Replica<C> {
             },
             Input::Tend => {
                 self.tend_transactions(now, effects);
+                self.install_staged(now, effects);
                 let state = &self.state;
                 self.writes.lazy.decided.retain(|&txn, _| state.holds(txn));
                 self.writes.push_lazy(effects);
@@ -400,7 +403,8 @@ impl<C: Caller> Replica<C> {
     /// Whether a get of the key can be answered though a transaction holds an intent on it.
     fn is_decided(&self, key: &EncodedKey, txn: TxnId) -> bool {
         match self.writes.lazy.decided.get(&txn) {
-            Some(None) => true,
+            // The span of another spilled transaction may cover the key too.
+            Some(None) => !self.state.has_staged(txn),
             Some(Some(_)) => self.state.is_intended_known(key),
             None => false,
         }

@@ -241,10 +241,9 @@ impl<C: Caller> Replica<C> {
                     KeyOp::Get { at, .. } => *at,
                     _ => None,
                 };
-                let passes = |by: &Blocker| {
-                    self.blocked.may_pass(by.txn, at, *since) || self.is_decided(op.key(), by.txn)
-                };
-                self.state.intent(op.key()).filter(|by| !passes(by))
+                let passes =
+                    |by: &Blocker| self.may_pass(by, at, *since) || self.is_decided(op.key(), by.txn);
+                self.state.intents(op.key()).find(|by| !passes(by))
             }),
             Read::Scan { scan, .. } => self.blocker_in(scan),
             Read::History { .. } if is_planted(Planted::FeedIgnoresIntents) => None,
@@ -253,7 +252,13 @@ impl<C: Caller> Replica<C> {
     }
 
     fn blocker_in(&self, scan: &RangeScan) -> Option<Blocker> {
-        self.state.intents_of(scan).into_iter().find(|by| !self.blocked.may_pass(by.txn, Some(scan.at), 0))
+        self.state.intents_of(scan).into_iter().find(|by| !self.may_pass(by, Some(scan.at), 0))
+    }
+
+    /// Whether a read at `at` precedes a transaction's commit. `since` is that of [`Read::Keys`].
+    fn may_pass(&self, by: &Blocker, at: Option<Timestamp>, since: u64) -> bool {
+        self.blocked.may_pass(by.txn, at, since)
+            || at.zip(self.state.installs_at(by.txn)).is_some_and(|(at, committed)| at < committed)
     }
 
     fn answer_key(&self, op: &KeyOp) -> Result<Result<KeyResult, Error>, NotInMemory> {

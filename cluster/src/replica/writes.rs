@@ -19,7 +19,7 @@ use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
 use crate::partition::PartitionState;
 use crate::raft::LogId;
 use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, TxnStep};
+use crate::txn::{Blocker, TxnId, TxnStep};
 use crate::wire::KeyResult;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -48,6 +48,12 @@ pub(super) struct CallerWrites<C> {
 impl<C> CallerWrites<C> {
     pub(super) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         effects.answer(self.caller, Reply::Keys(refusal.answer()));
+    }
+
+    /// Answers with an error for each write that has no outcome yet.
+    pub(super) fn fail_rest(self, error: &Error, effects: &mut Effects<C>) {
+        let results = self.results.into_iter().map(|result| result.unwrap_or_else(|| Err(error.clone())));
+        effects.answer(self.caller, Reply::Keys(super::Answer::Done(results.collect())));
     }
 
     /// Takes the outcomes of its writes and answers, unless transactions block some: then it comes back with these alone.
@@ -248,6 +254,8 @@ pub(super) struct Writes<C> {
     floor: bool,
     /// While writes are throttled, the earliest time for the next batch.
     not_before: Duration,
+    /// See [`Self::charge`].
+    charged_bytes: usize,
 }
 
 impl<C> Default for Writes<C> {
@@ -262,6 +270,7 @@ impl<C> Default for Writes<C> {
             paused: false,
             floor: false,
             not_before: Duration::ZERO,
+            charged_bytes: 0,
         }
     }
 }
@@ -298,6 +307,24 @@ impl<C: Caller> Writes<C> {
     /// Whether nothing waits, nor is on its way into the log.
     pub(super) fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.is_settled() && !self.paused
+    }
+
+    /// Has the throttle count so many more bytes for the next batch.
+    pub(super) fn charge(&mut self, bytes: usize) {
+        self.charged_bytes += bytes;
+    }
+
+    /// Whether a resolution of the transaction is queued, or on its way into the log.
+    pub(super) fn has_resolution(&self, txn: TxnId) -> bool {
+        let resolves =
+            |step: &CallerStep<C>| matches!(step.step, TxnStep::Resolve { txn: of, .. } if of == txn);
+        let batches = self
+            .in_flight
+            .iter()
+            .map(|flight| &flight.batch)
+            .chain(self.stamping.iter().map(|(_, batch)| batch));
+        batches.flatten().any(|batch| matches!(batch, Batch::Steps(steps) if steps.iter().any(resolves)))
+            || self.queue.iter().any(|queued| matches!(queued, Queued::Step(step) if resolves(step)))
     }
 
     /// Has the next batch, be it empty, move the GC floor.
@@ -424,6 +451,7 @@ impl<C: Caller> Writes<C> {
                 _ => unreachable!("their kinds were just compared"),
             }
         }
+        bytes += std::mem::take(&mut self.charged_bytes);
         if let Some(rate) = now.write_rate {
             self.not_before =
                 now.time + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64).min(THROTTLE_PAUSE_MAX);

@@ -185,6 +185,11 @@ impl Run {
         self.slice.as_ref()?.hides(key)
     }
 
+    /// Its [ID](RunInfo::id).
+    pub(crate) fn id(&self) -> u64 {
+        self.id
+    }
+
     /// Its lowest timestamp.
     pub(crate) fn oldest(&self) -> Timestamp {
         self.oldest

@@ -13,14 +13,18 @@
 //! Caveat: the machine is not replicated. When its node dies, the lease of what it prepared ends, and the anchor's leader
 //! resolves the transaction.
 
+mod staging;
+
 use super::step::{Conflict, Effects, Prepare, TxnApplied, TxnStep};
 use super::{Plan, TxnId};
 use crate::error::Error;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
+use crate::limits::TXN_LIFE_MS_MAX;
 use crate::partition_map::PartitionMap;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
+use staging::Staging;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +48,10 @@ const OLDER_MAX: Duration = Duration::from_secs(1);
 
 /// How long a step waits for the end of a split or merge.
 const MOVED_MAX: Duration = Duration::from_secs(5);
+
+/// How long a step waits for the commit of a spilled transaction, and the pause between its retries.
+const STAGED_MAX: Duration = Duration::from_millis(TXN_LIFE_MS_MAX);
+const STAGED_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Rerouted parts are numbered from here, above all planned ones.
 const FIRST_REROUTED_PART: u32 = 1 << 30;
@@ -178,6 +186,14 @@ pub struct Commit {
     all_know: bool,
     extend_at: Duration,
     next_part: u32,
+    /// When a step is given up. It moves while the commit is known to be undecided.
+    deadline: Duration,
+    staging: Option<Staging>,
+    is_staged: bool,
+    /// See [`Self::set_patient`].
+    is_patient: bool,
+    /// It has waited for the commit of a spilled transaction.
+    has_waited: bool,
 }
 
 impl Commit {
@@ -191,7 +207,7 @@ impl Commit {
             unlocked.writes |= part.writes.iter().any(|write| !write.is_locked);
         }
         let parts = prepares.into_iter().map(|(partition, parts)| {
-            let prepare = |(part, effects)| Prepare { txn, anchor, part, effects };
+            let prepare = |(part, effects)| Prepare { txn, anchor, part, effects, is_staged: false };
             (partition, (0..).zip(parts).map(prepare).collect())
         });
         let parts: BTreeMap<_, _> = parts.collect();
@@ -209,6 +225,11 @@ impl Commit {
     /// Makes it pass the fence of a switchover.
     pub fn mark_replicated(&mut self) {
         self.is_replicated = true;
+    }
+
+    /// Lets it wait beyond [`PURSUE_MAX`] for the commit of a spilled transaction. Not for a batch, which may be resent under the same ID.
+    pub fn set_patient(&mut self) {
+        self.is_patient = true;
     }
 
     /// Has the anchor retain a result with the outcome.
@@ -242,6 +263,11 @@ impl Commit {
             all_know: true,
             extend_at: EXTEND,
             next_part: FIRST_REROUTED_PART,
+            deadline: PURSUE_MAX,
+            staging: None,
+            is_staged: false,
+            is_patient: false,
+            has_waited: false,
         }
     }
 
@@ -262,7 +288,8 @@ impl Commit {
 
     /// When [`Self::tick`] is to be called.
     pub fn wake(&self) -> Option<Duration> {
-        (self.phase == Phase::Preparing).then_some(self.extend_at)
+        let waits_at_anchor = self.phase == Phase::Deciding && self.has_waited && self.has_prepared;
+        (self.phase == Phase::Preparing || waits_at_anchor).then_some(self.extend_at)
     }
 
     /// Begins. To be called once, first.
@@ -284,7 +311,7 @@ impl Commit {
     /// Time has passed: the anchor hears that the coordinator is alive.
     pub fn tick(&mut self, now: Duration) -> Vec<Effect> {
         let mut effects = Vec::new();
-        if self.phase == Phase::Preparing && now >= self.extend_at {
+        if self.wake().is_some_and(|at| now >= at) {
             self.extend_at = now + EXTEND;
             let step = TxnStep::Extend { txn: self.txn, anchor: self.anchor };
             self.send(now, now + EXTEND, self.anchor, step, Purpose::Nothing, &mut effects);
@@ -296,11 +323,16 @@ impl Commit {
     /// counts once.
     pub fn answered(&mut self, now: Duration, id: u32, answer: Result<TxnApplied, Error>) -> Vec<Effect> {
         let mut effects = Vec::new();
-        let Some(pending) = self.pending.remove(&id) else { return effects };
+        let Some(mut pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer
-            && now < pending.since + patience(conflict, &pending.call.step, self.unlocked)
+            && now < pending.since + self.patience(conflict, &pending.call.step)
         {
-            self.retry(now, pending, &mut effects);
+            let is_staged = matches!(conflict, Conflict::Staged { .. });
+            if is_staged && self.is_patient {
+                (self.deadline, self.has_waited) = (now + PURSUE_MAX, true);
+                pending.call.until = self.deadline;
+            }
+            self.retry(now, pending, if is_staged { STAGED_PAUSE_MAX } else { BLOCKED_MAX }, &mut effects);
             return effects;
         }
         let partition = pending.call.partition;
@@ -344,7 +376,7 @@ impl Commit {
     /// The anchor stays the same, even if it is that partition: others have recorded it, and a retired partition still decides.
     pub fn moved(&mut self, now: Duration, id: u32, map: &PartitionMap) -> Vec<Effect> {
         let partition = self.pending.get(&id).map(|pending| pending.call.partition);
-        let is_open = self.failed.is_none() && self.committed.is_none();
+        let is_open = self.failed.is_none() && self.committed.is_none() && self.staging.is_none();
         if is_open && self.has_stray_keys(id, map) {
             return self.answered(now, id, Ok(TxnApplied::Refused(Conflict::Dropped)));
         }
@@ -406,7 +438,8 @@ impl Commit {
     }
 
     fn add_part(&mut self, partition: PartitionId, effects: Effects) {
-        let prepare = Prepare { txn: self.txn, anchor: self.anchor, part: self.next_part, effects };
+        let prepare =
+            Prepare { txn: self.txn, anchor: self.anchor, part: self.next_part, effects, is_staged: false };
         self.next_part += 1;
         self.parts.entry(partition).or_default().push_back(prepare);
         if !self.others.contains(&partition) {
@@ -441,10 +474,11 @@ impl Commit {
             Err(error) => self.fail(Failure::Unprepared(partition, error)),
         }
         // All are waited for, also when one refuses: what is under way would be prepared after partitions were told to let go.
-        if self.pending.values().any(|other| matches!(other.purpose, Purpose::Prepare)) {
+        if self.is_preparing() || self.staging.is_some() && self.failed.is_none() && self.committed.is_none()
+        {
             return;
         }
-        self.phase = Phase::Deciding;
+        (self.phase, self.staging) = (Phase::Deciding, None);
         match (self.committed, self.failed.take()) {
             (Some(at), _) => self.conclude(now, Ok(at), effects),
             (None, None) => self.decide(now, effects),
@@ -452,7 +486,7 @@ impl Commit {
                 if self.again {
                     let why = failure.aborted().expect("what fails before the decision is aborted");
                     let step = TxnStep::Abort { txn: self.txn, why };
-                    self.send(now, PURSUE_MAX, self.anchor, step, Purpose::GiveUp(failure), effects);
+                    self.send(now, self.deadline, self.anchor, step, Purpose::GiveUp(failure), effects);
                 } else {
                     self.give_up(now, failure, effects);
                 }
@@ -466,9 +500,11 @@ impl Commit {
             Ok(TxnApplied::Committed(at)) => Ok(at),
             Ok(TxnApplied::Aborted(why)) => Err(Failure::Aborted(why)),
             // What blocks it will go, and the commit may be delivered a second time, late: it must not pass then.
-            Ok(TxnApplied::Refused(conflict @ (Conflict::Blocked { .. } | Conflict::Moved))) => {
+            Ok(TxnApplied::Refused(
+                conflict @ (Conflict::Blocked { .. } | Conflict::Staged { .. } | Conflict::Moved),
+            )) => {
                 let step = TxnStep::Abort { txn: self.txn, why: conflict.to_string() };
-                self.send(now, PURSUE_MAX, self.anchor, step, Purpose::Decide, effects);
+                self.send(now, self.deadline, self.anchor, step, Purpose::Decide, effects);
                 return;
             }
             // It would be refused again.
@@ -486,7 +522,10 @@ impl Commit {
 
     fn prepare_next(&mut self, now: Duration, partition: PartitionId, effects: &mut Vec<Effect>) {
         if let Some(prepare) = self.parts.get_mut(&partition).and_then(VecDeque::pop_front) {
-            self.send(now, PURSUE_MAX, partition, TxnStep::Prepare(prepare), Purpose::Prepare, effects);
+            if self.is_staged {
+                self.deadline = now + PURSUE_MAX;
+            }
+            self.send(now, self.deadline, partition, TxnStep::Prepare(prepare), Purpose::Prepare, effects);
         }
     }
 
@@ -501,7 +540,10 @@ impl Commit {
             is_replicated: self.is_replicated,
             result: self.result.clone(),
         };
-        self.send(now, PURSUE_MAX, self.anchor, step, Purpose::Decide, effects);
+        if self.is_staged {
+            self.deadline = now + PURSUE_MAX;
+        }
+        self.send(now, self.deadline, self.anchor, step, Purpose::Decide, effects);
     }
 
     /// Answers the client that nothing was done: only this run could have committed, and it will not.
@@ -552,10 +594,26 @@ impl Commit {
         self.pending.insert(call.id, Pending { call, purpose, since: now, pause: BLOCKED_PAUSE });
     }
 
-    fn retry(&mut self, now: Duration, mut pending: Pending, effects: &mut Vec<Effect>) {
+    /// For how long it helps to try a refused step again. In a cycle of waits with a spilled transaction, the small or the older one gives up.
+    fn patience(&self, conflict: &Conflict, step: &TxnStep) -> Duration {
+        match *conflict {
+            Conflict::Staged { .. } if !self.is_patient => LOCKED_MAX,
+            Conflict::Staged { is_committed: true, .. } => STAGED_MAX,
+            Conflict::Staged { by, .. } if self.is_staged && self.txn < by => LOCKED_MAX,
+            // The spilled transaction may be waiting for the guards of this one.
+            Conflict::Staged { .. } if !self.is_staged && self.has_prepared && self.unlocked.reads => {
+                OLDER_MAX
+            }
+            Conflict::Staged { .. } => STAGED_MAX,
+            Conflict::Blocked { .. } if self.is_staged => LOCKED_MAX,
+            _ => patience(conflict, step, self.unlocked),
+        }
+    }
+
+    fn retry(&mut self, now: Duration, mut pending: Pending, pause_max: Duration, effects: &mut Vec<Effect>) {
         pending.call.id = self.next_id;
         pending.call.at = now + pending.pause;
-        pending.pause = (2 * pending.pause).min(BLOCKED_MAX);
+        pending.pause = (2 * pending.pause).min(pause_max);
         self.next_id += 1;
         effects.push(Effect::Send(pending.call.clone()));
         self.pending.insert(pending.call.id, pending);

@@ -4,7 +4,7 @@
 //!
 //! A node does not learn that its lock has expired, so two nodes may claim the same key. The later [`Grant`] wins.
 
-use super::{LockMode, TxnId};
+use super::{LockMode, LockSpans, TxnId};
 use crate::error::Error;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
@@ -54,6 +54,8 @@ pub struct HeldLocks {
     terms: BTreeMap<PartitionId, u64>,
     /// Transactions whose locks a new leader may restore after it has applied their commit.
     reported: BTreeSet<TxnId>,
+    /// Escalated locks. A new leader learns of them with the next renewal.
+    spans: BTreeMap<TxnId, LockSpans>,
 }
 
 impl HeldLocks {
@@ -126,6 +128,7 @@ impl HeldLocks {
     /// Forgets a transaction. Answers the partitions that it has asked.
     pub fn end(&mut self, txn: TxnId) -> Vec<PartitionId> {
         self.reported.remove(&txn);
+        self.spans.remove(&txn);
         self.held.remove(&txn).unwrap_or_default().into_keys().collect()
     }
 
@@ -136,8 +139,33 @@ impl HeldLocks {
 
     /// A transaction has committed in these partitions. Their leaders release its locks when they learn that, so [`Self::end`] omits them.
     pub fn committed(&mut self, txn: TxnId, partitions: &[PartitionId]) {
-        if let Some(held) = self.held.get_mut(&txn).filter(|_| !self.reported.contains(&txn)) {
+        if let Some(held) = self
+            .held
+            .get_mut(&txn)
+            .filter(|_| !self.reported.contains(&txn) && !self.spans.contains_key(&txn))
+        {
             held.retain(|partition, _| !partitions.contains(partition));
+        }
+    }
+
+    /// Sets a transaction's escalated locks.
+    pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans) {
+        self.spans.insert(txn, spans);
+    }
+
+    /// A transaction's escalated locks.
+    pub fn spans(&self, txn: TxnId) -> Option<&LockSpans> {
+        self.spans.get(&txn)
+    }
+
+    /// Counts the partitions of all escalated locks as asked. They change with splits and merges.
+    pub fn locate_spans(&mut self, map: &PartitionMap) {
+        for (&txn, LockSpans { spans, .. }) in &self.spans {
+            for partition in
+                spans.iter().flat_map(|(span, _)| map.partitions_in(&span.first, &span.last.successor()))
+            {
+                self.held.entry(txn).or_default().entry(partition).or_default();
+            }
         }
     }
 

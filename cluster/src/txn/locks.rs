@@ -5,9 +5,12 @@
 //!
 //! Locks are not replicated. They only spare transactions a refused commit: the commit checks everything again.
 //!
+//! A transaction's [spans](LockSpans) stand for a lock on each of their keys. It becomes the holder of such a key when another transaction
+//! waits for that, so queues and deadlock detection know only keys.
+//!
 //! **Caveat:** as in PostgreSQL, shared locks that overlap without end keep an exclusive waiter out.
 
-use super::{Tickets, TxnId};
+use super::{LockSpans, Tickets, TxnId};
 use crate::error::Error;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
@@ -131,6 +134,7 @@ pub struct Locks {
     queues: BTreeMap<EncodedKey, Vec<Waiter>>,
     /// By transaction, the end of its lease and the keys that it holds or waits for.
     keys: BTreeMap<TxnId, (u64, BTreeSet<EncodedKey>)>,
+    spans: BTreeMap<TxnId, LockSpans>,
     waiting: usize,
     /// Waiters that have joined a queue so far.
     joined: u64,
@@ -149,7 +153,13 @@ impl Locks {
         now_ms: u64,
         until_ms: u64,
     ) -> Result<Vec<LockEvent>, Error> {
-        if self.take_free(key, txn, mode, now_ms) {
+        for (holder, held) in self.spans_blocking(key, txn, mode) {
+            // If another transaction holds the key, the span's transaction has never locked it.
+            if self.holders.entry(key.clone()).or_default().admit(holder, held) {
+                self.keys.entry(holder).or_default().1.insert(key.clone());
+            }
+        }
+        if self.take_key(key, txn, mode, now_ms) {
             return Ok(vec![LockEvent::Granted { key: key.clone(), txn }]);
         }
         // The token keeps the tickets of different partitions apart.
@@ -180,6 +190,47 @@ impl Locks {
 
     /// Takes a lock unless a holder conflicts. Waiters learn of the new holder when they ask again.
     pub fn take_free(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
+        (self.spans.is_empty() || self.spans_blocking(key, txn, mode).is_empty())
+            && self.take_key(key, txn, mode, now_ms)
+    }
+
+    /// The other transactions whose spans conflict with a new lock, each with its mode.
+    fn spans_blocking(&self, key: &EncodedKey, txn: TxnId, mode: LockMode) -> Vec<(TxnId, LockMode)> {
+        let others = self.spans.iter().filter(|(holder, _)| **holder != txn);
+        let covering = others.filter_map(|(&holder, spans)| Some((holder, spans.mode_of(key)?)));
+        covering
+            .filter(|&(_, held)| mode.conflicts_with(held) && self.mode_of(key, txn) < Some(mode))
+            .collect()
+    }
+
+    fn mode_of(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
+        self.holders.get(key)?.0.iter().find(|(holder, _)| *holder == txn).map(|&(_, mode)| mode)
+    }
+
+    /// Replaces a transaction's spans, and renews its lease. Its key locks end where the new spans cover them, and where only the old ones did.
+    pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans, now_ms: u64) -> Vec<LockEvent> {
+        let (alive_ms, keys) = self.keys.entry(txn).or_default();
+        *alive_ms = now_ms + LOCK_LEASE_MS;
+        let old = self.spans.entry(txn).or_default();
+        if spans.revision <= old.revision {
+            return Vec::new();
+        }
+
+        let (old, mut events) = (std::mem::take(old), Vec::new());
+        for key in keys.iter().cloned().collect::<Vec<_>>() {
+            let (covered, Some(held)) = (spans.mode_of(&key), self.mode_of(&key, txn)) else { continue };
+            let is_undone = covered < old.mode_of(&key);
+            if (is_undone || covered >= Some(held)) && !self.queues.contains_key(&key) {
+                events.extend(self.lower(&key, txn, None));
+            } else if is_undone {
+                events.extend(self.lower(&key, txn, covered));
+            }
+        }
+        self.spans.insert(txn, spans);
+        events
+    }
+
+    fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
         let is_held = self.holders.entry(key.clone()).or_default().admit(txn, mode);
         if is_held {
             self.remember(key, txn, now_ms);
@@ -213,6 +264,7 @@ impl Locks {
     /// Lets go of all that a transaction holds or waits for.
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
         let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
+        self.spans.remove(&txn);
         let mut events = Vec::new();
         for key in keys {
             if self.queues.contains_key(&key) {
@@ -230,6 +282,7 @@ impl Locks {
     /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`. Also returns the number
     /// of transactions that had any.
     pub fn release_node(&mut self, node: NodeId, kept: Option<KeyspaceId>) -> (usize, Vec<LockEvent>) {
+        self.spans.retain(|txn, _| txn.node != node);
         let mut released = Vec::new();
         for (&txn, (_, keys)) in self.keys.iter().filter(|(txn, _)| txn.node == node) {
             released
@@ -336,7 +389,14 @@ impl Locks {
 
     /// Whether any transaction holds a key.
     pub fn is_locked(&self, key: &EncodedKey) -> bool {
-        self.holders.contains_key(key)
+        self.is_locked_besides(key, None)
+    }
+
+    /// The same without the spans of one transaction.
+    pub fn is_locked_besides(&self, key: &EncodedKey, txn: Option<TxnId>) -> bool {
+        let covers =
+            |(holder, spans): (&TxnId, &LockSpans)| Some(*holder) != txn && spans.mode_of(key).is_some();
+        self.holders.contains_key(key) || self.spans.iter().any(covers)
     }
 
     /// Keys that are locked.

@@ -113,3 +113,21 @@ fn releasing_a_node_skips_its_waiters_and_spares_one_keyspace() {
     assert_eq!(locks.release(survivor), []);
     assert_eq!(locks.held(), 0);
 }
+
+#[test]
+fn a_span_blocks_its_keys_until_a_later_revision_drops_it() {
+    let spans = |revision, keys: &[EncodedKey]| LockSpans {
+        revision,
+        spans: keys.iter().map(|key| (crate::txn::KeySpan::of(key), Update)).collect(),
+    };
+    let mut locks = Locks::default();
+    ask(&mut locks, 1, Update);
+    assert_eq!(locks.set_spans(txn(1), spans(2, &[key()]), 0), []);
+    assert_eq!(locks.held(), 0, "the span replaces the key lock");
+    assert!(!locks.take_free(&key(), txn(2), Share, 0));
+    assert!(locks.take_free(&key(), txn(3), KeyShare, 0));
+
+    assert_eq!(ask(&mut locks, 2, Update), [behind(2, &[1], 0, None)]);
+    assert_eq!(locks.set_spans(txn(1), spans(1, &[]), 0), [], "a late message");
+    assert_eq!(locks.set_spans(txn(1), spans(3, &[]), 0), [granted(2)]);
+}

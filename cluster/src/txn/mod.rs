@@ -4,6 +4,7 @@ pub mod commit;
 mod coordinator;
 mod held_locks;
 mod lock_request;
+mod lock_spans;
 mod locks;
 mod names;
 mod range_delete;
@@ -13,11 +14,15 @@ mod step;
 mod waits;
 
 pub use commit::Commit;
-pub use coordinator::{Bounds, Coordinator, KNOWN_VALUES_MAX, Plan};
+pub use coordinator::{
+    Bounds, Coordinator, KNOWN_VALUES_MAX, Plan, SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage,
+    SpillRead,
+};
 pub use held_locks::{Claim, Grant, HeldLock, HeldLocks, by_precedence};
 pub use lock_request::{
     KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, WhenBusy,
 };
+pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks};
 pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
@@ -69,7 +74,21 @@ impl std::str::FromStr for TxnId {
 /// How the message of [`Error::unknown_outcome`] begins. `Error` cannot gain a field, because released programs construct it.
 const UNKNOWN_OUTCOME: &str = "the outcome of transaction ";
 
+/// The message of [`Error::behind_staged_commit`].
+const BEHIND_STAGED_COMMIT: &str = "a large transaction is committing in this range of keys";
+
 impl Error {
+    /// The error of a request that has waited for the commit of a spilled transaction. That commit makes progress, so a retry will succeed.
+    pub(crate) fn behind_staged_commit() -> Self {
+        Self::unavailable(BEHIND_STAGED_COMMIT)
+    }
+
+    /// Whether it is that error.
+    #[doc(hidden)]
+    pub fn is_behind_staged_commit(&self) -> bool {
+        self.message.ends_with(BEHIND_STAGED_COMMIT)
+    }
+
     /// An `unknown` error that names its transaction.
     pub fn unknown_outcome(txn: TxnId, reason: &str) -> Self {
         Self::unknown(format!("{UNKNOWN_OUTCOME}{txn} is unknown: {reason}"))

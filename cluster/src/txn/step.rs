@@ -207,6 +207,10 @@ pub struct Prepare {
     pub part: u32,
     /// What is checked and held.
     pub effects: Effects,
+    /// It is a part of a spilled transaction, which the partition keeps on disk. Such parts have numbers of their own, come in key order
+    /// and have no ranges. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_staged: bool,
 }
 
 /// The reason that a partition records when it gets a [`TxnStep::Inquire`] about a transaction that it does not know.
@@ -393,6 +397,15 @@ pub enum Conflict {
     Ended,
     /// The partition is retired, or about to be. The step can be repeated, or sent to its successors.
     Moved,
+    /// A spilled transaction holds a span with the key, and may hold it for minutes. Requires cluster version 10.
+    Staged {
+        /// The key.
+        key: EncodedKey,
+        /// The transaction.
+        by: TxnId,
+        /// It has committed, so it waits for no other transaction.
+        is_committed: bool,
+    },
 }
 
 impl fmt::Display for Conflict {
@@ -409,6 +422,14 @@ impl fmt::Display for Conflict {
                     f,
                     "the key {} was read by transaction {by}, which is committing",
                     key.user_key().escape_ascii()
+                )
+            }
+            Self::Staged { key, by, .. } => {
+                let key = key.user_key();
+                write!(
+                    f,
+                    "the key {} lies in a range that transaction {by} is committing",
+                    key.escape_ascii()
                 )
             }
             Self::Moved => f.write_str("a partition is being split or merged"),

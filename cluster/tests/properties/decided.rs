@@ -91,7 +91,7 @@ fn prepare(part: u32, puts: &[Put]) -> TxnStep {
         TxnPut { key, value, since: Timestamp::MAX, lifetime, is_locked: false }
     };
     let effects = Effects { writes: puts.iter().map(write).collect(), ..Effects::default() };
-    TxnStep::Prepare(Prepare { txn: txn(), anchor: PartitionId(7), part, effects })
+    TxnStep::Prepare(Prepare { txn: txn(), anchor: PartitionId(7), part, effects, is_staged: false })
 }
 
 proptest! {
@@ -153,7 +153,13 @@ fn what_is_one_of_very_many_is_not_looked_for() {
         };
         let effects = Effects { writes: (0..count).map(put).collect(), ..Effects::default() };
         let mut log = Log::default();
-        log.step(TxnStep::Prepare(Prepare { txn: txn(), anchor: PartitionId(7), part: 0, effects }));
+        log.step(TxnStep::Prepare(Prepare {
+            txn: txn(),
+            anchor: PartitionId(7),
+            part: 0,
+            effects,
+            is_staged: false,
+        }));
         log.applied().is_intended_known(&put(count - 1).key)
     };
     assert!(many(256));
@@ -214,7 +220,13 @@ fn a_reference_and_a_write_block_each_other_only_if_the_write_removes() {
             (TxnId { node: NodeId(2), ..txn() }, referring(Reference::Added, Timestamp(1000)));
         let steps = [
             prepare(0, &[put]),
-            TxnStep::Prepare(Prepare { txn: child, anchor: PartitionId(7), part: 0, effects }),
+            TxnStep::Prepare(Prepare {
+                txn: child,
+                anchor: PartitionId(7),
+                part: 0,
+                effects,
+                is_staged: false,
+            }),
         ];
         for first in [0, 1] {
             let mut log = Log::default();

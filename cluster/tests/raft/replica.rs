@@ -389,7 +389,13 @@ impl goldenscript::Runner for Runner {
                 let put =
                     TxnPut { key, value: None, since: Timestamp::MAX, lifetime: None, is_locked: false };
                 let effects = txn::Effects { writes: vec![put], ..Default::default() };
-                let step = TxnStep::Prepare(Prepare { txn, anchor: PartitionId(2), part: 0, effects });
+                let step = TxnStep::Prepare(Prepare {
+                    txn,
+                    anchor: PartitionId(2),
+                    part: 0,
+                    effects,
+                    is_staged: false,
+                });
                 self.call(id, |caller| Input::Step { step, caller })
             }
             // resolve NODE TXN TIMESTAMP: the transaction has committed.

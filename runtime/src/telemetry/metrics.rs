@@ -351,6 +351,8 @@ pub const METRICS: &[Metric] = &[
         &["held"],
         "Transactions of exited processes whose locks or prepares a partition released before their lease ended.",
     ),
+    row("trandb_txn_spills_total", Counter, &[], "Transactions that have spilled to disk."),
+    row("trandb_txn_staged_commits_total", Counter, &[], "Commits of transactions that have spilled."),
     row("trandb_txn_held", Gauge, &["partition"], "Undecided transactions that hold keys of the partition."),
     row(
         "trandb_txn_intents",

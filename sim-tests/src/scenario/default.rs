@@ -8,6 +8,8 @@
 //! | 1 | the default placement | spread data |
 //! | 2 and 3 | both: splits and merges under SQL | |
 //! | 4 | their SQL includes schema changes and foreign keys | |
+//!
+//! With every third seed, transactions spill.
 
 use super::{Scenario, Script, elastic, models, storm};
 use crate::cluster::Cluster;
@@ -38,6 +40,9 @@ const COLOCATED_BIT: u64 = 0b10;
 const SQL_RESHAPES_BITS: u64 = 0b1100;
 const SCHEMA_CHANGES_BIT: u64 = 0b1_0000;
 
+/// Two or three keys.
+const SPILL_BYTES: u64 = 600;
+
 fn spread_plan(seed: u64) -> Plan {
     match seed % PERIOD {
         8 => models::plan(seed),
@@ -50,6 +55,10 @@ fn plan(seed: u64) -> Plan {
     let mut plan = spread_plan(seed);
     if seed & COLOCATED_BIT != 0 {
         plan.partitions = COLOCATED;
+    }
+    if seed % 3 == 2 {
+        plan.settings =
+            plan.settings.into_iter().map(|settings| settings.with_spill_bytes(SPILL_BYTES)).collect();
     }
 
     let reshapes_sql = seed & SQL_RESHAPES_BITS == SQL_RESHAPES_BITS;

@@ -7,6 +7,7 @@ use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
 use crate::plan::Plan;
+use crate::settings::Settings;
 use crate::workload::{Board, ROWS_READY, places};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -17,6 +18,18 @@ pub(super) const SCENARIO: Scenario = Scenario {
     about: "SQL sessions contend for a few rows in several partitions, and a node crashes",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
+};
+
+/// The same with transfers, on nodes that spill every transaction, the larger ones, and none. Finds `staged-parts-unguarded`.
+pub(super) const SPILLS: Scenario = Scenario {
+    name: "spills",
+    about: "transactions that spill contend with others, and a node crashes",
+    plan: |seed| Plan {
+        workloads: places(&["rows", "bank"]),
+        settings: [1, 600, 0].map(|bytes| Settings::default().with_spill_bytes(bytes)).into(),
+        ..plan(seed)
+    },
+    ..SCENARIO
 };
 
 const NODES: usize = 3;

@@ -76,6 +76,7 @@ pub const SCENARIOS: &[Scenario] = &[
     round_trips::SCENARIO,
     round_trips::SPREAD,
     hot_rows::SCENARIO,
+    hot_rows::SPILLS,
     forwarding::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,

@@ -1,6 +1,7 @@
 //! The memory and size limits of the node.
 
 use crate::database::Database;
+use crate::database::coordinators::UNLIMITED;
 use trandb_backend::{MemoryReservation, Resources};
 use trandb_cluster::Error;
 use trandb_cluster::jobs::JobSpec;
@@ -26,10 +27,10 @@ impl Resources for Database {
     fn transaction_bounds(&self) -> Bounds {
         if self.is_job {
             // A standby applies transactions that were within the limits of its primary.
-            return Bounds { ops: usize::MAX / 4, bytes: usize::MAX / 4 };
+            return Bounds { ops: UNLIMITED, bytes: UNLIMITED };
         }
-        let config = &self.context.config.txn;
-        Bounds { ops: config.ops_max as usize, bytes: config.bytes_max as usize }
+        let (ops, bytes) = self.context.config.txn.in_memory_limits();
+        Bounds { ops: ops as usize, bytes: bytes as usize }
     }
 
     fn is_under_pressure(&self) -> bool {

@@ -4,6 +4,7 @@
 //! directly (`session_handle.rs`). Every commit runs in the actor, where it continues if its caller is gone.
 
 use super::session::{ABORTED_BY_CLIENT, Session};
+use super::spill::{Spiller, lifted, spill_bytes};
 use super::trace::phase;
 use crate::context::{CoordinatorRef, Handle, Idle, NodeContext};
 use crate::database::{Database, RequestContext};
@@ -140,8 +141,9 @@ pub(crate) async fn begin(
         return Err(Error::invalid(format!("{txn} cannot begin on {}", context.node)));
     }
     span.record("txn", tracing::field::display(txn));
-    let mut core =
-        Coordinator::new(txn, isolation, read_only, read_at).with_bounds(database.transaction_bounds());
+    let (spiller, bounds) = (spill_bytes(context).map(Spiller::new), database.transaction_bounds());
+    let bounds = if spiller.is_some() { lifted(bounds, &context.config.txn) } else { bounds };
+    let mut core = Coordinator::new(txn, isolation, read_only, read_at).with_bounds(bounds);
     if early.is_some() && !is_planted(Planted::CachedSnapshot) {
         core.defer_snapshot();
     }
@@ -153,7 +155,7 @@ pub(crate) async fn begin(
         Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql: database.is_sql };
     let own =
         Database { is_sql: false, coordinates_sql: database.is_sql, staleness: None, ..database.clone() };
-    *slot.lock().await = Some(Session::new(own, core, coordinator, idle, owner));
+    *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, owner));
     room.1 = Some((txn, handle.clone()));
     Ok(Begun { txn, read_at, handle, slot })
 }

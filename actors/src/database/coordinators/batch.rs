@@ -249,7 +249,7 @@ impl Database {
             None => None,
         };
         let wrote = core.has_written();
-        let result = commit::commit(self, core, again, logged, request).await;
+        let result = commit::commit(self, core, commit::Origin::Batch { again }, logged, request).await;
         if let Some(running) = running {
             let outcome = match &result {
                 Ok(at) => Some(TxnOutcome::Committed(*at)),

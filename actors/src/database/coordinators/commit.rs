@@ -1,6 +1,7 @@
 //! Carries out commits: sends the steps that the pure machine [`trandb_cluster::txn::Commit`] asks for, brings it the answers,
 //! and goes on in the background once the client has its own.
 
+use super::staging::Rounds;
 use super::trace::phase;
 use crate::database::{Database, RequestContext};
 use crate::gauges::CommitKind;
@@ -43,7 +44,7 @@ impl Failed {
     fn refused(database: &Database, conflict: &Conflict) -> Self {
         let (cause, key) = match conflict {
             Conflict::Changed { key, .. } => ("changed", Some(key)),
-            Conflict::Blocked { key, .. } => ("blocked", Some(key)),
+            Conflict::Blocked { key, .. } | Conflict::Staged { key, .. } => ("blocked", Some(key)),
             Conflict::TooOld => ("too_old", None),
             Conflict::Dropped => ("dropped", None),
             Conflict::Ended => ("ended", None),
@@ -73,6 +74,10 @@ impl Failed {
         }
     }
 
+    fn before_decision(error: Error) -> Self {
+        Self { aborted: Some(error.message.clone()), error }
+    }
+
     fn unknown(error: Error) -> Self {
         metrics::counter!("trandb_txn_aborts_total", "cause" => "unknown").increment(1);
         let message = format!("the outcome of the commit is unknown: {}", error.message);
@@ -80,18 +85,28 @@ impl Failed {
     }
 }
 
+/// The kind of transaction that commits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// A batch. With `again`, another run of it may have been committed before.
+    Batch { again: bool },
+    /// An open transaction that is in memory.
+    Session,
+    /// One whose keys are in files.
+    Spilled { spill_bytes: usize },
+}
+
 /// Commits; answers when. A request's deadline does not end it: what was begun is pursued to a definite end.
 ///
-/// `again` says that another run of the same transaction may have been committed before.
 /// `logged` is the result of forwarded work, which the anchor retains with the outcome.
 pub(super) async fn commit(
     database: &Database,
     core: &Coordinator,
-    again: bool,
+    origin: Origin,
     logged: Option<Bytes>,
     request: &RequestContext,
 ) -> Result<Timestamp, Failed> {
-    let began = Instant::now();
+    let (began, again) = (Instant::now(), origin == Origin::Batch { again: true });
     // An earlier run may have committed, and then the caller has to find out.
     let refused = |error: Error| Failed { aborted: (!again).then(|| error.message.clone()), error };
     if core.has_written() && !database.is_job {
@@ -105,18 +120,23 @@ pub(super) async fn commit(
     if is_planted(Planted::SkipValidation) {
         skip_validation(&mut plan);
     }
+    if let Origin::Spilled { spill_bytes } = origin {
+        let at = Box::pin(commit_spilled(database, core, (plan, spill_bytes), logged, request)).await?;
+        database.context.gauges.committed(CommitKind::Several, began.elapsed());
+        return Ok(at);
+    }
     let partitions = plan.partitions();
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
         None => (CommitKind::Read, Ok(core.read_at())),
         Some(mut commit) => {
-            commit.set_result(logged);
-            if database.is_job && database.context.write_fence().is_some() {
-                commit.mark_replicated();
+            set_options(&mut commit, database, logged);
+            if origin == Origin::Session {
+                commit.set_patient();
             }
             let _committing =
                 commit.has_phases().then(|| database.context.transactions.begin_commit(core.txn()));
             let kind = if commit.has_phases() { CommitKind::Several } else { CommitKind::One };
-            (kind, Run::new(database, core.txn(), commit, request.trace).answer().await)
+            (kind, Run::new(database, core.txn(), commit, request.trace).answer(None).await)
         }
     };
     if result.is_ok() {
@@ -127,6 +147,34 @@ pub(super) async fn commit(
         database.context.gauges.committed(kind, began.elapsed());
     }
     result
+}
+
+fn set_options(commit: &mut Commit, database: &Database, logged: Option<Bytes>) {
+    commit.set_result(logged);
+    if database.is_job && database.context.write_fence().is_some() {
+        commit.mark_replicated();
+    }
+}
+
+/// Commits a transaction's files, with the plan for its keys in memory.
+async fn commit_spilled(
+    database: &Database,
+    core: &Coordinator,
+    (plan, spill_bytes): (Plan, usize),
+    logged: Option<Bytes>,
+    request: &RequestContext,
+) -> Result<Timestamp, Failed> {
+    let txn = core.txn();
+    let _committing = database.context.transactions.begin_commit(txn);
+    let opened = database.open_staging(core).await.map_err(Failed::before_decision)?;
+    let mut commit = Commit::staged(txn, plan, opened.anchor, &opened.partitions);
+    set_options(&mut commit, database, logged);
+
+    let rounds = database.staged_rounds(core, &opened, spill_bytes);
+    let at = Run::new(database, txn, commit, request.trace).answer(Some(rounds)).await?;
+    metrics::counter!("trandb_txn_staged_commits_total").increment(1);
+    database.await_installation(txn, at, &opened).await;
+    Ok(at)
 }
 
 /// See [`Planted::SkipValidation`].
@@ -189,9 +237,9 @@ impl Run {
         }
     }
 
-    /// Runs until the client can be answered; what remains goes on by itself.
-    async fn answer(mut self) -> Result<Timestamp, Failed> {
-        let node = self.database.node();
+    /// Runs until the client can be answered; what remains goes on by itself. `rounds` are the parts of a spilled transaction.
+    async fn answer(mut self, mut rounds: Option<Rounds<'_>>) -> Result<Timestamp, Failed> {
+        let (node, mut unread) = (self.database.node(), None);
         let has_phases = self.commit.has_phases();
         let mut effects = self.commit.begin();
         // Chosen once: a coordinator that is to die and does not must have everything prepared.
@@ -207,14 +255,20 @@ impl Run {
                     return Err(dead());
                 }
                 calls.into_iter().for_each(|call| self.send(call));
-                let result = result.map_err(|failure| Failed::of(&self.database, failure));
+                let result = result.map_err(|failure| match unread {
+                    Some(error) => Failed::before_decision(error),
+                    None => Failed::of(&self.database, failure),
+                });
                 if !self.commit.is_over() {
                     tokio::spawn(self.finish());
                 }
                 return result;
             }
             calls.into_iter().for_each(|call| self.send(call));
-            effects = self.next().await;
+            effects = match rounds.as_mut().filter(|_| self.commit.wants_parts()) {
+                Some(rounds) => Box::pin(self.next_round(rounds, &mut unread)).await,
+                None => self.next().await,
+            };
             let was_preparing = self.phase.is_some_and(|(phase, _)| phase == Phase::Preparing);
             let has_prepared = was_preparing && self.commit.phase() != Phase::Preparing;
             if dies_preparing || has_prepared && dies(node, "prepared") {
@@ -280,6 +334,17 @@ impl Run {
                 self.commit.tick(self.began.elapsed())
             }
         }
+    }
+
+    /// As [`Self::next`], unless the next parts are read first. `unread` gets the reason why they cannot be.
+    async fn next_round(&mut self, rounds: &mut Rounds<'_>, unread: &mut Option<Error>) -> Vec<Effect> {
+        let round = tokio::select! {
+            biased;
+            effects = self.next() => return effects,
+            round = rounds.next() => round,
+        };
+        let round = round.map(|round| round.map_err(|error| unread.insert(error).message.clone()));
+        self.commit.stage(self.began.elapsed(), round)
     }
 
     fn send(&mut self, call: Call) {

@@ -1,5 +1,6 @@
 //! Operations that lock keys: they turn keys into a [`LockRequest`], and record its results for the commit.
 
+use super::spill;
 use super::storage::Storage;
 use bytes::Bytes;
 use std::time::Duration;
@@ -69,6 +70,7 @@ pub(super) async fn lock(
     when_busy: WhenBusy,
     reuses: bool,
 ) -> Result<Option<Vec<Option<Versioned>>>, Error> {
+    spill::load(storage, core, &wanted, |wanted| &wanted.0).await?;
     let (mut values, mut asked, mut positions) = (vec![None; wanted.len()], Vec::new(), Vec::new());
     for (position, wanted) in wanted.into_iter().enumerate() {
         match reuses.then(|| core.known_lock(&wanted.0, wanted.1)).flatten() {
@@ -130,6 +132,7 @@ pub(super) async fn lock_together(
     core: &mut Coordinator,
     mut wanted: Vec<Wanted>,
 ) -> Result<SessionReply, Error> {
+    spill::load(storage, core, &wanted, |wanted| &wanted.0).await?;
     wanted.retain(|wanted| !is_touched(core, wanted));
     if (2..=KNOWN_VALUES_MAX).contains(&wanted.len()) {
         let reply = request(storage, core, &wanted, WhenBusy::Stop, None).await?;
@@ -145,6 +148,7 @@ pub(super) async fn lock_first_free(
     mut wanted: Vec<Wanted>,
     count: usize,
 ) -> Result<SessionReply, Error> {
+    spill::load(storage, core, &wanted, |wanted| &wanted.0).await?;
     wanted.truncate(wanted.iter().take_while(|wanted| !is_touched(core, wanted)).count());
     if wanted.is_empty() {
         return Ok(SessionReply::Busy(Vec::new()));
@@ -163,6 +167,7 @@ pub(super) async fn lock_rows(
     (filter, tries_latest): (Option<&Bytes>, bool),
     when_busy: WhenBusy,
 ) -> Result<SessionReply, Error> {
+    spill::load(storage, core, &wanted, |wanted| &wanted.0).await?;
     let tries_latest = tries_latest && wanted.len() == 1 && !core.has_one_snapshot();
     if wanted.len() > KNOWN_VALUES_MAX || wanted.iter().any(|wanted| is_touched(core, wanted)) {
         if !tries_latest || filter.is_some() {

@@ -5,6 +5,7 @@ use super::trace::phase;
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
+use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::txn::{KeyLock, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, WhenBusy};
+use trandb_cluster::txn::{KeyLock, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, LockSpans, WhenBusy};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
@@ -31,10 +32,18 @@ const LOWERED_MAX: usize = 1024;
 
 /// Keeps alive what the transactions of this node hold.
 pub(super) fn keep_locks(context: &Arc<NodeContext>) {
-    let leases = context.transactions.locking().held.leases();
-    for (txn, partition) in leases {
-        tell(context, partition, txn, LockAsk::Keep);
+    for (txn, partition, ask) in renewals(context) {
+        tell(context, partition, txn, ask);
     }
+}
+
+/// The message that renews each lease. It repeats escalated locks, which a new leader does not gather.
+fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockAsk)> {
+    let table = context.routes.borrow().table.clone();
+    let held = &mut context.transactions.locking().held;
+    held.locate_spans(table.map());
+    let ask = |txn| held.spans(txn).cloned().map_or(LockAsk::Keep, LockAsk::Spans);
+    held.leases().into_iter().map(|(txn, partition)| (txn, partition, ask(txn))).collect()
 }
 
 fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: LockAsk) {
@@ -269,6 +278,15 @@ impl Database {
                 let _ = self.lock_call(partition, txn, &LockAsk::Lower(keys.to_vec()), request).await;
             }
         }
+    }
+
+    /// Replaces a transaction's escalated locks. A leader that does not hear of it learns with the next renewal.
+    pub(super) async fn set_lock_spans(&self, txn: TxnId, spans: LockSpans, request: &RequestContext) {
+        self.context().transactions.locking().held.set_spans(txn, spans);
+        let mut own = renewals(self.context());
+        own.retain(|(holder, ..)| *holder == txn);
+        let request = RequestContext { deadline: Instant::now() + MESSAGE_MAX, ..*request };
+        join_all(own.iter().map(|(_, partition, ask)| self.lock_call(*partition, txn, ask, &request))).await;
     }
 
     /// Releases the locks of a transaction whose operation was interrupted. A release can overtake that operation's request for a lock,

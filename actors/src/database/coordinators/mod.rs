@@ -27,7 +27,9 @@ mod scan;
 mod session;
 mod session_handle;
 mod session_ops;
+mod spill;
 mod sql_ops;
+mod staging;
 mod storage;
 mod trace;
 
@@ -38,6 +40,7 @@ pub(crate) use actor::begin;
 pub(crate) use peers::deliver;
 use peers::{Start, answer_peer, peer_request};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
+pub(crate) use spill::UNLIMITED;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_runtime::fault::pace;

@@ -2,6 +2,7 @@
 
 use super::lock_ops;
 use super::scan::{Reading, page};
+use super::spill;
 use super::storage::Storage;
 use bytes::Bytes;
 use trandb_backend::{KeyReading, rules};
@@ -137,6 +138,7 @@ pub(super) async fn get_all(
     keys: &[EncodedKey],
     reading: KeyReading,
 ) -> Result<Vec<Option<Versioned>>, Error> {
+    spill::load(storage, core, keys, |key| key).await?;
     let is_constraint = matches!(reading, KeyReading::Current | KeyReading::Checked);
     let time_of = |core: &Coordinator| if is_constraint { core.checks_at() } else { core.read_at() };
     let is_due = if is_constraint { core.needs_check_time() } else { core.needs_snapshot() };
@@ -228,6 +230,7 @@ pub(super) async fn put(
 
     let mut found = Vec::new().into_iter();
     if !conditional.is_empty() {
+        spill::load(storage, core, &conditional, |key| key).await?;
         if core.wants_own_snapshots() {
             core.set_statement_snapshot(storage.timestamp().await?);
         }

@@ -44,11 +44,18 @@ pub(super) async fn page(
             found.at
         });
         let last = found.entries.last().filter(|_| found.cursor.is_some());
-        let (covered, rest) = last.map(|last| unread.split_after(&last.key)).unzip();
+        let mut last = last.map(|last| last.key.clone());
+        let mut committed = found.entries;
+        if core.has_spilled() {
+            let page = (committed, last);
+            (committed, last) =
+                Box::pin(with_spilled(storage, core, &unread, page, fetch, scan.keys_only)).await?;
+        }
+        let (covered, rest) = last.map(|last| unread.split_after(&last)).unzip();
         let covered = covered.unwrap_or_else(|| unread.clone());
         let mut own = core.own_in(&covered.start, &covered.end);
         let own = std::iter::from_fn(|| if range.is_reverse { own.next_back() } else { own.next() });
-        let (entries, is_full) = merge(found.entries, own, limit, scan.keys_only, range.is_reverse);
+        let (entries, is_full) = merge(committed, own, limit, scan.keys_only, range.is_reverse);
         match rest {
             // The transaction has deleted all of these keys, and perhaps many more.
             Some(rest) if entries.is_empty() => {
@@ -70,6 +77,36 @@ pub(super) async fn page(
         Reading::Current | Reading::Snapshot => core.saw_range(start, end, at)?,
     }
     Ok(Page { cursor, entries, at })
+}
+
+/// Applies the spilled writes to the first committed entries of a range. A page comes with its last covered key, unless it reaches the
+/// range's end. It may become shorter.
+async fn with_spilled(
+    storage: &mut impl Storage,
+    core: &Coordinator,
+    range: &Range,
+    (mut committed, last): (Vec<Entry>, Option<Bytes>),
+    limit: usize,
+    keys_only: bool,
+) -> Result<(Vec<Entry>, Option<Bytes>), Error> {
+    let covered = last.as_ref().map_or_else(|| range.clone(), |last| range.split_after(last).0);
+    let Some(read) = core.writes_read(&covered.start, &covered.end, range.is_reverse, limit) else {
+        return Ok((committed, last));
+    };
+    let page = storage.read_spilled(read).await?;
+    let cut = page.cut.as_ref().map(EncodedKey::user_key);
+    if let Some(cut) = &cut {
+        committed.retain(|entry| if range.is_reverse { entry.key >= *cut } else { entry.key <= *cut });
+    }
+
+    let mut writes = core.spilled_writes(page);
+    if range.is_reverse {
+        writes.reverse();
+    }
+    let own = writes.iter().map(|(key, value)| (key, value));
+    let (entries, is_full) = merge(committed, own, usize::MAX, keys_only, range.is_reverse);
+    let full_at = entries.last().filter(|_| is_full).map(|entry| entry.key.clone());
+    Ok((entries, full_at.or(cut).or(last)))
 }
 
 /// The time at which a page is read; none if a new timestamp is due. A cursor carries that of its first page, which must have been a time of

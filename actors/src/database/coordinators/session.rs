@@ -1,7 +1,9 @@
 //! An open transaction in its coordinator: does its operations one after the other, and ends it.
 
+use super::commit::Origin;
 use super::locks::Siblings;
 use super::queued_lock::QueuedLock;
+use super::spill::Spiller;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::{commit, ops, session_ops};
 use crate::context::{CoordinatorRef, Held, Idle, NodeContext, OpenSnapshot, Over};
@@ -24,6 +26,8 @@ const WRITE_OVERHEAD_BYTES: usize = 128;
 pub(super) struct Session {
     database: Database,
     pub(super) core: Coordinator,
+    /// None if it cannot spill.
+    spiller: Option<Spiller>,
     /// It returns to the pool when the transaction ends.
     coordinator: CoordinatorRef,
     keyspaces: SnapshotKeyspaces,
@@ -49,6 +53,7 @@ impl Session {
     pub(super) fn new(
         database: Database,
         core: Coordinator,
+        spiller: Option<Spiller>,
         coordinator: CoordinatorRef,
         idle: Arc<Idle>,
         owner: Option<UserId>,
@@ -66,6 +71,7 @@ impl Session {
             _snapshot: OpenSnapshot::new(context.clone(), core.txn(), core.read_at()),
             database,
             core,
+            spiller,
             coordinator,
             idle,
         }
@@ -84,10 +90,31 @@ impl Session {
         self.idle.asked(self.context().uptime_ms());
         self.survives_deadlock = matches!(op, TxnOp::Sql(_));
         let result = self.run_op(op, request).await;
+        self.announce_locks(request).await;
         self.answered(result)
     }
 
+    /// Frees its memory if that is due.
+    async fn spill(&mut self, request: &RequestContext) -> Result<(), Error> {
+        let Some(spiller) = self.spiller.as_mut().filter(|spiller| self.core.should_spill(spiller.bytes_max))
+        else {
+            return Ok(());
+        };
+        let result = Box::pin(spiller.spill(&self.database, &mut self.core, request)).await;
+        self.answered(result)
+    }
+
+    /// Tells the leaders if a rollback has released escalated locks.
+    async fn announce_locks(&mut self, request: &RequestContext) {
+        if let Some(spiller) = self.spiller.as_mut().filter(|spiller| spiller.has_lock_news(&self.core)) {
+            Box::pin(spiller.announce_locks(&self.database, &self.core, request)).await;
+        }
+    }
+
     async fn run_op(&mut self, op: TxnOp, request: &RequestContext) -> Result<TxnResponse, Error> {
+        if !matches!(op, TxnOp::Sql(SqlOp::RollBack)) {
+            self.spill(request).await?;
+        }
         self.has_room(|| match &op {
             TxnOp::Write(write) => write.weight(),
             TxnOp::Writes(writes) => writes.iter().map(TxnWrite::weight).sum(),
@@ -143,6 +170,10 @@ impl Session {
     ) -> Result<SessionReply, Error> {
         self.idle.asked(self.context().uptime_ms());
         self.survives_deadlock = true;
+        // A rollback must work on a full disk.
+        if !matches!(op, SessionOp::Other(TxnOp::Sql(SqlOp::RollBack | SqlOp::Savepoints(_)))) {
+            self.spill(request).await?;
+        }
         let siblings = match op {
             SessionOp::Lock { wait, .. } | SessionOp::LockRows { wait, .. } => wait.siblings,
             SessionOp::Write(writes) => {
@@ -163,6 +194,7 @@ impl Session {
             self.is_running = was_cancelled;
             result
         };
+        self.announce_locks(request).await;
         self.answered(result)
     }
 
@@ -186,15 +218,27 @@ impl Session {
         &mut self,
         request: &RequestContext,
     ) -> (Result<TxnOutcome, Error>, Option<TxnOutcome>) {
-        let result = match self.stop_queued().await {
-            Ok(_) => {
-                commit::commit(&self.database, &self.core, false, self.logged_result.clone(), request).await
+        let result = match self.prepare_commit().await {
+            Ok(origin) => {
+                commit::commit(&self.database, &self.core, origin, self.logged_result.clone(), request).await
             }
             Err(error) => Err(commit::Failed { aborted: Some(error.message.clone()), error }),
         };
         match result {
             Ok(at) => (Ok(TxnOutcome::Committed(at)), Some(TxnOutcome::Committed(at))),
             Err(failed) => (Err(failed.error), failed.aborted.map(TxnOutcome::Aborted)),
+        }
+    }
+
+    /// Ends a wait for a lock, and moves the rest of a spilled transaction to its files.
+    async fn prepare_commit(&mut self) -> Result<Origin, Error> {
+        self.stop_queued().await?;
+        match self.spiller.as_mut().filter(|_| self.core.has_spilled() && self.core.needs_commit()) {
+            Some(spiller) => {
+                Box::pin(spiller.finish(&self.database, &mut self.core)).await?;
+                Ok(Origin::Spilled { spill_bytes: spiller.bytes_max })
+            }
+            None => Ok(Origin::Session),
         }
     }
 

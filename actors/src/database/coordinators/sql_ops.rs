@@ -6,12 +6,13 @@ use super::scan::{Reading, page};
 use super::storage::Storage;
 use crate::database::Range;
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use trandb_backend::KeyReading;
-use trandb_cluster::Error;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_cluster::txn::{Coordinator, OWN_VERSION, SqlOp, TxnResponse};
 use trandb_cluster::wire::{Entry, Page, ScanRequest};
+use trandb_cluster::{EncodedKey, Error};
 
 pub(super) async fn run(
     storage: &mut impl Storage,
@@ -43,7 +44,7 @@ pub(super) async fn run(
             storage.lower_locks(core.txn(), core.roll_back()?).await;
             Ok(TxnResponse::Done)
         }
-        SqlOp::Written(scan) => written(storage, core, &scan).map(TxnResponse::Page),
+        SqlOp::Written(scan) => Box::pin(written(storage, core, &scan)).await.map(TxnResponse::Page),
         SqlOp::Discard(keyspace) => core.discard(keyspace).map(done),
         SqlOp::DoubleBounds => {
             core.double_bounds();
@@ -66,15 +67,27 @@ pub(super) async fn run(
     }
 }
 
-fn written(storage: &mut impl Storage, core: &Coordinator, scan: &ScanRequest) -> Result<Page, Error> {
+async fn written(storage: &mut impl Storage, core: &Coordinator, scan: &ScanRequest) -> Result<Page, Error> {
     let range = Range::of(scan, storage.keyspace(scan.keyspace.as_deref())?)?;
     if range.is_reverse {
         return Err(Error::invalid("written keys cannot be listed in reverse"));
     }
     let (at, limit) = (core.read_at(), (scan.limit as usize).clamp(1, SCAN_PAGE_ENTRIES_MAX));
-    let keys = core.own_in(&range.start, &range.end).take(limit);
-    let entries: Vec<_> = keys
-        .map(|(key, _)| Entry { key: key.user_key(), value: Bytes::new(), version: OWN_VERSION })
+    let mut keys: BTreeSet<EncodedKey> =
+        core.own_in(&range.start, &range.end).take(limit).map(|(key, _)| key.clone()).collect();
+    let (mut next, mut spilled) = (Some(range.start.clone()), 0);
+    while spilled < limit
+        && let Some(read) = next.take().and_then(|start| core.writes_read(&start, &range.end, false, limit))
+    {
+        let page = storage.read_spilled(read).await?;
+        next = page.cut.as_ref().map(EncodedKey::successor);
+        let writes = core.spilled_writes(page);
+        spilled += writes.len();
+        keys.extend(writes.into_iter().map(|(key, _)| key));
+    }
+
+    let entries: Vec<_> = (keys.into_iter().take(limit))
+        .map(|key| Entry { key: key.user_key(), value: Bytes::new(), version: OWN_VERSION })
         .collect();
     let cursor = entries.get(limit - 1).map(|last| range.cursor(at, &last.key));
     Ok(Page { entries, cursor, at })

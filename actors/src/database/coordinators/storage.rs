@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Coordinator, DEADLOCK, LockMode, LockReply, LockRequest};
+use trandb_cluster::txn::{Coordinator, DEADLOCK, LockMode, LockReply, LockRequest, SpillPage, SpillRead};
 use trandb_cluster::wire::{Page, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
 
@@ -42,6 +42,9 @@ pub(super) trait Storage {
         at: Option<Timestamp>,
         keys_only: bool,
     ) -> Result<Page, Error>;
+
+    /// Reads from the files of a spilled transaction.
+    async fn read_spilled(&mut self, read: SpillRead) -> Result<SpillPage, Error>;
 
     /// See [`Database::lock_keys`].
     async fn lock(&mut self, request: LockRequest) -> Result<LockReply, Error>;
@@ -154,6 +157,10 @@ impl Storage for ClusterStorage<'_> {
             None => self.database.scan_at_new_snapshot(range, limit, keys_only, self.request).await,
         };
         page.inspect_err(|error| count_conflict("too_old", error))
+    }
+
+    async fn read_spilled(&mut self, read: SpillRead) -> Result<SpillPage, Error> {
+        self.database.read_spilled(read).await
     }
 
     async fn lock(&mut self, mut request: LockRequest) -> Result<LockReply, Error> {

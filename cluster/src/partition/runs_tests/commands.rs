@@ -143,7 +143,13 @@ impl Commands {
                 let (part, mut effects) = (dice.below(3) as usize, effects);
                 effects.reads.retain(|read| read.key.as_bytes().len() % 3 == part);
                 effects.writes.retain(|write| write.key.as_bytes().len() % 3 == part);
-                TxnStep::Prepare(Prepare { txn, anchor: PartitionId(9), part: part as u32, effects })
+                TxnStep::Prepare(Prepare {
+                    txn,
+                    anchor: PartitionId(9),
+                    part: part as u32,
+                    effects,
+                    is_staged: false,
+                })
             }
             _ => TxnStep::Commit {
                 txn,

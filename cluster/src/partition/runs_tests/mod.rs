@@ -4,6 +4,7 @@ mod commands;
 mod history;
 mod replica;
 mod sharing;
+mod staged;
 
 use super::{DiskScan, KeyLoad, Load, Loaded, PartitionState};
 use crate::command::{Applied, Command};

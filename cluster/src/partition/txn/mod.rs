@@ -4,7 +4,8 @@
 //! - **Outcomes** ([`outcome`]) are records of the internal keyspace, in the same map as all keys.
 //! - **Holdings** ([`Holdings`]) are what is prepared and undecided, and commits whose other partitions have not all
 //!   resolved. They come and go within milliseconds, so they stand in a table of their own, which each checkpoint and each
-//!   snapshot carries whole, as records that belong to its index alone ([`records`]).
+//!   snapshot carries whole, as records that belong to its index alone ([`records`]). The parts of spilled transactions are an
+//!   exception: see [`staged`].
 //!
 //! # Why keys' versions still grow
 //! A transaction over several partitions is committed at the timestamp of its decision, after all others have prepared, which install its
@@ -26,17 +27,20 @@ mod outcome_tests;
 mod pages;
 pub(super) mod records;
 mod references;
+mod staged;
 mod step;
 mod unpacked;
 
 pub(super) use outcome::{Outcomes, all_outcomes};
 pub(super) use references::{is_mark, mark_of};
+pub(super) use staged::part_of;
 
 use crate::digest::Digest;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use crate::txn::{Blocker, Effects, ReadKey, ReadRange, Reference, TxnId};
+use staged::{Stages, Use};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
@@ -82,7 +86,9 @@ pub(super) struct Holdings {
     guards: BTreeMap<EncodedKey, BTreeSet<TxnId>>,
     /// Who has read ranges, and which.
     ranges: BTreeMap<TxnId, Vec<ReadRange>>,
-    /// Of all of it; added to the digest of the keys.
+    /// Each of their transactions is also in `held`.
+    pub(super) stages: Stages,
+    /// Of all but the stages; added to the digest of the keys.
     digest: Digest,
     bytes: u64,
     /// See [`TxnEntry::in_steps`](crate::txn::TxnEntry::in_steps); as the entry says that is being applied.
@@ -105,7 +111,9 @@ fn unresolved_digest(txn: TxnId, unresolved: &Unresolved) -> Digest {
 
 impl Holdings {
     pub(super) fn digest(&self) -> Digest {
-        self.digest
+        let mut digest = self.digest;
+        digest.add(self.stages.digest());
+        digest
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -124,11 +132,11 @@ impl Holdings {
 
     /// Whether a transaction has prepared reads or writes here, and not only a lease.
     pub(super) fn has_parts(&self, txn: TxnId) -> bool {
-        self.held.get(&txn).is_some_and(|held| !held.parts.is_empty())
+        self.held.get(&txn).is_some_and(|held| !held.parts.is_empty()) || self.stages.contains(txn)
     }
 
     pub(super) fn has_any_parts(&self) -> bool {
-        self.held.values().any(|held| !held.parts.is_empty())
+        self.held.values().any(|held| !held.parts.is_empty()) || !self.stages.is_empty()
     }
 
     pub(super) fn get(&self, txn: TxnId) -> Option<&Held> {
@@ -198,7 +206,7 @@ impl Holdings {
             held.parts.values_mut().for_each(|part| part.are_ranges_released = true);
         }
         let part = held.parts.pop_first();
-        if !held.parts.is_empty() {
+        if !held.parts.is_empty() || self.stages.contains(txn) {
             self.digest.add(held_digest(txn, &held));
             self.held.insert(txn, held);
         }
@@ -231,17 +239,26 @@ impl Holdings {
 
     /// Which other transaction is going to write the key.
     pub(super) fn writer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
-        self.intents.get(key).map(|&(txn, _)| txn).filter(|&txn| Some(txn) != own)
+        let of_key = self.intents.get(key).map(|&(txn, _)| txn).filter(|&txn| Some(txn) != own);
+        of_key.or_else(|| self.stages.user(key, Use::Writes, own))
+    }
+
+    /// Whether a part in memory writes the key.
+    pub(super) fn has_intent(&self, key: &EncodedKey) -> bool {
+        self.intents.contains_key(key)
     }
 
     /// Whether a transaction is going to remove the key.
     pub(super) fn is_being_removed(&self, key: &EncodedKey) -> bool {
         self.intents.get(key).is_some_and(|&(_, removes)| removes)
+            || self.stages.user(key, Use::Removes, None).is_some()
     }
 
     /// Which other transaction refers to the key.
     pub(super) fn referrer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
-        self.referrers.get(key)?.iter().copied().find(|&txn| Some(txn) != own)
+        let of_key =
+            self.referrers.get(key).and_then(|all| all.iter().copied().find(|&txn| Some(txn) != own));
+        of_key.or_else(|| self.stages.user(key, Use::Refers, own))
     }
 
     /// A transaction that holds the key in any way.
@@ -252,7 +269,7 @@ impl Holdings {
     /// Which other transaction has read the key, or a range with it.
     pub(super) fn reader(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
         let of_key = self.guards.get(key).and_then(|readers| readers.iter().find(|&&txn| Some(txn) != own));
-        if let Some(&txn) = of_key {
+        if let Some(txn) = of_key.copied().or_else(|| self.stages.user(key, Use::Reads, own)) {
             return Some(txn);
         }
         let others = self.ranges.iter().filter(|(txn, _)| Some(**txn) != own);
@@ -268,23 +285,26 @@ impl Holdings {
         start: &EncodedKey,
         end: Bound<&EncodedKey>,
         own: Option<TxnId>,
-    ) -> Option<(&EncodedKey, TxnId)> {
+    ) -> Option<(EncodedKey, TxnId)> {
         if let Bound::Excluded(end) = end
             && end <= start
         {
             return None;
         }
         let mut within = self.intents.range((Bound::Included(start), end));
-        within.find(|(_, (txn, _))| Some(*txn) != own).map(|(key, &(txn, _))| (key, txn))
+        let of_key =
+            within.find(|(_, (txn, _))| Some(*txn) != own).map(|(key, &(txn, _))| (key.clone(), txn));
+        of_key.or_else(|| self.stages.writers_in(start, end).into_iter().find(|(_, txn)| Some(*txn) != own))
     }
 
-    /// The intents of a range.
+    /// The transactions of the intents and written spans in a range.
     pub(super) fn intents_in<'a>(
         &'a self,
         start: &'a EncodedKey,
         end: Bound<&'a EncodedKey>,
     ) -> impl Iterator<Item = TxnId> + 'a {
-        self.intents.range((Bound::Included(start), end)).map(|(_, &(txn, _))| txn)
+        let staged = self.stages.writers_in(start, end).into_iter().map(|(_, txn)| txn);
+        self.intents.range((Bound::Included(start), end)).map(|(_, &(txn, _))| txn).chain(staged)
     }
 
     pub(super) fn blocker(&self, txn: TxnId) -> Blocker {

@@ -4,6 +4,7 @@
 //! index and no others, so that it does not matter which records of earlier checkpoints, or of one that was never committed,
 //! the engine still has: they are garbage, and are handed out for removal.
 
+use super::staged::Staged;
 use super::{Held, Holdings, Unresolved};
 use crate::error::Error;
 use crate::ids::{KeyspaceId, PartitionId};
@@ -45,6 +46,16 @@ enum Record {
         committed: Timestamp,
         participants: Vec<PartitionId>,
     },
+    Staged {
+        txn: TxnId,
+        staged: Staged,
+    },
+    /// Only in the record format. A run has an entry for each part instead.
+    StagedPart {
+        txn: TxnId,
+        part: u32,
+        encoded: Bytes,
+    },
 }
 
 crate::messages!(Record);
@@ -59,9 +70,23 @@ pub(in crate::partition) fn first_key(index: u64) -> EncodedKey {
     EncodedKey::from_parts(KeyspaceId::INTERNAL, &[&[TAG][..], &index.to_be_bytes()].concat())
 }
 
-/// The holdings at log index `index`, in the order of their keys.
+/// The holdings at log index `index` for the record format, in the order of their keys.
 pub(in crate::partition) fn encode(holdings: &Holdings, index: u64) -> Vec<StoredVersion> {
-    let mut records = Vec::new();
+    let parts = holdings.stages.unflushed_parts();
+    let parts = parts.map(|(txn, part, encoded)| Record::StagedPart { txn, part, encoded: encoded.clone() });
+    encode_with(parts.collect(), holdings, index)
+}
+
+/// The same for a run.
+pub(in crate::partition) fn encode_for_run(holdings: &Holdings, index: u64) -> Vec<StoredVersion> {
+    let mut entries = holdings.stages.unflushed_versions();
+    entries.extend(encode_with(Vec::new(), holdings, index));
+    entries
+}
+
+fn encode_with(mut records: Vec<Record>, holdings: &Holdings, index: u64) -> Vec<StoredVersion> {
+    records
+        .extend(holdings.stages.states().map(|(txn, staged)| Record::Staged { txn, staged: staged.clone() }));
     for (&txn, held) in &holdings.held {
         let Held { anchor, expires, before, .. } = *held;
         records.push(Record::Held { txn, anchor, expires, before });
@@ -109,6 +134,10 @@ pub(in crate::partition) fn restore(holdings: &mut Holdings, stored: &StoredVers
             if holdings.get(txn).is_none_or(|held| !held.parts.contains_key(&part)) {
                 holdings.hold(txn, part, effects, are_ranges_released);
             }
+        }
+        Record::Staged { txn, staged } => holdings.stages.restore(txn, staged),
+        Record::StagedPart { txn, part, encoded } => {
+            holdings.stages.restore_part((txn, part), stored.version.index, encoded);
         }
         Record::Unresolved { txn, committed, participants } => {
             holdings.finish(txn);

@@ -8,7 +8,7 @@ use crate::command::Applied;
 use crate::fault::{Planted, is_planted};
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
-use crate::limits::{TXN_LEASE_MS, TXN_LIFE_MS_MAX};
+use crate::limits::{TXN_LEASE_MS, TXN_LIFE_MS_MAX, TXN_STAGED_LEASE_MS};
 use crate::mvcc::VersionView;
 use crate::timestamp::Timestamp;
 use crate::txn::{
@@ -136,16 +136,26 @@ impl PartitionState {
     }
 
     fn prepare(&mut self, prepare: Prepare, now: Timestamp) -> TxnApplied {
-        let Prepare { txn, anchor, part, effects } = prepare;
-        let is_held = |held: &&Held| held.parts.contains_key(&part);
+        let Prepare { txn, anchor, part, effects, is_staged } = prepare;
+        let is_held = |held: &&Held| match is_staged {
+            true => self.holdings.stages.has_part(txn, part),
+            false => held.parts.contains_key(&part),
+        };
         let mut before = self.holdings.get(txn).filter(is_held).map(|held| held.before);
         if before.is_none() {
+            if is_staged && !self.holdings.stages.accepts(txn, part, &effects) {
+                return TxnApplied::Refused(Conflict::TooOld);
+            }
             let end = match self.check(txn, &effects, now) {
                 Ok(end) => end,
                 Err(conflict) => return TxnApplied::Refused(conflict),
             };
+            if is_staged {
+                self.checkpoints.unflushed.bytes += self.holdings.stages.add(txn, effects, self.applied);
+            } else {
+                self.holdings.hold(txn, part, effects, false);
+            }
             self.hold_until(txn, anchor, now);
-            self.holdings.hold(txn, part, effects, false);
             self.holdings.change(txn, |held| {
                 held.before = [held.before, end].into_iter().flatten().min();
                 before = Some(held.before);
@@ -156,10 +166,19 @@ impl PartitionState {
 
     /// Gives a transaction another lease from now on.
     fn hold_until(&mut self, txn: TxnId, anchor: PartitionId, now: Timestamp) {
+        let lease_ms = if self.has_staged(txn) { TXN_STAGED_LEASE_MS } else { TXN_LEASE_MS };
         self.holdings.change(txn, |held| {
             held.anchor = anchor;
-            held.expires = now.plus_millis(TXN_LEASE_MS);
+            held.expires = now.plus_millis(lease_ms);
         });
+    }
+
+    /// The conflict with a transaction that holds a key.
+    fn blocked_by(&self, key: &EncodedKey, by: TxnId, writes: bool) -> Conflict {
+        match self.has_staged(by) {
+            true => Conflict::Staged { key: key.clone(), by, is_committed: self.installs_at(by).is_some() },
+            false => Conflict::Blocked { key: key.clone(), by, writes },
+        }
     }
 
     /// Whether nothing that was read or is to be written has changed, or is about to. If so, when the first of the values ends that must
@@ -191,7 +210,7 @@ impl PartitionState {
             known(since)
         };
         let blocked = |key: &EncodedKey, by: Option<TxnId>, writes: bool| match by {
-            Some(by) => Err(Conflict::Blocked { key: key.clone(), by, writes }),
+            Some(by) => Err(self.blocked_by(key, by, writes)),
             None => Ok(()),
         };
         let keys = effects.writes.iter().map(|write| &write.key);
@@ -233,7 +252,7 @@ impl PartitionState {
             }
             let end = Bound::Excluded(&range.end);
             if let Some((key, by)) = self.holdings.writer_in(&range.start, end, Some(txn)) {
-                return Err(Conflict::Blocked { key: key.clone(), by, writes: true });
+                return Err(self.blocked_by(&key, by, true));
             }
         }
         Ok([before, needed_until].into_iter().flatten().min())
@@ -253,7 +272,7 @@ impl PartitionState {
             read.reference.is_some() && live.is_some() && !self.holdings.is_being_removed(key);
         // The writer may be committed, and this partition has not been told yet.
         if let Some(by) = self.holdings.writer(key, Some(txn)).filter(|_| !passes_writer) {
-            return Err(Conflict::Blocked { key: key.clone(), by, writes: true });
+            return Err(self.blocked_by(key, by, true));
         }
         let gone =
             || Conflict::Changed { key: key.clone(), version: newest.map_or(now, |gone| gone.timestamp) };
@@ -280,6 +299,14 @@ impl PartitionState {
     }
 
     fn resolve(&mut self, txn: TxnId, committed: Option<Timestamp>) -> TxnApplied {
+        if self.has_staged(txn) {
+            match committed {
+                Some(at) => self.resolve_staged(txn, at),
+                // An anchor that has forgotten the commit must not undo the rest of it.
+                None if self.installs_at(txn).is_some() => return TxnApplied::ResolvedPart,
+                None => self.holdings.stages.remove(txn),
+            }
+        }
         if committed.is_some() {
             // With the first part others may write again where it has read.
             self.close(closed(self.holdings.ranges_of(txn)));
@@ -292,7 +319,17 @@ impl PartitionState {
                 return TxnApplied::ResolvedPart;
             }
         }
-        TxnApplied::Resolved
+        if self.has_staged(txn) { TxnApplied::ResolvedPart } else { TxnApplied::Resolved }
+    }
+
+    /// Installs a staged part, at most one in an entry. The parts in memory go first, because they may hold the SQL catalog.
+    fn resolve_staged(&mut self, txn: TxnId, at: Timestamp) {
+        let has_other_parts = self.holdings.get(txn).is_some_and(|held| !held.parts.is_empty());
+        if let Some(at) = self.holdings.stages.commit(txn, at, self.applied).filter(|_| !has_other_parts)
+            && let Some(effects) = self.holdings.stages.take_next(txn)
+        {
+            self.install_all(effects, at);
+        }
     }
 
     /// Nobody else wrote the keys since they were checked. If one has a newer version all the same, this was prepared a
@@ -339,6 +376,11 @@ impl PartitionState {
     /// The undecided transaction that is going to write `key`.
     pub fn intent(&self, key: &EncodedKey) -> Option<Blocker> {
         self.holdings.writer(key, None).map(|txn| self.holdings.blocker(txn))
+    }
+
+    /// All transactions that may write `key`. There are several only where the spans of spilled transactions overlap.
+    pub fn intents<'a>(&'a self, key: &'a EncodedKey) -> impl Iterator<Item = Blocker> {
+        self.holdings.intents_in(key, Bound::Included(key)).map(|txn| self.holdings.blocker(txn))
     }
 
     /// What the undecided transaction that has an intent on `key` is going to write there. None where it writes so many

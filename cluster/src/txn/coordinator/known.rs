@@ -49,7 +49,7 @@ impl Coordinator {
     pub fn remember_locked(&mut self, key: &EncodedKey, found: &LockedValue, is_ahead: bool) {
         self.known.forget(key);
         let stays_valid = is_ahead || self.check_of(key).holds_value();
-        if stays_valid && is_worth_keeping(found.value.as_ref()) && !self.writes.contains_key(key) {
+        if stays_valid && is_worth_keeping(found.value.as_ref()) && self.own(key).is_none() {
             if self.known.locked.len() == KNOWN_VALUES_MAX {
                 self.known.locked.remove(0);
             }
@@ -73,7 +73,7 @@ impl Coordinator {
         if check.lock < Some(mode) {
             return None;
         }
-        if let Some(own) = self.writes.get(key) {
+        if let Some(own) = self.own(key) {
             let value = own.clone().map(|value| Versioned { value, version: OWN_VERSION, ends: None });
             return Some(LockedValue { value, since: check.since.or(check.read).unwrap_or(self.read_at) });
         }

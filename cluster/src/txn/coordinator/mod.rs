@@ -17,11 +17,13 @@ mod observed;
 mod plan;
 mod read_times;
 mod savepoints;
+mod spill;
 #[cfg(test)]
 mod tests;
 
 pub use known::KNOWN_VALUES_MAX;
 pub use plan::Plan;
+pub use spill::{SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage, SpillRead};
 
 use super::{Isolation, Keep, LockMode, ReadRange, TxnId};
 use crate::error::Error;
@@ -35,12 +37,14 @@ use bytes::Bytes;
 use known::Known;
 use observed::Observed;
 use savepoints::Savepoint;
+use serde::{Deserialize, Serialize};
+use spill::Spilled;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
 /// The conditions that one key must meet at the commit.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Check {
     /// It must not have changed since then.
     read: Option<Timestamp>,
@@ -65,6 +69,18 @@ impl Check {
     fn end_reference(&mut self) {
         self.is_referred_to = false;
         self.existed.take().into_iter().for_each(|at| self.observe(at));
+    }
+
+    /// Adds the conditions that arose after these were spilled.
+    fn then(self, later: Self) -> Self {
+        Self {
+            read: [self.read, later.read].into_iter().flatten().min(),
+            since: self.since.or(later.since),
+            unreferenced: self.unreferenced.or(later.unreferenced),
+            is_referred_to: self.is_referred_to || later.is_referred_to,
+            existed: self.existed.or(later.existed),
+            lock: self.lock.max(later.lock),
+        }
     }
 
     /// Records an observation. The earliest one is validated.
@@ -97,6 +113,11 @@ pub struct Coordinator {
     /// How long what it writes stays, where that is not for ever.
     lifetimes: BTreeMap<EncodedKey, Lifetime>,
     savepoints: Vec<Savepoint>,
+    /// The last serial number of a savepoint.
+    serial: u64,
+    /// Discarded keyspaces, each with the serial number of the innermost savepoint at that time.
+    discards: Vec<(KeyspaceId, u64)>,
+    spilled: Option<Box<Spilled>>,
     ops: usize,
     write_bytes: usize,
     read_bytes: usize,
@@ -139,6 +160,9 @@ impl Coordinator {
             writes: BTreeMap::new(),
             lifetimes: BTreeMap::new(),
             savepoints: Vec::new(),
+            serial: 0,
+            discards: Vec::new(),
+            spilled: None,
             ops: 0,
             write_bytes: 0,
             read_bytes: 0,
@@ -188,7 +212,7 @@ impl Coordinator {
 
     /// Whether it is going to write something.
     pub fn has_written(&self) -> bool {
-        !self.writes.is_empty()
+        !self.writes.is_empty() || self.spilled.as_ref().is_some_and(|spilled| spilled.has_writes)
     }
 
     /// Whether each operation wants a snapshot of its own.
@@ -247,17 +271,17 @@ impl Coordinator {
         self.ops -= ops;
     }
 
-    /// Bytes that it holds.
+    /// Bytes that it holds in memory.
     pub fn bytes(&self) -> usize {
-        self.write_bytes + self.read_bytes
+        self.write_bytes + self.read_bytes - self.spilled.as_ref().map_or(0, |spilled| spilled.bytes)
     }
 
-    /// The transaction's own write of a key, if there is one. `Some(None)` is a delete.
+    /// The transaction's own write of a key, if there is one. `Some(None)` is a delete. A spilled key must be [loaded](Self::load_of).
     pub fn own(&self, key: &EncodedKey) -> Option<&Option<Bytes>> {
-        self.writes.get(key)
+        self.writes.get(key).or_else(|| self.spilled.as_ref()?.own(key))
     }
 
-    /// Its own writes in a range.
+    /// Its own writes in a range, without the [spilled ones](Self::writes_read).
     pub fn own_in(
         &self,
         start: &EncodedKey,
@@ -281,7 +305,8 @@ impl Coordinator {
     }
 
     fn check_of(&self, key: &EncodedKey) -> Check {
-        self.checks.get(key).copied().unwrap_or_default()
+        let check = self.checks.get(key).copied().unwrap_or_default();
+        self.spilled.as_ref().map_or(check, |spilled| spilled.check(key).then(check))
     }
 
     fn check_mut(&mut self, key: &EncodedKey) -> Result<&mut Check, Error> {
@@ -366,10 +391,9 @@ impl Coordinator {
     pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
         self.has_read_past_snapshot = true;
         // A write that preceded the lock is checked from the snapshot on.
-        let keeps_snapshot = !self.lets_others_write()
-            && self.writes.contains_key(key)
-            && !is_planted(Planted::LockWeakensChecks);
-        let observes_existence = self.checks_reads() && !self.writes.contains_key(key);
+        let keeps_snapshot =
+            !self.lets_others_write() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
+        let observes_existence = self.checks_reads() && self.own(key).is_none();
         let check = self.check_mut(key)?;
         check.lock = check.lock.max(Some(mode));
         if mode == LockMode::KeyShare {
@@ -545,6 +569,10 @@ impl Coordinator {
     /// As of [`Self::saw`].
     pub fn discard(&mut self, keyspace: KeyspaceId) -> Result<(), Error> {
         self.known.forget_locked();
+        if self.discards.iter().all(|(discarded, _)| *discarded != keyspace) {
+            self.discards.push((keyspace, self.savepoints.last().map_or(0, |last| last.serial)));
+        }
+        self.spilled.iter_mut().for_each(|spilled| spilled.forget_loaded());
         let keys = self.writes.keys().chain(self.checks.keys()).filter(|key| key.keyspace() == keyspace);
         for key in keys.cloned().collect::<Vec<_>>() {
             self.save(&key)?;

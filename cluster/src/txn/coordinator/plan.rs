@@ -6,8 +6,10 @@ use crate::fault::{Planted, is_planted};
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
+use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use crate::txn::{Effects, Isolation, ReadKey, Reference, TxnPut};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// How a transaction is to be committed.
@@ -70,17 +72,18 @@ impl Coordinator {
     }
 
     /// Whether the commit has anything to do. A serializable transaction that has only read its snapshot is serialized at that snapshot.
-    fn needs_commit(&self) -> bool {
+    pub fn needs_commit(&self) -> bool {
         if self.has_written() || is_planted(Planted::LockWeakensChecks) {
             return self.has_written();
         }
         if !self.checks_reads() {
-            return self.checks.values().any(|check| check.read.is_some()) || !self.ranges.is_empty();
+            let has_reads = self.checks.values().any(|check| check.read.is_some());
+            return has_reads || !self.ranges.is_empty() || self.has_spilled();
         }
         self.has_read_past_snapshot
     }
 
-    /// How to commit. `partition_of` says where a key lives, `partitions_in` where those from one on and before another may.
+    /// How to commit the part in memory. `partition_of` says where a key lives, `partitions_in` where those from one on and before another may.
     pub fn plan(
         &self,
         partition_of: impl Fn(&EncodedKey) -> Option<PartitionId>,
@@ -91,7 +94,7 @@ impl Coordinator {
         }
         let mut effects: BTreeMap<PartitionId, Effects> = BTreeMap::new();
         for (key, check) in &self.checks {
-            for read in self.reads_of(key, check) {
+            for read in self.reads_of(key, check, self.writes.contains_key(key)) {
                 effects.entry(partition_of(key)?).or_default().reads.push(read);
             }
         }
@@ -101,20 +104,33 @@ impl Coordinator {
             }
         }
         for (key, value) in &self.writes {
-            let check = self.check_of(key);
-            let since = self.write_since(key, &check);
-            // SQL writes index entries under the lock of their row.
-            let is_locked =
-                check.lock.is_some() || self.isolation == Isolation::Statements && check.since.is_none();
-            let lifetime = self.lifetimes.get(key).copied();
-            let value = value.clone().map(|value| compression::stored(key.keyspace(), value));
-            let write = TxnPut { key: key.clone(), value, since, lifetime, is_locked };
+            let write =
+                self.put_of(key, &self.check_of(key), value.clone(), self.lifetimes.get(key).copied());
             effects.entry(partition_of(key)?).or_default().writes.push(write);
+        }
+        if effects.is_empty() && self.has_spilled() {
+            return Some(Plan::Nothing);
         }
         let writes = effects.iter().find(|(_, effects)| !effects.writes.is_empty());
         let anchor = *writes.or(effects.first_key_value())?.0;
         let parts = effects.into_iter().map(|(partition, effects)| (partition, cut(effects)));
         Some(Plan::anchored(anchor, parts.collect()))
+    }
+
+    /// A key's write as its partition gets it.
+    pub(super) fn put_of(
+        &self,
+        key: &EncodedKey,
+        check: &Check,
+        value: Option<Bytes>,
+        lifetime: Option<Lifetime>,
+    ) -> TxnPut {
+        let since = self.write_since(key, check);
+        // SQL writes index entries under the lock of their row.
+        let is_locked =
+            check.lock.is_some() || self.isolation == Isolation::Statements && check.since.is_none();
+        let value = value.map(|value| compression::stored(key.keyspace(), value));
+        TxnPut { key: key.clone(), value, since, lifetime, is_locked }
     }
 
     /// The time since which a written key must not have changed.
@@ -126,8 +142,12 @@ impl Coordinator {
     }
 
     /// What a key's partition checks besides the write.
-    fn reads_of(&self, key: &EncodedKey, check: &Check) -> impl Iterator<Item = ReadKey> {
-        let is_written = self.writes.contains_key(key);
+    pub(super) fn reads_of(
+        &self,
+        key: &EncodedKey,
+        check: &Check,
+        is_written: bool,
+    ) -> impl Iterator<Item = ReadKey> {
         let read = |since, reference: Option<Reference>| ReadKey {
             key: key.clone(),
             since,

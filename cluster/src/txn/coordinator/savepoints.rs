@@ -14,20 +14,22 @@ const SAVEPOINTS_MAX: usize = 1 << 18;
 /// A state to go back to.
 #[derive(Debug, Clone)]
 pub(super) struct Savepoint {
-    keys: BTreeMap<EncodedKey, Saved>,
+    pub(super) keys: BTreeMap<EncodedKey, Saved>,
+    /// Names its scope in spilled records. It is above those of all earlier savepoints, and changes with each rollback.
+    pub(super) serial: u64,
     /// How many ranges were read before.
     ranges: usize,
 }
 
 #[derive(Debug, Clone)]
-struct Saved {
-    check: Check,
-    write: Option<Option<Bytes>>,
-    lifetime: Option<Lifetime>,
+pub(super) struct Saved {
+    pub(super) check: Check,
+    pub(super) write: Option<Option<Bytes>>,
+    pub(super) lifetime: Option<Lifetime>,
 }
 
 impl Saved {
-    fn bytes(&self, key: &EncodedKey) -> usize {
+    pub(super) fn bytes(&self, key: &EncodedKey) -> usize {
         check_bytes(key) + self.write.iter().flatten().map(Bytes::len).sum::<usize>()
     }
 }
@@ -48,7 +50,10 @@ impl Coordinator {
                 None => self.read_bytes -= saved.bytes(&key),
             }
         }
-        self.savepoints.resize(count, Savepoint { keys: BTreeMap::new(), ranges: self.ranges.len() });
+        self.savepoints.resize_with(count, || {
+            self.serial += 1;
+            Savepoint { keys: BTreeMap::new(), serial: self.serial, ranges: self.ranges.len() }
+        });
         Ok(())
     }
 
@@ -58,7 +63,7 @@ impl Coordinator {
             return Ok(());
         }
         let (write, lifetime) = (self.writes.get(key).cloned(), self.lifetimes.get(key).copied());
-        let saved = Saved { check: self.check_of(key), write, lifetime };
+        let saved = Saved { check: self.checks.get(key).copied().unwrap_or_default(), write, lifetime };
         self.count_read(saved.bytes(key))?;
         self.savepoints.last_mut().expect("it was just seen").keys.insert(key.clone(), saved);
         Ok(())
@@ -75,6 +80,12 @@ impl Coordinator {
             self.savepoints.last_mut().ok_or_else(|| Error::invalid("the transaction has no savepoint"))?;
         if !keeps_reads {
             self.ranges.truncate(last.ranges);
+        }
+        self.serial += 1;
+        let undone = std::mem::replace(&mut last.serial, self.serial)..self.serial;
+        self.discards.retain(|(_, scope)| *scope < undone.start);
+        if let Some(spilled) = &mut self.spilled {
+            spilled.roll_back(undone);
         }
         self.known.forget_locked();
         let mut locks = Vec::new();

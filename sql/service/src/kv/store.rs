@@ -73,6 +73,14 @@ impl User {
     }
 }
 
+/// Whether to repeat a failed request after a [`PAUSE`]. One that waits for a large commit gets a new deadline, as if it waited for a lock.
+pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
+    if error.is_behind_staged_commit() {
+        context.deadline = Instant::now() + REQUEST_MAX;
+    }
+    error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline
+}
+
 /// An error of the database in PostgreSQL's words.
 pub fn translated(error: Error) -> SqlError {
     let state = match error.code {
@@ -152,14 +160,10 @@ impl Source {
         within: Duration,
         ask: impl Fn(RequestContext) -> A,
     ) -> Result<T, Error> {
-        let context = self.user.context(within);
+        let mut context = self.user.context(within);
         loop {
             match ask(context).await {
-                Err(error)
-                    if error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline =>
-                {
-                    tokio::time::sleep(PAUSE).await;
-                }
+                Err(error) if may_retry(&error, &mut context) => tokio::time::sleep(PAUSE).await,
                 answer => return answer,
             }
         }

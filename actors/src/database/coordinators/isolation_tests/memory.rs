@@ -10,7 +10,7 @@ use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::commit::{Effect, PURSUE_MAX};
 use trandb_cluster::txn::{
     Commit, Coordinator, Grant, Isolation, KeyLock, KeyOutcome, LockMode, LockReply, LockRequest,
-    LockedValue, SeenRows, TxnEntry, TxnStep,
+    LockedValue, SeenRows, SpillPage, SpillRead, TxnEntry, TxnStep,
 };
 use trandb_cluster::wire::{Entry, Page, RangeScan, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
@@ -139,6 +139,10 @@ impl Storage for Memory {
         entries.truncate(limit);
         let last = entries.last().filter(|_| has_more);
         Ok(Page { cursor: last.map(|last| range.cursor(at, &last.key)), entries, at })
+    }
+
+    async fn read_spilled(&mut self, read: SpillRead) -> Result<SpillPage, Error> {
+        read.run().map_err(|error| Error::internal(error.to_string()))
     }
 
     /// Like a leader, it takes no timestamp for a grant: the time to validate from is that of the key's own partition.

@@ -3,14 +3,18 @@
 use super::{Transaction, values};
 use crate::kv::store::translated;
 use bytes::Bytes;
+use std::convert::Infallible;
 use std::slice::from_ref;
 use std::time::Duration;
 use trandb_backend::{KeyLocks, LockWait, SessionOp, SessionReply};
-use trandb_cluster::txn::{self, Keep};
+use trandb_cluster::txn::{self, Keep, TxnOp, TxnRequest};
 use trandb_cluster::{NodeId, Timestamp, TxnId};
 use trandb_sql::kv::lock_latest;
 use trandb_sql::store::{CATALOG, Lock, LockAhead, LockMode, LockTimeout, LockedAhead, Reading, Values};
 use trandb_sql::{Result, SqlError};
+
+/// The interval of [`Transaction::keep_siblings`].
+const KEEP_SIBLINGS: Duration = Duration::from_secs(1);
 
 pub(super) fn key_mode(mode: LockMode) -> txn::LockMode {
     match mode {
@@ -32,11 +36,26 @@ fn key_locks<'a>(keyspace: &'a str, keys: &'a [Bytes], lock: Lock) -> KeyLocks<'
 
 impl Transaction {
     /// The other open transactions of its session.
-    fn siblings(&self) -> Vec<TxnId> {
+    pub(super) fn siblings(&self) -> Vec<TxnId> {
         let Some(session) = &self.session else { return Vec::new() };
         let entries = session.entries();
         let others = entries.iter().filter(|id| Some(**id) != self.listed);
         others.map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) }).collect()
+    }
+
+    /// Keeps these transactions, which hold the session's advisory and table locks, from timing out during a long commit.
+    pub(super) async fn keep_siblings(&self, siblings: Vec<TxnId>) -> Infallible {
+        loop {
+            tokio::time::sleep(KEEP_SIBLINGS).await;
+            for &txn in &siblings {
+                // If one has ended, the renewal of the catalog lease or the next statement reports that.
+                drop(
+                    self.source
+                        .txn(TxnRequest::Op { txn, op: TxnOp::Writes(Vec::new()) }, KEEP_SIBLINGS)
+                        .await,
+                );
+            }
+        }
     }
 
     pub(super) async fn lock_keys(

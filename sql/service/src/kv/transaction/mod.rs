@@ -7,19 +7,18 @@ mod store;
 use super::autocommit::Autocommit;
 use super::forwarded::ForwardedCommit;
 use super::snapshots::{Past, Snapshots, StatementSnapshot};
-use super::store::{PAUSE, REQUEST_MAX, Source, timestamp_of, translated};
+use super::store::{PAUSE, REQUEST_MAX, Source, may_retry, timestamp_of, translated};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use tokio::time::Instant;
 use trandb_backend::{
     BeginSession, CATALOG_LEASE_MS, CatalogLease, SessionOp, SessionReply, SessionTransaction, SessionWrite,
 };
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
 use trandb_cluster::wire::{self, ScanRequest};
-use trandb_cluster::{Error, ErrorCode, KeyspaceId, Timestamp};
+use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Once, Page, Put, Range, Reading,
@@ -132,14 +131,10 @@ impl Transaction {
     /// Repeats an operation while a partition has no leader.
     async fn send_op(&mut self, op: SessionOp<'_>) -> Result<SessionReply, Error> {
         let txn = self.txn.as_mut().ok_or_else(|| Error::internal("the transaction has not begun"))?;
-        let context = self.source.user.context(REQUEST_MAX);
+        let mut context = self.source.user.context(REQUEST_MAX);
         loop {
             match txn.run(op, context).await {
-                Err(error)
-                    if error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline =>
-                {
-                    Box::pin(tokio::time::sleep(PAUSE)).await;
-                }
+                Err(error) if may_retry(&error, &mut context) => Box::pin(tokio::time::sleep(PAUSE)).await,
                 result => return result,
             }
         }

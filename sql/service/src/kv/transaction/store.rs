@@ -6,7 +6,7 @@ use crate::kv::forwarded::logged_result;
 use crate::kv::pushdown;
 use crate::kv::store::{PAUSE, REQUEST_MAX, translated, unexpected};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either, select};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -291,8 +291,17 @@ impl KvTransaction for Transaction {
 
             // A commit can be asked for again: the answer is what became of the first one. Without an answer it may have been done.
             let context = self.source.user.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
+            let siblings = self.siblings();
             let done = loop {
-                match txn.commit(result.clone(), context).await {
+                let commit = txn.commit(result.clone(), context);
+                let done = match siblings.is_empty() {
+                    true => commit.await,
+                    false => match select(commit, Box::pin(self.keep_siblings(siblings.clone()))).await {
+                        Either::Left((done, _)) => done,
+                        Either::Right((never, _)) => match never {},
+                    },
+                };
+                match done {
                     Err(error)
                         if error.code == ErrorCode::Unavailable
                             && Instant::now() + PAUSE < context.deadline =>

@@ -1,0 +1,190 @@
+//! Writes, merges and reads the files of a transaction that [spills](trandb_cluster::txn::Spill).
+
+use super::storage::Storage;
+use crate::context::NodeContext;
+use crate::database::{Database, RequestContext};
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+use trandb_cluster::keyspace::SQL_CATALOG;
+use trandb_cluster::run::Tier;
+use trandb_cluster::txn::{Bounds, Coordinator, SpillFile, SpillJob, SpillPage, SpillRead};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{EncodedKey, Error};
+use trandb_runtime::config::TxnConfig;
+use trandb_runtime::pool::Pool;
+use trandb_runtime::runs::RunStore;
+
+/// By default, a transaction may take one part in so many of `memory.limit`.
+const MEMORY_SHARE: u64 = 16;
+
+/// A limit that no transaction reaches, even if it is doubled.
+pub(crate) const UNLIMITED: usize = usize::MAX / 4;
+
+/// The memory at which this node's transactions spill. None if they do not.
+pub(super) fn spill_bytes(context: &NodeContext) -> Option<usize> {
+    let bytes = match context.config.txn.spill_bytes {
+        0 if context.storage.is_volatile => return None,
+        0 => context.memory.limit()? / MEMORY_SHARE,
+        bytes => bytes,
+    };
+    (context.cluster_version() >= ClusterVersion::V10).then_some(bytes as usize)
+}
+
+/// The bounds of a transaction that can spill: only those that are configured.
+pub(super) fn lifted(bounds: Bounds, config: &TxnConfig) -> Bounds {
+    Bounds {
+        ops: if config.ops_max == 0 { UNLIMITED } else { bounds.ops },
+        bytes: if config.bytes_max == 0 { UNLIMITED } else { bounds.bytes },
+    }
+}
+
+fn storage_error(error: &io::Error) -> Error {
+    Error::unavailable(format!("a temporary file of the transaction failed: {error}"))
+}
+
+/// Loads the spilled state of the keys of an operation.
+pub(super) async fn load<T>(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    items: &[T],
+    key_of: fn(&T) -> &EncodedKey,
+) -> Result<(), Error> {
+    let read = core.load_of(items.iter().map(key_of));
+    if let Some(read) = read {
+        let page = Box::pin(storage.read_spilled(read)).await?;
+        core.set_loaded(page);
+    }
+    Ok(())
+}
+
+impl Database {
+    pub(super) async fn read_spilled(&self, read: SpillRead) -> Result<SpillPage, Error> {
+        let page = self.context.runs.readers.run(move || read.run().map_err(io::Error::other)).await;
+        page.map_err(|error| storage_error(&error))
+    }
+}
+
+/// Runs a job in steps on one of the store's pools. There is no file if it has no keys.
+async fn write(
+    store: Arc<RunStore>,
+    pool: fn(&RunStore) -> &Pool,
+    job: SpillJob,
+) -> io::Result<Option<SpillFile>> {
+    let (mut work, mut is_complete) = ((job, store.create(Tier::Warm)), false);
+    while !is_complete {
+        let step = move || {
+            let (job, output) = &mut work;
+            let is_complete = job.step(&mut output.builder).map_err(io::Error::other)?;
+            output.write()?;
+            Ok((work, is_complete))
+        };
+        (work, is_complete) = pool(&store).run(step).await?;
+    }
+    let (job, output) = work;
+    let run = pool(&store).run(move || output.finish()).await?;
+    Ok(run.map(|(_, run)| job.finish(run.run().clone())))
+}
+
+/// A merge that runs in the background. It stops when this is dropped.
+struct Merging {
+    inputs: Range<usize>,
+    task: JoinHandle<io::Result<Option<SpillFile>>>,
+}
+
+impl Drop for Merging {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Spills one transaction. Its methods can be cancelled, and leave the transaction unchanged if they fail.
+pub(super) struct Spiller {
+    /// See [`spill_bytes`].
+    pub(super) bytes_max: usize,
+    merging: Option<Merging>,
+    /// The revision of the escalated locks that the leaders were told.
+    lock_revision: u64,
+}
+
+impl Spiller {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, merging: None, lock_revision: 0 }
+    }
+
+    /// Frees the transaction's memory before an operation.
+    pub(super) async fn spill(
+        &mut self,
+        database: &Database,
+        core: &mut Coordinator,
+        request: &RequestContext,
+    ) -> Result<(), Error> {
+        let context = database.context();
+        if !core.has_spilled() {
+            metrics::counter!("trandb_txn_spills_total").increment(1);
+        }
+        Self::write_memory(database, core, self.bytes_max / 2).await?;
+        self.announce_locks(database, core, request).await;
+
+        if let Some(merging) = &mut self.merging
+            && (merging.task.is_finished() || core.is_merge_behind(&merging.inputs))
+        {
+            let (output, inputs) = ((&mut merging.task).await, merging.inputs.clone());
+            self.merging = None;
+            let output = output.unwrap_or_else(|error| Err(io::Error::other(error)));
+            core.end_merge(inputs, output.map_err(|error| storage_error(&error))?);
+        }
+        if self.merging.is_none()
+            && let Some((inputs, job)) = core.begin_merge()
+        {
+            let task = tokio::spawn(write(context.runs.clone(), |store| &store.background, job));
+            self.merging = Some(Merging { inputs, task });
+        }
+
+        let bytes_max = TxnConfig::IN_MEMORY_BYTES_MAX;
+        if core.bytes() as u64 > bytes_max.max(context.config.txn.bytes_max) {
+            let limit = bytes_max >> 20;
+            return Err(Error::too_large(format!(
+                "the ranges that a transaction reads are limited to {limit} MiB"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Spills the rest before the commit. The leaders keep their key locks.
+    pub(super) async fn finish(&mut self, database: &Database, core: &mut Coordinator) -> Result<(), Error> {
+        self.merging = None;
+        Self::write_memory(database, core, 0).await
+    }
+
+    async fn write_memory(
+        database: &Database,
+        core: &mut Coordinator,
+        lock_bytes_max: usize,
+    ) -> Result<(), Error> {
+        let catalog = database.keyspace(Some(SQL_CATALOG)).ok();
+        let (spill, job) = core.begin_spill(catalog, lock_bytes_max);
+        let file = write(database.context().runs.clone(), |store| &store.readers, job).await;
+        core.end_spill(spill, file.map_err(|error| storage_error(&error))?);
+        Ok(())
+    }
+
+    /// Whether a spill or a rollback has changed the escalated locks.
+    pub(super) fn has_lock_news(&self, core: &Coordinator) -> bool {
+        core.lock_revision() > self.lock_revision
+    }
+
+    /// Tells the leaders of such a change.
+    pub(super) async fn announce_locks(
+        &mut self,
+        database: &Database,
+        core: &Coordinator,
+        request: &RequestContext,
+    ) {
+        if self.has_lock_news(core) {
+            database.set_lock_spans(core.txn(), core.lock_spans(), request).await;
+            self.lock_revision = core.lock_revision();
+        }
+    }
+}

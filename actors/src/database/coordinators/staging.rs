@@ -1,0 +1,194 @@
+//! The parts of a spilled transaction's commit: opens their partitions, reads them from its files, and waits until they are installed.
+//! [`Commit::staged`] has the protocol.
+
+use crate::database::quota::Growth;
+use crate::database::{Database, RequestContext};
+use futures_util::future::join_all;
+use futures_util::stream::{self, BoxStream, StreamExt};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use trandb_cluster::limits::{TXN_LIFE_MS_MAX, TXN_STAGED_LEASE_MS};
+use trandb_cluster::table::RoutingTable;
+use trandb_cluster::txn::commit::PURSUE_MAX;
+use trandb_cluster::txn::{
+    Commit, Conflict, Coordinator, Effects, Keep, KeyLock, LockMode, LockRequest, SPILL_PAGE_BYTES,
+    TxnApplied, TxnStep, WhenBusy,
+};
+use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp, TxnId};
+
+/// The keys and bytes that are read and sent to the partitions at a time.
+const ROUND_KEYS_MAX: usize = 16_384;
+const ROUND_BYTES_MAX: usize = 4 * SPILL_PAGE_BYTES;
+
+/// How long opening may take. Nothing renews the anchor's lease meanwhile.
+const OPEN_MAX: Duration = Duration::from_millis(TXN_STAGED_LEASE_MS * 2 / 3);
+
+/// Between two attempts to open a partition that is being split or merged, and between two questions whether the parts are installed.
+const POLL: Duration = Duration::from_millis(100);
+
+/// One step of the wait for another spilled commit.
+const TURN_WAIT_MS: u64 = 1_000;
+
+/// The parts of one round.
+pub(super) type Parts = BTreeMap<PartitionId, Vec<Effects>>;
+
+/// All rounds. An error ends them.
+pub(super) type Rounds<'a> = BoxStream<'a, Result<Parts, Error>>;
+
+fn request() -> RequestContext {
+    RequestContext::until(Instant::now() + PURSUE_MAX)
+}
+
+fn refusal(conflict: &Conflict) -> Error {
+    Error::conflict(conflict.to_string())
+}
+
+/// The partitions that stage a transaction's parts.
+pub(super) struct Opened {
+    pub(super) anchor: PartitionId,
+    pub(super) partitions: BTreeSet<PartitionId>,
+    /// The table that assigns the keys to them.
+    table: Arc<RoutingTable>,
+}
+
+/// The position of [`Database::staged_rounds`].
+struct Reading {
+    start: Option<EncodedKey>,
+    is_done: bool,
+    growth: Growth,
+}
+
+impl Database {
+    /// Lets the spilled commits of a keyspace take turns, because their spans would block each other. The turn is the lock of the empty
+    /// key. Like any lock it only avoids a conflict, so the commit goes on after an error.
+    async fn await_staging_turn(&self, core: &Coordinator) {
+        let mut written = core.spilled_extents();
+        written.retain(|_, (_, has_writes)| *has_writes);
+        let until = Instant::now() + Duration::from_millis(TXN_LIFE_MS_MAX);
+        for keyspace in written.into_keys() {
+            let key = EncodedKey::from_parts(keyspace, b"");
+            let lock = KeyLock { key, mode: LockMode::Exclusive, keep: Keep::All, held: None };
+            while Instant::now() < until && self.routes.borrow().table.has_keyspace(keyspace) {
+                let when_busy = WhenBusy::Wait { ms: TURN_WAIT_MS, is_resumed: false };
+                let (txn, floor, keys) = (core.txn(), core.checks_at(), vec![lock.clone()]);
+                let wanted = LockRequest { txn, floor, keys, when_busy, condition: None };
+                if !self.lock_keys(wanted, &request()).await.is_ok_and(|reply| reply.has_timed_out) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Opens the anchor, and then all partitions that may hold a spilled key. After an error their leases release them.
+    pub(super) async fn open_staging(&self, core: &Coordinator) -> Result<Opened, Error> {
+        self.await_staging_turn(core).await;
+        let (txn, extents) = (core.txn(), core.spilled_extents());
+        let request = RequestContext::until(Instant::now() + OPEN_MAX);
+        let (mut anchor, mut partitions) = (None, BTreeSet::new());
+        loop {
+            let table = self.routes.borrow().table.clone();
+            let map = table.map();
+            let spans = extents.iter().filter(|(keyspace, _)| table.has_keyspace(**keyspace));
+            let needed: BTreeSet<PartitionId> = spans
+                .flat_map(|(_, (span, _))| map.partitions_in(&span.first, &span.last.successor()))
+                .collect();
+            let (decider, missing) = match anchor {
+                Some(anchor) if needed.is_subset(&partitions) => {
+                    return Ok(Opened { anchor, partitions, table });
+                }
+                Some(anchor) => (anchor, needed.difference(&partitions).copied().collect()),
+                None => {
+                    // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
+                    let first = needed
+                        .iter()
+                        .copied()
+                        .chain(map.shared())
+                        .find(|&partition| !map.is_owned(partition));
+                    let first = first.ok_or_else(super::grants::no_map)?;
+                    (first, vec![first])
+                }
+            };
+
+            let step = Arc::new(Commit::opening(txn, decider));
+            let answers =
+                join_all(missing.iter().map(|&partition| self.txn_step(partition, step.clone(), &request)))
+                    .await;
+            let mut has_moved = false;
+            for (partition, answer) in missing.into_iter().zip(answers) {
+                match answer? {
+                    TxnApplied::Prepared => {
+                        partitions.insert(partition);
+                        anchor = Some(decider);
+                    }
+                    TxnApplied::Refused(Conflict::Moved) if Instant::now() + POLL < request.deadline => {
+                        has_moved = true
+                    }
+                    TxnApplied::Refused(conflict) => return Err(refusal(&conflict)),
+                    TxnApplied::Aborted(why) => return Err(Error::conflict(why)),
+                    other => {
+                        return Err(Error::internal(format!("unexpected response to a prepare: {other:?}")));
+                    }
+                }
+            }
+            if has_moved {
+                sleep(POLL).await;
+            }
+        }
+    }
+
+    /// Reads a transaction's spilled keys in order. A round takes no more memory than `spill_bytes`, and waits for room at its partitions.
+    pub(super) fn staged_rounds<'a>(
+        &'a self,
+        core: &'a Coordinator,
+        opened: &'a Opened,
+        spill_bytes: usize,
+    ) -> Rounds<'a> {
+        let bytes_max = ROUND_BYTES_MAX.min(spill_bytes / 8);
+        let reading = Reading { start: None, is_done: false, growth: Growth::default() };
+        let next = move |mut reading: Reading| async move {
+            if reading.is_done {
+                return self.check_total_growth(&reading.growth).map(|()| None);
+            }
+            let read = core.commit_read(reading.start.take(), ROUND_KEYS_MAX, bytes_max);
+            let page = self.read_spilled(read).await?;
+            (reading.start, reading.is_done) =
+                (page.cut.as_ref().map(EncodedKey::successor), page.cut.is_none());
+
+            let Opened { table, partitions, .. } = opened;
+            let mut known = None;
+            let parts = core.staged_parts(page, |key| {
+                let exists = known.replace(key.keyspace()) == Some(key.keyspace())
+                    || table.has_keyspace(key.keyspace());
+                table.map().partition_of(key).filter(|partition| exists && partitions.contains(partition))
+            });
+            let parts = parts.ok_or_else(|| refusal(&Conflict::Dropped))?;
+            for of_partition in parts.values() {
+                for part in of_partition {
+                    self.admit_part(part, &mut reading.growth).await?;
+                }
+            }
+            Ok(Some((parts, reading)))
+        };
+        stream::try_unfold(reading, next).boxed()
+    }
+
+    async fn admit_part(&self, part: &Effects, growth: &mut Growth) -> Result<(), Error> {
+        self.add_growth(growth, &part.writes, &request()).await?;
+        match part.writes.iter().find(|write| write.value.is_some()) {
+            Some(put) => self.admit(&put.key, part.weight(), &request()).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until a commit's parts are installed, so that its client's next statement need not. Their leaders finish without this.
+    pub(super) async fn await_installation(&self, txn: TxnId, at: Timestamp, opened: &Opened) {
+        let step = Arc::new(TxnStep::Resolve { txn, committed: Some(at) });
+        for &partition in &opened.partitions {
+            while self.txn_step(partition, step.clone(), &request()).await == Ok(TxnApplied::ResolvedPart) {
+                sleep(POLL).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The leader's part in the commit of a spilled transaction: it has the staged parts installed, one entry after the other.
+//!
+//! The commit is part of the partition's state, so a new leader continues without the coordinator and without the anchor.
+
+use super::writes::CallerStep;
+use super::{Caller, Effects, Now, Replica};
+use crate::limits::BATCH_BYTES_MAX;
+use crate::txn::TxnStep;
+
+impl<C: Caller> Replica<C> {
+    /// Proposes the next step of each installation that has none under way.
+    pub(super) fn install_staged(&mut self, now: &Now, effects: &mut Effects<C>) {
+        let installing: Vec<_> = self.state.installing().collect();
+        if installing.is_empty() || self.takes_proposals(now).is_err() {
+            return;
+        }
+        for (txn, at) in installing {
+            if !self.writes.has_resolution(txn) {
+                let step = TxnStep::Resolve { txn, committed: Some(at) };
+                self.writes.push_step(CallerStep { step, caller: None }, effects);
+                // The step is small, but the versions that it installs are not.
+                self.writes.charge(BATCH_BYTES_MAX);
+            }
+        }
+    }
+}
