@@ -158,6 +158,10 @@ pub enum Planted {
     OrphansSkipAnchor,
     /// The staged parts of a spilled transaction keep no reader or writer from their keys.
     StagedPartsUnguarded,
+    /// A value that expires while it is evicted stays in the key count and the digest.
+    EvictedValuesNeverExpire,
+    /// A leveled merge leaves out its oldest input, which then hides the newer versions.
+    LeveledMergeSkipsRun,
 }
 
 /// All of them, by name.
@@ -235,6 +239,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("partitions-ignore-fence", Planted::PartitionsIgnoreFence),
     ("orphans-skip-anchor", Planted::OrphansSkipAnchor),
     ("staged-parts-unguarded", Planted::StagedPartsUnguarded),
+    ("evicted-values-never-expire", Planted::EvictedValuesNeverExpire),
+    ("leveled-merge-skips-run", Planted::LeveledMergeSkipsRun),
 ];
 
 #[cfg(debug_assertions)]

@@ -42,6 +42,11 @@ const SYNTHETIC: u64 = 0;
 /// Values up to this length are never replaced with a stub.
 const STUBBED_BYTES_MIN: usize = 64;
 
+pub(crate) const STUB_BYTES: usize = 16 + 4;
+
+/// The digest and the length of a value.
+pub(crate) type Stub = [u8; STUB_BYTES];
+
 impl Version {
     /// Records in memory that the runs have no version of a key.
     pub(crate) const ABSENT: Self =
@@ -54,12 +59,10 @@ impl Version {
     /// Replaces a long value with its digest and length, which is all that overwriting it needs.
     pub(crate) fn stub(self, key: &[u8]) -> Self {
         let view = self.view();
-        match (view.digest(key), view.value_bytes()) {
-            (Some(digest), Some(bytes)) if bytes > STUBBED_BYTES_MIN => {
-                let stub = [&digest.0.to_le_bytes()[..], &(bytes as u32).to_le_bytes()].concat();
-                Self { index: SYNTHETIC, value: Some(stub.into()), ..self }
-            }
-            _ => self,
+        let is_long = view.value_bytes().is_some_and(|bytes| bytes > STUBBED_BYTES_MIN);
+        match is_long.then(|| view.to_stub(key)).flatten() {
+            Some(stub) => Self { index: SYNTHETIC, value: Some(Bytes::copy_from_slice(&stub)), ..self },
+            None => self,
         }
     }
 
@@ -99,7 +102,21 @@ pub(crate) struct VersionView<'a> {
     pub(crate) ends: Option<Timestamp>,
 }
 
-impl VersionView<'_> {
+impl<'a> VersionView<'a> {
+    /// A version that expires at `end`, and of which nothing else is known.
+    pub(crate) fn of_stub(stub: &'a Stub, end: Timestamp) -> Self {
+        Self { timestamp: Timestamp::ZERO, index: SYNTHETIC, value: Some(Value::Packed(stub)), ends: Some(end) }
+    }
+
+    /// None for a tombstone.
+    pub(crate) fn to_stub(self, key: &[u8]) -> Option<Stub> {
+        let mut stub = [0; STUB_BYTES];
+        let (digest, length) = stub.split_at_mut(size_of::<Digest>());
+        digest.copy_from_slice(&self.digest(key)?.0.to_le_bytes());
+        length.copy_from_slice(&(self.value_bytes()? as u32).to_le_bytes());
+        Some(stub)
+    }
+
     /// Whether there is a value at `time`, if this is the newest version up to then.
     pub(crate) fn lives_at(self, time: Timestamp) -> bool {
         self.value.is_some() && self.ends.is_none_or(|end| time < end)

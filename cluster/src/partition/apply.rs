@@ -2,6 +2,7 @@
 
 use super::PartitionState;
 use super::chain::Chain;
+use super::expiry::index;
 use super::gc::Horizon;
 use super::keys::Place;
 use crate::command::{Applied, Command, Condition, Write, WriteBatch, WriteOutcome};
@@ -149,6 +150,9 @@ impl PartitionState {
         self.counters.version_added(version);
         let counted = self.ends.counted(key, version);
         self.checkpoints.unflushed.bytes += (key.len() + version.weight()) as u64;
+        if version.ends.is_some() {
+            self.checkpoints.unflushed.bytes += index::memory_bytes(key) as u64;
+        }
         let place = match place {
             Ok(place) if self.keys.at(place).newest().is_absence() => {
                 self.remove_key(key);

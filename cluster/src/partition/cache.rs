@@ -1,14 +1,14 @@
 //! Memory as a cache of the runs: takes loaded keys in, evicts unused ones, and warms up when there is room.
 //!
-//! These stay in memory: versions that no checkpoint has, values that have yet to expire, transaction records, keys with an intent, pinned
-//! keyspaces, and what the next log entry has [reserved](super::needs::Reserved).
+//! These stay in memory: versions that no checkpoint has, unpacked transaction records, keys with an intent, pinned keyspaces, and what
+//! the next log entry has [reserved](super::needs::Reserved). So do values with a TTL until a checkpoint has the expiry index.
 
 use super::PartitionState;
 use super::chain::Chain;
-use super::dropped::bounds_of;
+use super::dropped::{bounds_of, keyspaces_in};
 use super::gc::Horizon;
-use super::load::{Load, Loaded};
-use super::txn::part_of;
+use super::load::{ChangedSince, Load, Loaded};
+use super::txn::{is_outcome_page, part_of};
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, keyspace_of};
 use crate::mvcc::{StoredVersion, Version};
@@ -75,12 +75,24 @@ impl PartitionState {
             (Load::Changes { range, .. }, Some(Loaded::Changes(keys, more))) => {
                 let mut has_changed = false;
                 for (key, version) in keys {
+                    // A version in memory may supersede the one that has expired.
+                    let is_newest = self.keys.get(key.as_bytes()).is_none();
+                    let has_expired = |end| is_newest && range.since < end && end <= self.last_timestamp;
+                    has_changed |= version.as_ref().is_some_and(|version| {
+                        version.timestamp > range.since || version.ends.is_some_and(has_expired)
+                    });
                     self.cache_key(key.as_bytes(), Timestamp::MAX, version.as_ref());
-                    has_changed |= version.as_ref().is_some_and(|version| version.timestamp > range.since);
                 }
                 // One changed key is enough to fail the validation.
                 let next = keys.last().filter(|_| *more && !has_changed).map(|(last, _)| last.successor());
                 self.reserved.ranges.insert(range.clone(), next.unwrap_or_else(|| range.end.clone()));
+            }
+            (Load::FirstExpiry { range, scan }, Some(Loaded::Range(page))) => {
+                self.cache_first_expiry(range, page);
+                self.reserved.expiry_searches.insert(range.clone(), page.bounds(scan).1);
+            }
+            (Load::ExpiryIndex { scan, checkpoint }, Some(Loaded::Range(page))) => {
+                self.extend_expiry_window(&scan.start, *checkpoint, page);
             }
             _ => {}
         }
@@ -118,6 +130,16 @@ impl PartitionState {
         self.keys.touch(self.keys.place(key));
     }
 
+    /// Caches the evicted value of a page that expires first after the range was read. Validation needs none of the others.
+    fn cache_first_expiry(&mut self, range: &ChangedSince, page: &RunPage) {
+        let candidates = page.entries.iter().filter(|entry| {
+            entry.version.ends > Some(range.since) && self.keys.get(entry.key.as_bytes()).is_none()
+        });
+        if let Some(StoredVersion { key, version }) = candidates.min_by_key(|entry| entry.version.ends) {
+            self.cache_key(key.as_bytes(), Timestamp::MAX, Some(&version.clone().stub(key.as_bytes())));
+        }
+    }
+
     fn replace_stub(&mut self, key: &[u8], version: &Version) {
         let Some(chain) = self.keys.get_mut(key) else { return };
         let stub = chain.newest();
@@ -136,12 +158,16 @@ impl PartitionState {
         self.counters.version_added(version);
         self.counters.residency_changed(key, None, self.ends.counted(key, version).digest(key));
         self.keys.insert(place, Chain::new(key, version));
-        self.ends.add(key, version);
     }
 
     /// Caches a page and marks its range as complete, if it shows the newest versions of the keys that are not in memory.
     fn cache_page(&mut self, scan: &RunScan, page: &RunPage) {
         let (start, end) = page.bounds(scan);
+        // The page lacks the values that are due at its snapshot, which are live until the log expires them.
+        let is_any_due = scan.at < Timestamp::MAX && self.next_end().is_some_and(|end| end <= scan.at);
+        if is_any_due && self.ends.index.covers(keyspaces_in(&start, &end)) {
+            return;
+        }
         let (start, end) = (start.as_bytes(), end.as_bytes());
         let mut absences = Vec::new();
         for leaf in self.keys.parts(start, end) {
@@ -152,10 +178,9 @@ impl PartitionState {
                 .extend(leaf.chains.iter().filter(|chain| chain.newest().is_absence()).map(Chain::to_key));
         }
         absences.iter().for_each(|key| self.garbage.add(self.last_timestamp, key.as_bytes()));
-        // A value with an expiry is either in memory or has expired.
-        for StoredVersion { key, version } in page.entries.iter().filter(|entry| entry.version.ends.is_none())
-        {
-            if !self.is_purged(key.as_bytes()) {
+        for StoredVersion { key, version } in &page.entries {
+            let is_live = self.ends.counted(key.as_bytes(), version.view()).value.is_some();
+            if is_live && !self.is_purged(key.as_bytes()) {
                 self.insert_loaded(key.as_bytes(), version);
             }
         }
@@ -210,6 +235,9 @@ impl PartitionState {
             unused.iter().for_each(|key| self.evict(key, horizon));
             self.cache.hand = next.unwrap_or_default();
             if self.cache.hand.is_empty() {
+                if !self.reserved.is_set {
+                    self.ends.index.trim_to(0);
+                }
                 return (before - self.counters.bytes, true);
             }
         }
@@ -223,14 +251,17 @@ impl PartitionState {
         let counted = self.ends.counted(key, chain.newest());
         let stays = chain.len() > 1
             || counted.index > horizon.index
-            || counted.ends.is_some()
+            || counted.ends.is_some() && !self.ends.index.is_stored()
             || counted.value.is_some() && self.cache.pinned.contains(&keyspace_of(key))
-            || encoded.is_internal()
+            || encoded.is_internal() && !is_outcome_page(key)
             || self.is_purged(key)
             || self.reserved.contains(key)
             || self.holdings.has_intent(encoded);
         if stays {
             return;
+        }
+        if encoded.is_internal() {
+            return self.evict_outcome_page(key);
         }
         if let Some(digest) = counted.digest(key) {
             self.counters.residency_changed(key, Some(digest), None);

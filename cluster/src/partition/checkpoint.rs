@@ -339,5 +339,6 @@ impl PartitionState {
         if self.has_runs() {
             self.holdings.stages.flushed(self.checkpoints.committed());
         }
+        self.ends.index.end_flush(committed);
     }
 }

@@ -13,6 +13,7 @@ use crate::key::{EncodedKey, keyspace_of};
 use crate::timestamp::Timestamp;
 use crate::txn::ReadRange;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 /// Keys that one step removes. Others wait for less than a millisecond.
 pub const DROP_KEYS_MAX: usize = 1024;
@@ -37,6 +38,12 @@ impl Purged {
 /// The first key of a keyspace, and of the next one.
 pub(super) fn bounds_of(keyspace: KeyspaceId) -> (EncodedKey, EncodedKey) {
     (EncodedKey::from_parts(keyspace, b""), EncodedKey::from_parts(KeyspaceId(keyspace.0 + 1), b""))
+}
+
+/// The keyspaces of the keys from `start` to before `end`.
+pub(super) fn keyspaces_in(start: &EncodedKey, end: &EncodedKey) -> RangeInclusive<KeyspaceId> {
+    let is_first_key = end.as_bytes().len() == EncodedKey::KEYSPACE_BYTES;
+    start.keyspace()..=KeyspaceId(end.keyspace().0.saturating_sub(is_first_key.into()))
 }
 
 /// The keyspaces that a commit closes.
@@ -71,7 +78,7 @@ impl PartitionState {
             self.purged.in_memory.push(keyspace);
             self.checkpoints.unflushed.has_purged |= self.counters.keyspaces.contains_key(&keyspace);
             self.counters.purge(keyspace);
-            self.ends.purge(keyspace);
+            self.ends.index.purge(keyspace);
             let (start, end) = bounds_of(keyspace);
             self.keys.set_complete(start.as_bytes(), end.as_bytes(), true);
         }

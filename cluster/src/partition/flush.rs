@@ -7,6 +7,7 @@
 //! Writes continue meanwhile: a flush takes only the versions up to its own log index.
 
 use super::counters::KeyspaceTotals;
+use super::expiry::index::IndexFlush;
 use super::key_list::KeyList;
 use super::open::Manifest;
 use super::txn::records;
@@ -35,6 +36,8 @@ pub struct Flush {
     before: Timestamp,
     /// Records of undecided transactions, which follow all other keys.
     held: std::vec::IntoIter<StoredVersion>,
+    /// The changes of the expiry index, which follow these.
+    expiry: Option<IndexFlush>,
 }
 
 impl PartitionState {
@@ -52,18 +55,22 @@ impl PartitionState {
             Vec::new()
         };
         let entries: u64 = self.counters.keyspaces.values().map(|totals| totals.usage.keys).sum();
+        let expiry = self.ends.index.begin_flush();
+        let index_bytes: u64 = expiry.iter().flat_map(|index| &index.keyspaces).map(|(_, bytes)| bytes).sum();
         Flush {
             header: self.header(),
             totals: self.counters.totals(),
             live_bytes: self.live_bytes()
                 + self.held_bytes()
                 + self.holdings.stages.bytes()
+                + index_bytes
                 + entries * ENTRY_OVERHEAD_BYTES as u64,
             after,
             keys,
             remaining: Vec::new(),
             before: Timestamp::MAX,
             held: held.into_iter(),
+            expiry,
         }
     }
 
@@ -110,6 +117,9 @@ impl Flush {
                     break;
                 }
             }
+            if let Some(expiry) = &mut self.expiry {
+                expiry.fill(&mut entries, self.header.last_timestamp, bytes_max);
+            }
             return (entries.bytes() > 0).then_some(entries);
         }
         for _ in 0..KEYS_MAX {
@@ -142,6 +152,7 @@ impl Flush {
         {
             (last.until, last.live_bytes) = (self.header.last_timestamp, self.live_bytes);
         }
-        Manifest { runs, totals: self.totals.clone() }
+        let expiring = self.expiry.as_ref().map(|index| index.keyspaces.clone());
+        Manifest { runs, totals: self.totals.clone(), expiring }
     }
 }

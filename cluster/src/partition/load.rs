@@ -54,8 +54,22 @@ pub enum Load {
         range: ChangedSince,
         /// The search begins at this key.
         from: EncodedKey,
-        /// Values that expire later are in memory.
+        /// Values that expire later are in memory, or found by [`Self::FirstExpiry`].
         expired_by: Timestamp,
+    },
+    /// A page of a range, of which the evicted value that expires first is kept in memory.
+    FirstExpiry {
+        /// The range, and the snapshot at which it was read.
+        range: ChangedSince,
+        /// The page.
+        scan: RunScan,
+    },
+    /// A page of the expiry index.
+    ExpiryIndex {
+        /// The page.
+        scan: RunScan,
+        /// The log index of the last checkpoint when the load began.
+        checkpoint: u64,
     },
     /// A page of history.
     History {
@@ -106,7 +120,9 @@ impl Load {
                 }
                 Ok(Loaded::Keys(versions))
             }
-            Self::Range { scan, .. } => run::scan(runs, scan).map(Loaded::Range),
+            Self::Range { scan, .. } | Self::FirstExpiry { scan, .. } | Self::ExpiryIndex { scan, .. } => {
+                run::scan(runs, scan).map(Loaded::Range)
+            }
             Self::History { scan, unflushed } => {
                 add_stored(runs, scan, unflushed.clone()).map(Loaded::History)
             }

@@ -241,7 +241,7 @@ impl PartitionState {
 
     /// About how many bytes of memory the data takes: keys, values, and the overheads that [`crate::mvcc`] names.
     pub fn bytes(&self) -> u64 {
-        self.counters.bytes + self.garbage.bytes() + self.holdings.bytes() + self.ends.bytes()
+        self.counters.bytes + self.garbage.bytes() + self.holdings.bytes() + self.ends.index.bytes()
     }
 
     fn header(&self) -> PartitionHeader {

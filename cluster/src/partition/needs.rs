@@ -5,10 +5,13 @@
 //! | a write, or a check that a key exists | the key's newest version; its value only for a read-modify-write |
 //! | a check that a key or range is unchanged since a snapshot | nothing, unless versions above the snapshot have left memory |
 //! | the installation of a staged part | that part, and then the newest versions of its keys |
+//! | the same where values with a TTL may be evicted | also the key's newest version, or the value of the range that expires first |
+//! | the expiry of values | the first entries of the expiry index |
+//! | the outcome of an old transaction, or packing outcomes | a few pages of outcomes |
 //! | a drop of keys with tombstones | the next keys of the keyspace |
 
 use super::PartitionState;
-use super::dropped::{DROP_KEYS_MAX, bounds_of};
+use super::dropped::{DROP_KEYS_MAX, bounds_of, keyspaces_in};
 use super::load::{ChangedSince, KeyLoad, Load};
 use super::txn::mark_of;
 use crate::command::{Command, Write};
@@ -20,9 +23,13 @@ use crate::timestamp::Timestamp;
 use crate::txn::{Effects, Prepare, Reference, TxnId, TxnStep};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The size of a page in the search for the value that expires first.
+const EXPIRY_SEARCH_KEYS: usize = if cfg!(test) { 4 } else { 8192 };
+const EXPIRY_SEARCH_BYTES: usize = 1 << 20;
+
 /// The part of a key that apply reads.
 #[derive(Debug, Clone, Copy)]
-enum Need {
+pub(super) enum Need {
     /// Whether it has changed since then.
     Changes(Timestamp),
     /// The same, and its newest version.
@@ -34,10 +41,12 @@ enum Need {
 /// The keys and ranges that a waiting entry will read. They stay in memory until it is applied.
 #[derive(Debug, Default)]
 pub(super) struct Reserved {
-    is_set: bool,
+    pub(super) is_set: bool,
     keys: BTreeSet<bytes::Bytes>,
     /// For each range, the key at which the search for changes continues. It is the range's end once the search is complete.
     pub(super) ranges: BTreeMap<ChangedSince, EncodedKey>,
+    /// The same for the search for the value that expires first.
+    pub(super) expiry_searches: BTreeMap<ChangedSince, EncodedKey>,
 }
 
 impl Reserved {
@@ -48,7 +57,7 @@ impl Reserved {
     }
 }
 
-type Visitor<'a> = &'a mut dyn FnMut(&EncodedKey, Need);
+pub(super) type Visitor<'a> = &'a mut dyn FnMut(&EncodedKey, Need);
 
 fn visit_writes(writes: &[Write], visit: Visitor<'_>) {
     for write in writes {
@@ -97,12 +106,15 @@ impl PartitionState {
             return None;
         }
         let keys = self.missing_for(command);
-        let load = if keys.is_empty() { self.range_load(command)? } else { Load::Keys(keys) };
+        let load = match keys.is_empty() {
+            true => self.range_load(command).or_else(|| self.expiry_load(command))?,
+            false => Load::Keys(keys),
+        };
         if !self.reserved.is_set {
             let mut keys = BTreeSet::new();
             self.visit_needs(command, &mut |key, _| keys.extend([key.as_bytes().clone()]));
             let ranges = self.ranges_of(command).map(|range| (range.clone(), range.start)).collect();
-            self.reserved = Reserved { is_set: true, keys, ranges };
+            self.reserved = Reserved { is_set: true, keys, ranges, expiry_searches: BTreeMap::new() };
         }
         Some(load)
     }
@@ -142,6 +154,11 @@ impl PartitionState {
     }
 
     fn satisfies(&self, key: &EncodedKey, need: Need) -> bool {
+        let need = match need {
+            // A value can expire without a new version.
+            Need::Changes(since) if self.ends.index.covers(key.keyspace()..=key.keyspace()) => Need::Version(since),
+            need => need,
+        };
         let is_known = match need {
             Need::Changes(since) => self.keys.floor_max() <= since,
             Need::Version(since) => self.keys.answers_all(since),
@@ -161,11 +178,12 @@ impl PartitionState {
         }
     }
 
-    fn visit_needs(&self, command: &Command, visit: Visitor<'_>) {
+    pub(super) fn visit_needs(&self, command: &Command, visit: Visitor<'_>) {
         let entry = match command {
             Command::Write(batch) => return visit_writes(&batch.writes, visit),
             Command::Txn(entry) | Command::Unstamped(entry) => entry,
         };
+        self.visit_outcome_pages(&entry.steps, visit);
         // For each transaction that the entry may install: at what timestamp at the earliest, and in how many steps.
         let mut installed = BTreeMap::<TxnId, (Timestamp, usize)>::new();
         for step in &entry.steps {
@@ -216,6 +234,29 @@ impl PartitionState {
         read.chain(dropped.map(|(start, end)| ChangedSince { start, end, since: Timestamp::MAX }))
     }
 
+    /// The next page in which an evicted value of a validated range may expire first.
+    fn expiry_search(&self, range: ChangedSince) -> Option<Load> {
+        if range.since == Timestamp::MAX || !self.ends.index.covers(keyspaces_in(&range.start, &range.end)) {
+            return None;
+        }
+        let from = self.reserved.expiry_searches.get(&range).unwrap_or(&range.start);
+        if *from >= range.end {
+            return None;
+        }
+        let partial =
+            self.keys.parts(from.as_bytes(), range.end.as_bytes()).find(|leaf| !leaf.coverage.is_complete)?;
+        let scan = RunScan {
+            start: EncodedKey::copied(partial.start),
+            end: range.end.clone(),
+            at: Timestamp::MAX,
+            is_reverse: false,
+            limit: EXPIRY_SEARCH_KEYS,
+            bytes_max: EXPIRY_SEARCH_BYTES,
+            access: Access::Background,
+        };
+        Some(Load::FirstExpiry { range, scan })
+    }
+
     fn range_load(&self, command: &Command) -> Option<Load> {
         let entry = command.txn_entry()?;
         let expired_by = self.keys.floor_max();
@@ -231,6 +272,9 @@ impl PartitionState {
             if is_unknown {
                 return Some(Load::Changes { range, from, expired_by });
             }
+        }
+        if let Some(load) = self.ranges_of(command).find_map(|range| self.expiry_search(range)) {
+            return Some(load);
         }
         let drops = entry.steps.iter().filter_map(|step| match step {
             TxnStep::DropKeys { keyspace, at_once: false, .. } => Some(*keyspace),

@@ -1,4 +1,4 @@
-//! Opens a partition from its runs. Only transaction records and values with an expiry are read; other keys are loaded on demand.
+//! Opens a partition from its runs. Only transaction records are read; other keys are loaded on demand.
 
 use super::checkpoint::Checkpoints;
 use super::counters::{Counters, KeyspaceTotals};
@@ -24,6 +24,10 @@ pub struct Manifest {
     pub runs: Vec<RunInfo>,
     /// The live data of each keyspace.
     pub totals: Vec<KeyspaceTotals>,
+    /// The keyspaces that may have values with a TTL, each with about the bytes of its entries in the expiry index.
+    /// None if the runs have no such index, as before cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiring: Option<Vec<(KeyspaceId, u64)>>,
 }
 
 impl Manifest {
@@ -56,7 +60,7 @@ impl PartitionState {
             lifecycle: header.lifecycle,
             dropped: header.dropped.clone(),
             purged: Purged::of(header.purged.clone()),
-            ends: Ends::after(header.ended.clone()),
+            ends: Ends::of(header, manifest),
             ..Self::default()
         };
         state.keys.raise_floor(state.keys.place(&[]), header.last_timestamp);
@@ -71,19 +75,23 @@ impl PartitionState {
             Ok(())
         })?;
         state.count_outcomes();
+        state.evict_outcome_pages();
         for_each_live(
             runs,
             records::first_key(header.index)..records::first_key(header.index + 1),
             |stored| records::restore(&mut state.holdings, &stored).map_err(|error| mismatch(error.message)),
         )?;
-        state.load_expiring(runs)?;
+        match manifest.expiring {
+            Some(_) => state.open_expiry_window(runs)?,
+            None => state.load_expiring(runs)?,
+        }
         if (state.digest(), state.live_keys()) != (header.digest, header.live_keys) {
             return Err(mismatch(format!("the data does not match the header at index {}", header.index)));
         }
         Ok(state)
     }
 
-    /// Loads the values that have yet to expire. Applying any entry may expire them, so they stay in memory.
+    /// Loads and indexes the values that have yet to expire, from runs without an expiry index.
     fn load_expiring(&mut self, runs: &[Arc<Run>]) -> Result<(), RunError> {
         let end = EncodedKey::from_parts(KeyspaceId::INTERNAL, b"");
         for (nth, run) in runs.iter().enumerate() {
@@ -110,7 +118,8 @@ impl PartitionState {
                     // A newer version can be in a later run, or in a block of this one that was skipped.
                     match run::get(&runs[nth..], entry.key, Timestamp::MAX, Access::Request) {
                         Ok(newest) if newest.as_ref() == Some(&version) => {
-                            self.insert_loaded(entry.key, &version)
+                            self.insert_loaded(entry.key, &version);
+                            self.ends.add(entry.key, version.view());
                         }
                         Ok(_) => {}
                         Err(error) => result = Err(error),

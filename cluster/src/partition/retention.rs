@@ -1,6 +1,7 @@
 //! Decides which versions a merge of a partition's runs keeps.
 
 use super::PartitionHeader;
+use super::expiry::index;
 use super::txn::{is_mark, part_of, records};
 
 use crate::ids::KeyspaceId;
@@ -14,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 pub struct Retention {
     floor: Timestamp,
-    /// Values that expired before this are invisible to every permitted read, and no longer count as live.
-    expired_before: Timestamp,
+    /// Values up to this expiry and key no longer count as live.
+    ended: Option<(Timestamp, EncodedKey)>,
     purged: BTreeSet<KeyspaceId>,
     /// Records of undecided transactions below this key belong to earlier checkpoints.
     first_holding: EncodedKey,
@@ -26,19 +27,20 @@ pub struct Retention {
 
 impl Retention {
     /// `header` is that of a committed checkpoint. A later GC floor would discard versions that replaying the log needs.
-    /// `includes_oldest` says whether the partition's oldest run is an input.
+    /// `includes_oldest` says whether no other run has older versions of the inputs' keys.
     pub fn new(header: &PartitionHeader, includes_oldest: bool) -> Self {
         Self {
             floor: header.gc_floor,
-            expired_before: header
-                .ended
-                .as_ref()
-                .map_or(Timestamp::ZERO, |(end, _)| header.gc_floor.min(*end)),
+            ended: header.ended.clone(),
             purged: if header.lifecycle.is_pinned() { BTreeSet::new() } else { header.purged.clone() },
             first_holding: records::first_key(header.index),
             staged: header.staged.iter().copied().collect(),
             includes_oldest,
         }
+    }
+
+    fn has_ended(&self, end: Timestamp, key: &[u8]) -> bool {
+        self.ended.as_ref().is_some_and(|(last, last_key)| (end, key) <= (*last, &last_key.as_bytes()[..]))
     }
 }
 
@@ -51,10 +53,15 @@ impl MergeFilter for Retention {
         {
             return Verdict::Discard;
         }
+        if let Some((end, indexed)) = index::decode(key)
+            && (self.has_ended(end, indexed) || self.purged.contains(&keyspace_of(indexed)))
+        {
+            return Verdict::Discard;
+        }
         if timestamp > self.floor && !is_internal(key) {
             return Verdict::Keep;
         }
-        let is_dead = value.is_none() || expires.is_some_and(|expires| expires < self.expired_before);
+        let is_dead = value.is_none() || expires.is_some_and(|end| end < self.floor && self.has_ended(end, key));
         // A tombstone hides versions in older runs, and a mark counts until the floor has passed it.
         let is_needed = !self.includes_oldest || is_mark(key) && timestamp > self.floor;
         if is_dead && !is_needed { Verdict::Discard } else { Verdict::KeepLast }

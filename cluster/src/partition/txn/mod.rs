@@ -21,6 +21,7 @@
 //! transaction yet. A refused decision leaves no outcome: it may be tried again while something else is in the way, and
 //! must be aborted before anyone is told of the refusal, unless it is one that would be refused for ever.
 
+mod evicted_pages;
 mod outcome;
 #[cfg(test)]
 mod outcome_tests;
@@ -31,6 +32,7 @@ mod staged;
 mod step;
 mod unpacked;
 
+pub(super) use evicted_pages::is_outcome_page;
 pub(super) use outcome::{Outcomes, all_outcomes};
 pub(super) use references::{is_mark, mark_of};
 pub(super) use staged::part_of;

@@ -37,21 +37,21 @@ use std::ops::Bound;
 pub(super) const LOOSE: u8 = b'o';
 
 /// The first byte of the key of a page of commits, which goes on with the first transaction in it.
-const COMMITS: u8 = b'p';
+pub(super) const COMMITS: u8 = b'p';
 
 /// The same of transactions that did not commit.
-const ABORTS: u8 = b'q';
+pub(super) const ABORTS: u8 = b'q';
 
 /// Outcomes that are packed at once. A page that late ones make twice as long is cut in two.
-const PAGE: usize = 256;
+pub(super) const PAGE: usize = 256;
 
 /// Pages that may be made and forgotten for each [`PAGE`] outcomes that are new: one more than come, to catch up.
-const PAGES_AT_ONCE: usize = 2;
+pub(super) const PAGES_AT_ONCE: usize = 2;
 
 /// Aborts are kept a while longer than a transaction may live: clocks of different leaders made the timestamps.
 pub(super) const MARGIN_MS: u64 = 60_000;
 
-/// How many outcomes there are. All of it but the last two follows from the records.
+/// How many outcomes there are. All of it but the last three follows from the records.
 #[derive(Debug)]
 pub(in crate::partition) struct Outcomes {
     /// That have a record of their own.
@@ -59,7 +59,9 @@ pub(in crate::partition) struct Outcomes {
     /// Commits in pages.
     packed: usize,
     /// The youngest transaction in a page.
-    packed_upto: Option<TxnId>,
+    pub(super) packed_upto: Option<TxnId>,
+    /// Some page was replaced with a stub.
+    pub(super) has_evicted: bool,
     /// Whether the entry that is being applied packs outcomes.
     pub(super) packs: bool,
     pub(super) bounds: Bounds,
@@ -77,7 +79,7 @@ pub(super) struct Bounds {
 impl Default for Outcomes {
     fn default() -> Self {
         let bounds = Bounds { loose_max: TXN_OUTCOMES_LOOSE_MAX, all_max: TXN_OUTCOMES_MAX };
-        Self { loose: 0, packed: 0, packed_upto: None, packs: false, bounds }
+        Self { loose: 0, packed: 0, packed_upto: None, has_evicted: false, packs: false, bounds }
     }
 }
 
@@ -140,7 +142,7 @@ fn age_ms(of: Timestamp, now: Timestamp) -> u64 {
 }
 
 /// All keys that begin with `tag`.
-fn all_of(tag: u8) -> std::ops::Range<EncodedKey> {
+pub(super) fn all_of(tag: u8) -> std::ops::Range<EncodedKey> {
     let bound = |tag| EncodedKey::from_parts(KeyspaceId::INTERNAL, &[tag]);
     bound(tag)..bound(tag + 1)
 }
@@ -269,9 +271,8 @@ impl PartitionState {
 
     fn last_packed(&self) -> Option<TxnId> {
         let last_of = |kind| {
-            let mut pages = self.keys.range(all_of(kind)).rev();
-            let last = pages.find_map(|chain| chain.newest().value)?;
-            pages::decode(&last).last().map(|(txn, _)| *txn)
+            let (_, last) = self.keys.range(all_of(kind)).rev().find_map(read_page)?;
+            last.last().map(|(txn, _)| *txn)
         };
         last_of(COMMITS).max(last_of(ABORTS))
     }
@@ -338,6 +339,7 @@ impl PartitionState {
 }
 
 fn read_page(chain: &Chain) -> Option<(EncodedKey, Page)> {
+    assert!(!chain.newest().is_stub(), "an evicted page of outcomes is loaded first");
     Some((chain.to_key(), pages::decode(&chain.newest().value?)))
 }
 
