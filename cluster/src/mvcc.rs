@@ -105,7 +105,12 @@ pub(crate) struct VersionView<'a> {
 impl<'a> VersionView<'a> {
     /// A version that expires at `end`, and of which nothing else is known.
     pub(crate) fn of_stub(stub: &'a Stub, end: Timestamp) -> Self {
-        Self { timestamp: Timestamp::ZERO, index: SYNTHETIC, value: Some(Value::Packed(stub)), ends: Some(end) }
+        Self {
+            timestamp: Timestamp::ZERO,
+            index: SYNTHETIC,
+            value: Some(Value::Packed(stub)),
+            ends: Some(end),
+        }
     }
 
     /// None for a tombstone.

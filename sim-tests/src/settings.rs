@@ -4,7 +4,10 @@
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::fmt;
-use trandb_runtime::config::{Config, Transport};
+use trandb_runtime::config::{CompactionStrategy, Config, Transport};
+
+/// So small that leveled compaction has several levels of many runs.
+const RUN_BYTES: u64 = 4 << 10;
 
 /// Settings that a seed draws.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +28,7 @@ pub struct Settings {
     spill_bytes: u64,
     transport: Transport,
     evicts: bool,
+    compaction: CompactionStrategy,
 }
 
 impl Default for Settings {
@@ -47,6 +51,7 @@ impl Default for Settings {
             spill_bytes: config.txn.spill_bytes,
             transport: config.peer.transport,
             evicts: false,
+            compaction: config.storage.compaction,
         }
     }
 }
@@ -96,8 +101,9 @@ impl Settings {
     pub fn draw(random: &mut StdRng) -> Self {
         let default = Self::default();
         let checkpoint_interval_ms = pick(random, &[300, 1_000, 2_000, 30_000]);
-        Self {
+        let drawn = Self {
             checkpoint_interval_ms,
+            compaction: default.compaction,
             evicts: checkpoint_interval_ms != 2_000,
             // Below a second, a group falls asleep at every tick that finds no entry in flight, also under load.
             sleep_after_ms: if checkpoint_interval_ms == 30_000 { 1_500 } else { 1 },
@@ -114,7 +120,12 @@ impl Settings {
             wal_lz4_bytes: pick(random, &[default.wal_lz4_bytes, 64, 4096]),
             spill_bytes: default.spill_bytes,
             transport: default.transport,
-        }
+        };
+        // A draw of its own would change the rest of every seed's plan.
+        let is_leveled = drawn.leader_wait_ms == default.leader_wait_ms;
+        let compaction =
+            if is_leveled { CompactionStrategy::Leveled } else { CompactionStrategy::SizeTiered };
+        Self { compaction, ..drawn }
     }
 
     /// Whether each node evicts keys at its own random times.
@@ -134,6 +145,7 @@ impl Settings {
         config.storage.wal_segment_bytes = self.wal_segment_bytes;
         config.storage.wal_lz4_bytes = self.wal_lz4_bytes;
         config.storage.history_ms = self.history_ms;
+        (config.storage.compaction, config.storage.run_bytes) = (self.compaction, RUN_BYTES);
         config.peer.heartbeat_ms = self.peer_heartbeat_ms;
         config.peer.calls_in_flight = self.calls_in_flight;
         config.peer.transport = self.transport;
@@ -151,7 +163,7 @@ impl fmt::Display for Settings {
         let Self { checkpoint_interval_ms, checkpoint_log_bytes, wal_segment_bytes, history_ms, .. } = self;
         let Self { peer_heartbeat_ms, calls_in_flight, leader_wait_ms, in_flight_per_connection, .. } = self;
         let (heartbeat, election_min, election_max) = self.raft_ms;
-        let Self { kept_entries, sleep_after_ms, spill_bytes, wal_lz4_bytes, transport, .. } = self;
+        let Self { kept_entries, sleep_after_ms, spill_bytes, wal_lz4_bytes, transport, compaction, .. } = self;
         let eviction = if self.evicts { "random" } else { "no" };
         write!(
             f,
@@ -160,7 +172,8 @@ impl fmt::Display for Settings {
              {calls_in_flight} calls to a peer, {in_flight_per_connection} requests of a client, leaders \
              waited for {leader_wait_ms} ms, raft {heartbeat}/{election_min}/{election_max} ms, \
              {kept_entries} entries kept, sleep after {sleep_after_ms} ms, spills at {spill_bytes} bytes, \
-             compressed from {wal_lz4_bytes} bytes, {eviction} eviction, transport {transport:?}"
+             compressed from {wal_lz4_bytes} bytes, {eviction} eviction, compaction {compaction:?}, \
+             transport {transport:?}"
         )
     }
 }

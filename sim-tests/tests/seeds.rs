@@ -150,7 +150,13 @@ fn a_few_storms_hold() {
 fn storms_include_splits_and_data_models() {
     let (ok, report) = simulate(&["--seeds", "4..11"]);
     assert!(ok, "{report}");
-    for path in ["splits and merges", "bytes of runs shared", "data model audits"] {
+    for path in [
+        "splits and merges",
+        "bytes of runs shared",
+        "leveled merges",
+        "size-tiered merges",
+        "data model audits",
+    ] {
         assert!(report.contains(path) && !report.contains(&format!("{path}: 0 times")), "{report}");
     }
 }
@@ -314,6 +320,8 @@ fn planted_faults_are_found() {
     find("lock-weakens-checks", 4);
     find("apply-without-load", 1);
     find("merge-drops-tombstones", 14);
+    find("evicted-values-never-expire", 1);
+    find("leveled-merge-skips-run", 1);
 }
 
 #[test]

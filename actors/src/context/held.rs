@@ -16,8 +16,8 @@ impl NodeContext {
         if self.storage.is_volatile || unheld >= self.storage.missing_bytes() { 0 } else { held }
     }
 
-    /// The same for memory. Old versions are evicted, unless runs are stored in memory too. A dropped keyspace keeps its replicas and the
-    /// values that have yet to expire.
+    /// The same for memory. Old versions are evicted, unless runs are stored in memory too. A dropped keyspace keeps its replicas and,
+    /// before cluster version 10, the values that have yet to expire.
     pub(crate) fn held_memory_bytes(&self, oldest_hold: Timestamp, now: Timestamp) -> u64 {
         let state = self.system();
         let retained: BTreeSet<KeyspaceId> = state.jobs.journal.retained().collect();

@@ -7,7 +7,7 @@
 //! | the disk has less than 1.5 times its reserve left | history is shortened; after a minute, a hold that causes the shortage ends |
 //! | the disk has only its reserve left | the node transfers leadership, or rejects puts; deletes, drops and compaction use the reserve |
 
-use super::{NodeContext, ReplicaState};
+use super::{Checkpointed, NodeContext, ReplicaState};
 use metrics::gauge;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +16,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use trandb_cluster::Error;
-use trandb_cluster::run::{Tier, compaction_debt};
+use trandb_cluster::run::{Leveled, Tier, compaction_debt, level_count};
+use trandb_cluster::version::ClusterVersion;
+use trandb_runtime::config::CompactionStrategy;
 use trandb_runtime::disk::{Space, space};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -53,7 +55,7 @@ pub(crate) struct StorageLoad {
 /// The free space that puts must leave.
 ///
 /// The log grows by whole segments, and shrinks only after checkpoints have written the unflushed data. Deleted data is freed only by a
-/// merge, which first writes a copy of its partition's live data.
+/// merge, which first writes a copy of its inputs' live data: with size-tiered compaction, of a whole partition.
 fn reserve(total: u64, segment_bytes: u64, unflushed_bytes: u64, largest_live_bytes: u64) -> u64 {
     let log = (total / 20).min(LOG_RESERVE_BYTES_MAX) + segment_bytes.min(total / 4);
     log + unflushed_bytes + largest_live_bytes.min(total / 4)
@@ -168,6 +170,30 @@ impl NodeContext {
         self.memory.limit().map_or(u64::MAX, share).clamp(FLUSH_BYTES.0, FLUSH_BYTES.1)
     }
 
+    /// Whether compaction is leveled. Earlier releases would slow down writers because of its many runs.
+    pub(crate) fn is_leveled(&self) -> bool {
+        self.config.storage.compaction == CompactionStrategy::Leveled
+            && self.cluster_version() >= ClusterVersion::V10
+    }
+
+    /// The runs of a checkpoint that compaction has to keep few. A level counts as one.
+    pub(crate) fn stacked_runs(&self, checkpointed: &Checkpointed) -> usize {
+        match self.is_leveled() {
+            true => level_count(&checkpointed.runs.iter().map(|run| run.run().keys()).collect::<Vec<_>>()),
+            false => checkpointed.runs.len(),
+        }
+    }
+
+    /// The most that one merge of a checkpoint's runs reads.
+    fn merge_bytes_max(&self, checkpointed: &Checkpointed) -> u64 {
+        let largest = checkpointed.manifest.runs.iter().map(|run| run.stored_bytes).max().unwrap_or(0);
+        if self.is_leveled() {
+            Leveled::merge_bytes_max(self.config.storage.run_bytes, largest)
+        } else {
+            u64::MAX
+        }
+    }
+
     /// How much the writers of a partition with so many runs should slow down, from 0 to 1.
     pub(crate) fn write_pressure(&self, runs: usize) -> f64 {
         let unflushed = self.storage.unflushed_bytes() as f64;
@@ -201,8 +227,9 @@ pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<P
             tiers[1] += warm;
             tiers[2] += checkpointed.stored_bytes(Tier::Cold);
             runs += checkpointed.runs.len();
-            runs_max = checkpointed.runs.len().max(runs_max);
-            largest = replica.load().now().bytes.min(warm + unflushed).max(largest);
+            runs_max = context.stacked_runs(&checkpointed).max(runs_max);
+            let merged = context.merge_bytes_max(&checkpointed).min(warm + unflushed);
+            largest = replica.load().now().bytes.min(merged).max(largest);
         }
         let pressure = context.write_pressure(runs_max);
         if shown.replace((tiers, runs, pressure)) != Some((tiers, runs, pressure)) {

@@ -15,7 +15,7 @@ use trandb_cluster::calls::BaseProgress;
 use trandb_cluster::layout::Base;
 use trandb_cluster::partition::{BaseBuilder, Manifest, PartitionState};
 use trandb_cluster::raft::{LogId, Membership, MembershipAt};
-use trandb_cluster::run::Slice;
+use trandb_cluster::run::{Slice, Tier};
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::fault::reach;
 use trandb_runtime::runs::StoredRun;
@@ -101,11 +101,21 @@ impl BaseTask {
         let runs: Vec<_> = infos.into_iter().zip(held.iter().map(|run| run.run().clone())).collect();
         let (store, failed) = (self.context.runs.clone(), |error: io::Error| error.to_string());
         let mut builder = BaseBuilder::new(BASE.index, self.reshape, &base, &slice, &runs);
+        let mut index = Vec::new();
         loop {
-            let step =
-                move || builder.step(STEP_BYTES).map(|is_done| (builder, is_done)).map_err(io::Error::other);
-            let is_done;
-            (builder, is_done) = store.background.run(step).await.map_err(failed)?;
+            let runs = store.clone();
+            let step = move || {
+                let is_done = builder.step(STEP_BYTES).map_err(io::Error::other)?;
+                let Some(entries) = builder.take_index_run(is_done) else {
+                    return Ok((builder, is_done, None));
+                };
+                let mut output = runs.create(Tier::Warm);
+                entries.entries().for_each(|entry| output.builder.add(entry));
+                Ok((builder, is_done, output.finish()?))
+            };
+            let (is_done, written);
+            (builder, is_done, written) = store.background.run(step).await.map_err(failed)?;
+            index.extend(written);
             if is_done {
                 break;
             }
@@ -117,9 +127,11 @@ impl BaseTask {
         let from = self.context.node;
         let at = MembershipAt { id: BASE, membership: Membership::of_voters(founders) };
         let open = move || {
-            let (header, mut manifest, slices) = builder.finish();
+            let (infos, index): (Vec<_>, Vec<_>) = index.into_iter().unzip();
+            let (header, mut manifest, slices) = builder.finish(infos);
             let shared = manifest.runs.iter_mut().zip(&slices).map(|(info, slice)| store.share(info, slice));
-            let runs = shared.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
+            let mut runs = shared.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
+            runs.extend(index);
             drop(held);
             let readable: Vec<_> = runs.iter().map(|run| run.run().clone()).collect();
             let state = PartitionState::open(&header, &manifest, &readable).map_err(io::Error::other)?;

@@ -130,7 +130,9 @@ impl Partition {
             return;
         }
         let (applied, measure, converts) = self.state(|state| {
-            let converts = !state.has_runs() && self.context.cluster_version() >= ClusterVersion::V3;
+            let version = self.context.cluster_version();
+            let converts = !state.has_runs() && version >= ClusterVersion::V3
+                || state.lacks_expiry_index() && version >= ClusterVersion::V10;
             (state.applied(), state.log_measure(), converts && state.versions() > 0)
         });
         let (last, before) = self.checkpoint.marks;
@@ -218,6 +220,9 @@ impl Partition {
         self.checkpoint.log_bytes = 0;
         self.checkpoint.writing = at.id.index;
         self.checkpoint.run += 1;
+        if self.context.cluster_version() >= ClusterVersion::V10 {
+            self.state(PartitionState::allow_expiry_index);
+        }
         let (run, may_write_runs) =
             (self.checkpoint.run, self.context.cluster_version() >= ClusterVersion::V3);
         Some(self.state(|state| match may_write_runs || state.has_runs() {

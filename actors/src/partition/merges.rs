@@ -1,4 +1,4 @@
-//! Compaction: merges the runs that [`Policy`] chooses, and commits the result.
+//! Compaction: merges the runs that [`Policy`] or [`Leveled`] chooses, and commits the result.
 //!
 //! A merge works in small steps on the background threads, so a long one delays neither short ones nor shutdown.
 
@@ -8,15 +8,17 @@ use crate::mailboxes::{LocalPartition, PartitionMessage};
 use ractor::ActorRef;
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::partition::Retention;
 use trandb_cluster::reshape::Stage;
-use trandb_cluster::run::{Candidate, Compaction, Merge, Policy, RunError, reclaimable_at};
+use trandb_cluster::run::{Candidate, Compaction, Leveled, Merge, Policy, RunError, reclaimable_at};
 use trandb_cluster::{PartitionId, Timestamp};
+use trandb_runtime::runs::StoredRun;
 
-/// Merges of one partition at once: a long one, and one of the runs that arrive meanwhile.
+/// Size-tiered merges of one partition at once: a long one, and one of the runs that arrive meanwhile.
 const RUNNING_MAX: usize = 2;
 
 /// Bytes that one step reads.
@@ -40,16 +42,24 @@ pub(super) struct Merges {
     not_before: Option<Instant>,
     /// The GC floor at which a merge could free space.
     pub(super) reclaimable_at: Option<Timestamp>,
-    /// The partition's runs.
+    /// See [`NodeContext::stacked_runs`].
     pub(super) runs: usize,
+    /// None with size-tiered compaction.
+    leveled: Option<Leveled>,
 }
 
 impl Partition {
     /// Starts the merges that are due.
     pub(super) fn start_merges(&mut self) {
         let Some(last) = self.replica.checkpointed_runs() else { return };
-        self.merges.runs = last.runs.len();
-        self.merges.reclaimable_at = reclaimable_at(&last.manifest.runs, last.header.gc_floor);
+        if self.merges.leveled.is_none() && self.context.is_leveled() {
+            self.merges.leveled = Some(Leveled::new(self.context.config.storage.run_bytes));
+        }
+        self.merges.runs = self.context.stacked_runs(&last);
+        self.merges.reclaimable_at = match &self.merges.leveled {
+            Some(leveled) => leveled.reclaimable_at().filter(|at| *at > last.header.gc_floor),
+            None => reclaimable_at(&last.manifest.runs, last.header.gc_floor),
+        };
         self.core(|core| {
             let floor = core.state().gc_floor();
             let newest = last.manifest.runs.iter().map(|run| run.summary.newest);
@@ -58,7 +68,7 @@ impl Partition {
         let is_paused = self.merges.not_before.is_some_and(|until| Instant::now() < until);
         let lifecycle = last.header.lifecycle;
         let is_reshaping = (lifecycle.is_pinned() || lifecycle.stage == Stage::Filling)
-            && last.runs.len() < RESHAPING_RUNS_MAX
+            && self.merges.runs < RESHAPING_RUNS_MAX
             && !self.context.storage.is_short();
         if is_paused || is_reshaping || self.context.no_room().is_some() || self.context.is_stopping() {
             return;
@@ -72,10 +82,10 @@ impl Partition {
             cold_before_ms: cold_after_ms.map(|after_ms| now_ms.saturating_sub(after_ms)),
             room_bytes: self.context.storage.free_bytes() / 4 * 3,
         };
-        while self.merges.running < RUNNING_MAX
-            && let Some(plan) = policy.plan(&self.candidates(&last, now_ms))
-        {
-            let ids: Vec<u64> = last.runs[plan.inputs.clone()].iter().map(|run| run.id()).collect();
+        while let Some(plan) = self.plan_merge(&policy, &last, now_ms) {
+            let strategy = if self.merges.leveled.is_some() { "leveled" } else { "size-tiered" };
+            metrics::counter!("trandb_compactions_total", "strategy" => strategy).increment(1);
+            let ids: Vec<u64> = last.runs[plan.span.clone()].iter().map(StoredRun::id).collect();
             self.merges.running += 1;
             self.merges.inputs.extend(&ids);
             let (context, replica, me) = (self.context.clone(), self.replica.clone(), self.me.clone());
@@ -84,7 +94,19 @@ impl Partition {
         }
     }
 
-    fn candidates(&self, last: &Checkpointed, now_ms: u64) -> Vec<Candidate> {
+    fn plan_merge(&mut self, policy: &Policy, last: &Checkpointed, now_ms: u64) -> Option<Compaction> {
+        // A leveled merge is short, and its span includes runs that it does not read.
+        if self.merges.running >= if self.merges.leveled.is_some() { 1 } else { RUNNING_MAX } {
+            return None;
+        }
+        let candidates = self.candidates(last, now_ms);
+        match &mut self.merges.leveled {
+            Some(leveled) => leveled.plan(policy, &candidates),
+            None => policy.plan(&candidates),
+        }
+    }
+
+    fn candidates<'a>(&self, last: &'a Checkpointed, now_ms: u64) -> Vec<Candidate<'a>> {
         let candidates = last.manifest.runs.iter().zip(&last.runs).map(|(&info, run)| {
             let is_purged =
                 |keyspace| last.header.purged.contains(&keyspace) && !last.header.lifecycle.is_pinned();
@@ -100,6 +122,7 @@ impl Partition {
             info.summary.bytes += unused;
             Candidate {
                 info,
+                keys: run.run().keys(),
                 dropped_bytes: dropped.map(|(_, bytes)| bytes).sum::<u64>() + unused,
                 touched_ms: run.read_at_ms(now_ms).max(info.summary.newest.millis()).max(shared_ms),
                 is_excluded: run.is_damaged() || self.merges.inputs.contains(&info.id),
@@ -124,7 +147,7 @@ struct MergeTask {
     id: PartitionId,
     replica: Arc<ReplicaState>,
     me: ActorRef<PartitionMessage>,
-    /// Of the inputs.
+    /// Of the runs of its span.
     ids: Vec<u64>,
 }
 
@@ -150,50 +173,52 @@ impl MergeTask {
         let _ = self.me.cast(PartitionMessage::Local(LocalPartition::Merged(self.ids, result.is_ok())));
     }
 
-    /// Where the inputs are in the last checkpoint; none if a snapshot or another merge has replaced them.
-    fn locate(&self) -> Option<(Arc<Checkpointed>, std::ops::Range<usize>)> {
+    /// Where its span is in the last checkpoint; none if a snapshot or another merge has replaced any of it.
+    fn locate(&self) -> Option<(Arc<Checkpointed>, Range<usize>)> {
         let last = self.replica.checkpointed_runs()?;
-        let are_inputs =
-            |runs: &[_]| runs.iter().map(trandb_runtime::runs::StoredRun::id).eq(self.ids.iter().copied());
-        let start = last.runs.windows(self.ids.len()).position(are_inputs)?;
+        let is_span = |runs: &[StoredRun]| runs.iter().map(StoredRun::id).eq(self.ids.iter().copied());
+        let start = last.runs.windows(self.ids.len()).position(is_span)?;
         Some((last, start..start + self.ids.len()))
     }
 
-    async fn merge(
-        &self,
-        planned: Arc<Checkpointed>,
-        Compaction { inputs, tier }: Compaction,
-    ) -> io::Result<()> {
+    async fn merge(&self, planned: Arc<Checkpointed>, mut plan: Compaction) -> io::Result<()> {
         let (store, floor) = (&self.context.runs, planned.header.gc_floor);
-        let retention = Retention::new(&planned.header, inputs.start == 0);
-        let mut work = (Merge::new(&planned.readable()[inputs], Box::new(retention)), store.create(tier));
+        let inputs: Vec<_> = plan.inputs(&planned.runs).map(|run| run.run().clone()).collect();
+        let retention = Retention::new(&planned.header, plan.includes_oldest);
         drop(planned);
-        loop {
-            let is_complete;
-            (work, is_complete) = store
-                .background
-                .run(move || {
-                    let (merge, output) = &mut work;
-                    let is_complete =
-                        merge.step(&mut output.builder, STEP_BYTES).map_err(io::Error::other)?;
-                    output.write()?;
-                    Ok((work, is_complete))
-                })
-                .await?;
+        let _memory =
+            self.context.headroom.admit_merge(inputs.iter().map(|run| run.block_bytes()).sum()).await;
+        let mut work =
+            (Merge::new(&inputs, Box::new(retention)).with_cuts(plan.cuts.clone()), store.create(plan.tier));
+        drop(inputs);
+
+        let (mut infos, mut outputs, mut is_complete) = (Vec::new(), Vec::new(), false);
+        while !is_complete {
+            let step = move || {
+                let (merge, output) = &mut work;
+                let is_complete = merge.step(&mut output.builder, STEP_BYTES).map_err(io::Error::other)?;
+                output.write()?;
+                Ok((work, is_complete))
+            };
+            (work, is_complete) = store.background.run(step).await?;
             if self.locate().is_none() {
                 return Ok(());
             }
-            if is_complete {
-                break;
+            if is_complete || work.0.is_at_cut() {
+                let output = std::mem::replace(&mut work.1, store.create(plan.tier));
+                let (info, run) = store.background.run(move || output.finish()).await?.unzip();
+                infos.extend(info);
+                outputs.extend(run);
             }
         }
-        let (info, run) = store.background.run(move || work.1.finish()).await?.unzip();
+        drop(work);
 
         let _writing = self.replica.writing().await;
-        let Some((last, inputs)) = self.locate() else { return Ok(()) };
+        let Some((last, span)) = self.locate() else { return Ok(()) };
+        plan.span = span;
         let (mut manifest, mut runs) = (last.manifest.clone(), last.runs.clone());
-        manifest.replace(inputs.clone(), info, floor);
-        runs.splice(inputs, run);
+        manifest.replace(&plan, infos, floor);
+        plan.splice(&mut runs, outputs);
         let new = Checkpointed { header: last.header.clone(), at: last.at.clone(), manifest, runs };
         manifest::commit(&self.context, self.id, &self.replica, new).await
     }

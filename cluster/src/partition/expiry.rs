@@ -126,7 +126,10 @@ impl PartitionState {
         if self.ends.index.thin(wanted, is_doomed) >= wanted {
             return None;
         }
-        Some(Load::ExpiryIndex { scan: self.ends.index.next_page()?, checkpoint: self.checkpoints.committed() })
+        Some(Load::ExpiryIndex {
+            scan: self.ends.index.next_page()?,
+            checkpoint: self.checkpoints.committed(),
+        })
     }
 
     /// An upper bound of the applied timestamp after the command.
@@ -178,7 +181,10 @@ impl PartitionState {
             }
             let Some(((end, key), stub)) = self.ends.index.pop_expired(self.last_timestamp) else {
                 let is_loaded = self.ends.index.reaches(self.last_timestamp);
-                assert!(is_loaded || is_planted(Planted::ApplyWithoutLoad), "the expiry index is loaded first");
+                assert!(
+                    is_loaded || is_planted(Planted::ApplyWithoutLoad),
+                    "the expiry index is loaded first"
+                );
                 break;
             };
             self.ends.last = Some((end, key.clone()));

@@ -94,6 +94,25 @@ pub enum Loaded {
 }
 
 impl Load {
+    /// About how much memory it takes to read values from these runs. Zero if it returns none.
+    pub fn working_bytes(&self, runs: &[Arc<Run>]) -> u64 {
+        let largest = runs.iter().map(|run| run.block_bytes()).max().unwrap_or(0);
+        match self {
+            Self::Keys(keys) => match keys.iter().filter(|key| !key.is_stub_enough).count() as u64 {
+                0 => 0,
+                // A block is decompressed, and its value copied.
+                values => 2 * largest + (values * largest).min(KEYS_BYTES_MAX as u64),
+            },
+            Self::Range { scan, .. } => {
+                let read = runs.iter().filter(|run| run.overlaps(scan.start.as_bytes(), scan.end.as_bytes()));
+                let page = (scan.bytes_max as u64).min(largest.saturating_mul(scan.limit as u64));
+                page + largest + read.map(|run| run.block_bytes()).sum::<u64>()
+            }
+            Self::History { scan, .. } => 2 * (u64::from(scan.bytes_max) + largest),
+            Self::Changes { .. } | Self::FirstExpiry { .. } | Self::ExpiryIndex { .. } => 0,
+        }
+    }
+
     /// Runs it on a partition's runs, oldest first. This blocks on their storage.
     ///
     /// # Errors

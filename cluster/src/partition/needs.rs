@@ -156,7 +156,9 @@ impl PartitionState {
     fn satisfies(&self, key: &EncodedKey, need: Need) -> bool {
         let need = match need {
             // A value can expire without a new version.
-            Need::Changes(since) if self.ends.index.covers(key.keyspace()..=key.keyspace()) => Need::Version(since),
+            Need::Changes(since) if self.ends.index.covers(key.keyspace()..=key.keyspace()) => {
+                Need::Version(since)
+            }
             need => need,
         };
         let is_known = match need {

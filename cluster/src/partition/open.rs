@@ -10,7 +10,7 @@ use super::{PartitionHeader, PartitionState};
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::mvcc::{StoredVersion, Version};
-use crate::run::{self, Access, Run, RunError, RunInfo, RunScan};
+use crate::run::{self, Access, Compaction, Run, RunError, RunInfo, RunScan};
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -31,15 +31,15 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Replaces the inputs of a merge with its output, if that has any entries. `floor` is the GC floor that the merge used.
-    pub fn replace(&mut self, inputs: Range<usize>, output: Option<RunInfo>, floor: Timestamp) {
-        let RunInfo { until, live_bytes, .. } = self.runs[inputs.end - 1];
-        let is_minimal = inputs.start == 0 && until <= floor;
-        let output = output.map(|run| {
-            let live_bytes = if is_minimal { run.summary.bytes } else { live_bytes };
-            RunInfo { until, live_bytes, ..run }
-        });
-        self.runs.splice(inputs, output);
+    /// Replaces the inputs of a merge with its outputs. `floor` is the GC floor that the merge used.
+    pub fn replace(&mut self, merge: &Compaction, outputs: Vec<RunInfo>, floor: Timestamp) {
+        let RunInfo { until, mut live_bytes, .. } = self.runs[merge.span.end - 1];
+        if merge.span.start == 0 && merge.is_contiguous() && until <= floor {
+            live_bytes = outputs.iter().map(|run| run.summary.bytes).sum();
+        }
+        // Versions have moved within the span, so only the figures of its end still hold.
+        let span = merge.splice(&mut self.runs, outputs);
+        self.runs[span].iter_mut().for_each(|run| (run.until, run.live_bytes) = (until, live_bytes));
     }
 }
 

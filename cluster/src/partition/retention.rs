@@ -61,7 +61,8 @@ impl MergeFilter for Retention {
         if timestamp > self.floor && !is_internal(key) {
             return Verdict::Keep;
         }
-        let is_dead = value.is_none() || expires.is_some_and(|end| end < self.floor && self.has_ended(end, key));
+        let is_dead =
+            value.is_none() || expires.is_some_and(|end| end < self.floor && self.has_ended(end, key));
         // A tombstone hides versions in older runs, and a mark counts until the floor has passed it.
         let is_needed = !self.includes_oldest || is_mark(key) && timestamp > self.floor;
         if is_dead && !is_needed { Verdict::Discard } else { Verdict::KeepLast }

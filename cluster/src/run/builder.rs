@@ -110,6 +110,11 @@ impl RunBuilder {
         self.summary.newest = self.summary.newest.max(entry.timestamp);
     }
 
+    /// The bytes of the entries so far, and the last key.
+    pub(super) fn progress(&self) -> (u64, &[u8]) {
+        (self.summary.bytes, &self.last_key)
+    }
+
     /// Removes and returns the blocks that are complete, in order.
     pub fn take_blocks(&mut self) -> Vec<Vec<u8>> {
         std::mem::take(&mut self.finished)

@@ -24,6 +24,12 @@ impl Run {
         self.blocks.block(self.child(index, nth)?.number, access)
     }
 
+    pub(super) fn read_last_key(&self) -> Result<Option<Box<[u8]>>, RunError> {
+        let section = self.read_child(&self.root, self.root.len() - 1, Access::Background)?;
+        let block = self.read_child(&section, section.len() - 1, Access::Background)?;
+        Ok(block.get(block.len() - 1).map(|entry| entry.key.into()))
+    }
+
     /// Visits the entries from a position on, in order, but skips the blocks that `is_wanted` rejects and those from `end` on.
     pub(crate) fn visit_from(
         &self,
@@ -32,6 +38,9 @@ impl Run {
         is_wanted: impl Fn(Child) -> bool,
         mut visit: impl FnMut(Entry<'_>) -> ControlFlow<()>,
     ) -> Result<(), RunError> {
+        if !self.overlaps(key, end) {
+            return Ok(());
+        }
         let (mut start, mut end) = ((key, Reverse(timestamp)), end);
         if let Some(slice) = &self.slice {
             start = start.max((&slice.start.as_bytes()[..], Reverse(Timestamp::MAX)));

@@ -1,9 +1,9 @@
-//! Merges neighbouring runs into one, a bounded step at a time.
+//! Merges runs, a bounded step at a time.
 
 use super::block::Entry;
 use super::builder::RunBuilder;
 use super::cursor::Cursor;
-use super::{Access, Run, RunError};
+use super::{Access, Cuts, Run, RunError};
 use crate::fault::{Planted, is_planted};
 use crate::timestamp::Timestamp;
 use std::sync::Arc;
@@ -33,13 +33,33 @@ pub struct Merge {
     has_begun: bool,
     /// The key whose remaining versions are discarded.
     finished_key: Vec<u8>,
+    cuts: Cuts,
+    is_at_cut: bool,
 }
 
 impl Merge {
     /// Of these runs, oldest first.
     pub fn new(runs: &[Arc<Run>], filter: Box<dyn MergeFilter>) -> Self {
         let inputs = runs.iter().rev().map(|run| Cursor::new(run.clone(), Access::Background)).collect();
-        Self { inputs, filter, has_begun: false, finished_key: Vec::new() }
+        Self {
+            inputs,
+            filter,
+            has_begun: false,
+            finished_key: Vec::new(),
+            cuts: Cuts::default(),
+            is_at_cut: false,
+        }
+    }
+
+    /// The same with several outputs.
+    #[must_use]
+    pub fn with_cuts(self, cuts: Cuts) -> Self {
+        Self { cuts, ..self }
+    }
+
+    /// Whether the last step has completed its output. The next step needs a new one.
+    pub fn is_at_cut(&self) -> bool {
+        self.is_at_cut
     }
 
     /// Reads about `bytes_max` of entries and adds those that are kept to `output`. Returns whether the merge is complete.
@@ -60,6 +80,10 @@ impl Merge {
             let Some((_, nth)) = heads.min() else { return Ok(true) };
             let input = &mut self.inputs[nth];
             if let Some(entry) = input.entry() {
+                self.is_at_cut = self.cuts.is_before(entry.key, output);
+                if self.is_at_cut {
+                    break;
+                }
                 bytes += entry.bytes();
                 let is_lost = entry.value.is_none() && is_planted(Planted::MergeDropsTombstones);
                 if *entry.key != *self.finished_key && !is_lost {

@@ -1,4 +1,4 @@
-//! Runs: immutable, sorted sets of versions. A checkpoint adds one, and compaction merges neighbours.
+//! Runs: immutable, sorted sets of versions. A checkpoint adds one, and compaction merges them.
 //!
 //! ```text
 //! data block × 32 │ section block │ data block × 32 │ section block │ … │ root block
@@ -25,7 +25,10 @@ mod slice;
 
 pub use block::{Block, BlockBuilder, Entry};
 pub use builder::{RunBuilder, RunSummary};
-pub use compaction::{Candidate, Compaction, Policy, compaction_debt, reclaimable_at, reclaimable_bytes};
+pub use compaction::{
+    Candidate, Compaction, Cuts, Leveled, Policy, compaction_debt, level_count, reclaimable_at,
+    reclaimable_bytes,
+};
 pub use merge::{Merge, MergeFilter, Verdict};
 pub use read::{RunPage, RunScan, get, scan, versions_after};
 pub use slice::Slice;
@@ -145,30 +148,65 @@ pub struct Run {
     slice: Option<Slice>,
     /// Of its entries, or those of its slice.
     bytes: u64,
+    /// The average size of its file's blocks.
+    block_bytes: u64,
+    /// The last key of its file.
+    last_key: Box<[u8]>,
 }
 
+/// Above all keys.
+const UNKNOWN_LAST_KEY: [u8; 8] = [0xff; 8];
+
 impl Run {
-    /// Reads the root block.
+    /// Reads the root block and the last key.
     ///
     /// # Errors
     /// When it cannot be read.
     pub fn open(id: u64, summary: &RunSummary, blocks: Box<dyn Blocks>) -> Result<Self, RunError> {
         let root = blocks.block(summary.blocks.saturating_sub(1), Access::Background)?;
-        Ok(Self {
+        let mut run = Self {
             id,
             oldest: summary.oldest,
             root,
             blocks: blocks.into(),
             slice: None,
             bytes: summary.bytes,
-        })
+            block_bytes: summary.bytes / u64::from(summary.blocks.saturating_sub(2).max(1)),
+            last_key: UNKNOWN_LAST_KEY.into(),
+        };
+        // Damage to a data block is reported by the read that needs the block.
+        if let Ok(Some(key)) = run.read_last_key() {
+            run.last_key = key;
+        }
+        Ok(run)
+    }
+
+    /// Bounds of its keys, both inclusive.
+    pub fn keys(&self) -> (&[u8], &[u8]) {
+        let (first, last) = (self.root.get(0).map_or(&[][..], |entry| entry.key), &*self.last_key);
+        match &self.slice {
+            Some(slice) => (first.max(&slice.start.as_bytes()[..]), last.min(&slice.end.as_bytes()[..])),
+            None => (first, last),
+        }
+    }
+
+    /// Whether it may have keys from `start` to before `end`.
+    pub(crate) fn overlaps(&self, start: &[u8], end: &[u8]) -> bool {
+        let (first, last) = self.keys();
+        first < end && start <= last
+    }
+
+    /// About how much memory a reader takes for one of its blocks.
+    pub fn block_bytes(&self) -> u64 {
+        self.block_bytes
     }
 
     /// A view of those of its entries that a slice includes. They take `bytes`.
     pub fn sliced(&self, slice: &Slice, bytes: u64) -> Self {
         let keyspaces = builder::keyspace_bytes(self.root.trailer()).map(|(keyspace, _)| keyspace);
         let slice = Some(slice.narrow(self.slice.as_ref(), keyspaces));
-        Self { root: self.root.clone(), blocks: self.blocks.clone(), slice, bytes, ..*self }
+        let (root, blocks, last_key) = (self.root.clone(), self.blocks.clone(), self.last_key.clone());
+        Self { root, blocks, last_key, slice, bytes, ..*self }
     }
 
     /// None if all entries of its file are visible.

@@ -1,6 +1,5 @@
 //! Point reads and scans over all runs of a partition.
 
-use super::block::Entry;
 use super::cursor::Cursor;
 use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
@@ -20,7 +19,7 @@ pub fn get(
     access: Access,
 ) -> Result<Option<Version>, RunError> {
     let hash = filter::hash(key);
-    for run in runs.iter().rev().filter(|run| run.oldest <= at) {
+    for run in runs.iter().rev().filter(|run| run.oldest <= at && *key <= *run.last_key) {
         if let Some(entry) = Cursor::new(run.clone(), access).find(key, hash, at)? {
             return Ok(Some(entry.to_version()));
         }
@@ -102,22 +101,33 @@ impl RunPage {
 /// # Errors
 /// When a block in the range cannot be read.
 pub fn scan(runs: &[Arc<Run>], scan: &RunScan) -> Result<RunPage, RunError> {
-    let mut inputs = Vec::with_capacity(runs.len());
-    for run in runs.iter().rev().filter(|run| run.oldest <= scan.at) {
-        inputs.push(Visible::first(Cursor::new(run.clone(), scan.access), scan)?);
-    }
+    let is_ahead = |key: &[u8], other: &[u8]| if scan.is_reverse { key > other } else { key < other };
+    // A run is opened when the scan reaches its keys, so a level of many runs costs as much as one run.
+    let is_read =
+        |run: &Run| run.oldest <= scan.at && run.overlaps(scan.start.as_bytes(), scan.end.as_bytes());
+    let mut unopened: Vec<(&[u8], usize)> = (0..runs.len())
+        .filter(|&nth| is_read(&runs[nth]))
+        .map(|nth| (if scan.is_reverse { runs[nth].keys().1 } else { runs[nth].keys().0 }, nth))
+        .collect();
+    unopened.sort_unstable_by(|one, other| if scan.is_reverse { one.cmp(other) } else { other.cmp(one) });
+
+    // Newest first.
+    let mut inputs: Vec<Visible> = Vec::new();
     let (mut page, mut bytes, mut key) = (RunPage::default(), 0, Vec::new());
     loop {
         inputs.retain(|input| !input.is_done);
         // Of equal keys the first one wins, which is from the newest run.
-        let is_ahead = |other: &Entry<'_>, best: &Entry<'_>| {
-            if scan.is_reverse { other.key > best.key } else { other.key < best.key }
-        };
         let heads = inputs.iter().filter_map(|input| input.cursor.entry());
-        let Some(entry) = heads.reduce(|best, other| if is_ahead(&other, &best) { other } else { best })
-        else {
-            return Ok(page);
-        };
+        let next = heads.reduce(|best, other| if is_ahead(other.key, best.key) { other } else { best });
+        if let Some((_, nth)) =
+            unopened.pop_if(|(bound, _)| next.is_none_or(|next| !is_ahead(next.key, bound)))
+        {
+            let input = Visible::first(Cursor::new(runs[nth].clone(), scan.access), nth, scan)?;
+            let place = inputs.partition_point(|other| other.position > nth);
+            inputs.insert(place, input);
+            continue;
+        }
+        let Some(entry) = next else { return Ok(page) };
         if page.entries.len() >= scan.limit.max(1) || bytes >= scan.bytes_max.max(1) {
             page.more = true;
             return Ok(page);
@@ -140,12 +150,14 @@ pub fn scan(runs: &[Arc<Run>], scan: &RunScan) -> Result<RunPage, RunError> {
 /// For each key of one run, the version that a snapshot sees. Other versions are skipped by seeking, not read.
 struct Visible {
     cursor: Cursor,
+    /// Among the partition's runs.
+    position: usize,
     is_done: bool,
 }
 
 impl Visible {
-    fn first(cursor: Cursor, scan: &RunScan) -> Result<Self, RunError> {
-        let mut visible = Self { cursor, is_done: false };
+    fn first(cursor: Cursor, position: usize, scan: &RunScan) -> Result<Self, RunError> {
+        let mut visible = Self { cursor, position, is_done: false };
         if scan.is_reverse {
             visible.settle_before(scan.end.as_bytes(), scan)?;
         } else {

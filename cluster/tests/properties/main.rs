@@ -1,5 +1,6 @@
 //! The clever parts against dumb twins, on random inputs.
 
+mod amplification;
 mod audit;
 mod check;
 mod decided;

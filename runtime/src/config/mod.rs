@@ -27,8 +27,9 @@ pub use layers::{Setting, Sources};
 pub use rules::Violation;
 pub use secret::Secret;
 pub use sections::{
-    AuditConfig, AuthConfig, ClientCertificates, Config, EngineChoice, EngineKind, GrpcConfig, HttpConfig,
-    JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig, PeerConfig, PostgresConfig,
-    ProbeConfig, RaftConfig, RespConfig, ShutdownConfig, StorageConfig, TlsConfig, Transport, TxnConfig,
+    AuditConfig, AuthConfig, ClientCertificates, CompactionStrategy, Config, EngineChoice, EngineKind,
+    GrpcConfig, HttpConfig, JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig,
+    PeerConfig, PostgresConfig, ProbeConfig, RaftConfig, RespConfig, ShutdownConfig, StorageConfig,
+    TlsConfig, Transport, TxnConfig,
 };
 pub use size::MemorySize;

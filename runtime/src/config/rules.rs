@@ -337,6 +337,7 @@ impl Config {
             ("storage.wal_segment_bytes", storage.wal_segment_bytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
             ("storage.wal_lz4_bytes", storage.wal_lz4_bytes, 0, RECORD_BYTES_MAX as u64),
             ("storage.history_ms", storage.history_ms, HISTORY_MS_MIN, HISTORY_MS_MAX),
+            ("storage.run_bytes", storage.run_bytes, 1 << 10, 1 << 30),
             ("memory.limit", memory_bytes, MEMORY_BYTES_MIN, BYTES_MAX),
             ("limits.connections", limits.connections.into(), 1, COUNT_MAX),
             ("limits.in_flight_per_connection", limits.in_flight_per_connection.into(), 1, COUNT_MAX),

@@ -443,6 +443,8 @@ pub const METRICS: &[Metric] = &[
         "Reads that failed because a run was damaged or unreadable.",
     ),
     row("trandb_compaction_seconds", SECONDS, &[], "Duration of one merge of runs."),
+    row("trandb_compactions_total", Counter, &["strategy"], "Merges of runs that were started."),
+    row("trandb_expiry_index_reads_total", Counter, &[], "Pages of expiry indexes read from disk."),
     row("trandb_compaction_failures_total", Counter, &[], "Merges of runs that failed."),
     row(
         "trandb_write_pressure",

@@ -36,7 +36,7 @@ const PAGE_ENTRIES: usize = if cfg!(test) { 3 } else { 1024 };
 const PAGE_BYTES: usize = 128 << 10;
 
 /// When a value expires, and its key.
-pub(super) type Position = (Timestamp, Box<[u8]>);
+pub(in crate::partition) type Position = (Timestamp, Box<[u8]>);
 
 #[derive(Debug, Clone, Copy)]
 struct Change {
@@ -65,13 +65,24 @@ pub(super) fn successor(end: Timestamp, key: &[u8]) -> Position {
     (end, [key, &[0]].concat().into())
 }
 
+/// Adds an entry to those of a run. Only the order of the runs decides between entries, so `timestamp` is arbitrary.
+pub(in crate::partition) fn write(
+    entries: &mut BlockBuilder,
+    position: &Position,
+    stub: Option<&Stub>,
+    timestamp: Timestamp,
+) {
+    let value = stub.map(|stub| &stub[..]);
+    entries.add(Entry { key: encode(position).as_bytes(), timestamp, value, expires: None });
+}
+
 /// The memory that the entry of a key takes.
 pub(in crate::partition) fn memory_bytes(key: &[u8]) -> usize {
     key.len() + OVERHEAD_BYTES
 }
 
 /// The bytes that a TTL adds to a run: the entry, and the expiry in the version.
-fn stored_bytes(key: &[u8]) -> u64 {
+pub(in crate::partition) fn stored_bytes(key: &[u8]) -> u64 {
     (ENTRY_OVERHEAD_BYTES + PREFIX_BYTES + key.len() + STUB_BYTES + size_of::<Timestamp>()) as u64
 }
 
@@ -185,7 +196,8 @@ impl ExpiryIndex {
 
     /// Removes the first entry if it has expired by `time`. Compaction discards expired entries, so it needs no tombstone.
     pub(super) fn pop_expired(&mut self, time: Timestamp) -> Option<(Position, Stub)> {
-        let (position, stub) = self.window.first_entry().filter(|first| first.key().0 <= time)?.remove_entry();
+        let (position, stub) =
+            self.window.first_entry().filter(|first| first.key().0 <= time)?.remove_entry();
         self.window_bytes -= memory_bytes(&position.1);
         self.count_removed(&position.1);
         self.changes.remove(&position);
@@ -330,15 +342,19 @@ pub(in crate::partition) struct IndexFlush {
 }
 
 impl IndexFlush {
-    /// Adds the next changes until `entries` has about `bytes_max` bytes. Only the order of the runs decides between them, not `timestamp`.
-    pub(in crate::partition) fn fill(&mut self, entries: &mut BlockBuilder, timestamp: Timestamp, bytes_max: usize) {
+    /// Adds the next changes until `entries` has about `bytes_max` bytes.
+    pub(in crate::partition) fn fill(
+        &mut self,
+        entries: &mut BlockBuilder,
+        timestamp: Timestamp,
+        bytes_max: usize,
+    ) {
         let mut last = None;
         for (position, change) in self.changes.range((self.after.clone(), Bound::Unbounded)) {
             if entries.bytes() >= bytes_max {
                 break;
             }
-            let value = change.stub.as_ref().map(|stub| &stub[..]);
-            entries.add(Entry { key: encode(position).as_bytes(), timestamp, value, expires: None });
+            write(entries, position, change.stub.as_ref(), timestamp);
             last = Some(position);
         }
         if let Some(last) = last {

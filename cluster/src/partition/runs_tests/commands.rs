@@ -56,8 +56,10 @@ impl Dice {
     }
 
     fn lifetime(&mut self, key: &EncodedKey, now: Timestamp) -> Option<Lifetime> {
-        (key.keyspace() != KEYSPACES[2] && self.below(6) == 0)
-            .then(|| Lifetime::Until(now.plus(self.below(200))))
+        let one_in = if key.keyspace() == KEYSPACES[1] { 2 } else { 6 };
+        // Coarse, so that a key often gets the same expiry again.
+        (key.keyspace() != KEYSPACES[2] && self.below(one_in) == 0)
+            .then(|| Lifetime::Until(Timestamp(now.plus(self.below(300)).0 / 32 * 32)))
     }
 
     fn several<T>(&mut self, bound: u64, mut make: impl FnMut(&mut Self) -> T) -> Vec<T> {

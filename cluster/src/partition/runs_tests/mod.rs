@@ -1,6 +1,7 @@
 //! A replica that flushes, merges, evicts, loads and restarts in any order, against one that keeps everything in memory.
 
 mod commands;
+mod eviction;
 mod history;
 mod replica;
 mod sharing;
@@ -9,7 +10,7 @@ mod staged;
 use super::{DiskScan, KeyLoad, Load, Loaded, PartitionState};
 use crate::command::{Applied, Command};
 use crate::key::EncodedKey;
-use crate::run::Block;
+use crate::run::{Block, Leveled};
 use crate::timestamp::Timestamp;
 use crate::txn::{Conflict, TxnApplied};
 use crate::wire::{RangePage, RangeScan, Versioned};
@@ -83,7 +84,7 @@ impl Bench {
         while let Some((command, expected)) = self.log.get(self.subject.state.applied() as usize).cloned() {
             for attempt in 0.. {
                 let Some(load) = self.subject.state.prepare_apply(&command) else { break };
-                assert!(attempt < 200, "the loads never end: {load:?}");
+                assert!(attempt < 1000, "the loads never end: {load:?}");
                 let pending = self.subject.begin_load(load);
                 (0..self.dice.below(4)).for_each(|_| self.background());
                 self.finish(pending, Read::Prefetch);
@@ -95,6 +96,9 @@ impl Bench {
         }
         let state = &self.subject.state;
         assert_eq!((state.usage(), state.recompute_digest()), (self.model.usage(), self.model.digest()));
+        assert!(
+            state.next_end().unwrap_or(Timestamp::MAX) <= self.model.next_end().unwrap_or(Timestamp::MAX)
+        );
     }
 
     fn snapshot(&mut self) -> Timestamp {
@@ -176,6 +180,7 @@ fn assert_same_page(page: &RangePage, expected: &RangePage, scan: &RangeScan) {
 fn run(seed: u64, steps: usize) -> Bench {
     let (model, log, subject, reads) = Default::default();
     let mut bench = Bench { dice: Dice(seed), commands: Commands::default(), model, log, subject, reads };
+    bench.subject.leveled = (seed % 2 == 1).then(|| Leveled::new(500 << (seed % 3)));
     (0..steps).for_each(|_| bench.step());
     bench
 }

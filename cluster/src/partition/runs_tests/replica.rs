@@ -3,10 +3,15 @@
 use super::super::{Checked, Flush, Load, Manifest, PartitionHeader, PartitionState, Retention};
 use super::commands::{Dice, KEYSPACES};
 use crate::ids::KeyspaceId;
-use crate::run::{Access, Block, Blocks, Merge, Run, RunBuilder, RunError, RunInfo};
+use crate::run::{
+    Access, Block, Blocks, Candidate, Compaction, Leveled, Merge, Policy, Run, RunBuilder, RunError, RunInfo,
+    Tier,
+};
 use crate::timestamp::Timestamp;
-use std::ops::Range;
 use std::sync::Arc;
+
+/// Checkpoints up to this log index have no expiry index.
+pub(super) const UNINDEXED_ENTRIES: u64 = 40;
 
 struct Stored(Vec<Block>);
 
@@ -50,6 +55,9 @@ pub(super) struct Subject {
     flush: Option<(Flush, RunBuilder)>,
     /// A flush is committed, and the state has not been told yet.
     is_committed: bool,
+    /// Chooses the merges, instead of the dice.
+    pub(super) leveled: Option<Leveled>,
+    last_id: u64,
 }
 
 impl Subject {
@@ -69,9 +77,11 @@ impl Subject {
             0..4 => {
                 self.flush_step([1, 300, usize::MAX, usize::MAX][dice.below(4) as usize], dice.below(8) > 0)
             }
+            4 if self.leveled.is_some() => _ = self.merge_levels(),
             4 if !self.runs.is_empty() => {
                 let start = dice.below(self.runs.len() as u64) as usize;
-                self.merge(start..start + 1 + dice.below((self.runs.len() - start) as u64) as usize);
+                let end = start + 1 + dice.below((self.runs.len() - start) as u64) as usize;
+                self.merge(&Compaction::of(start..end, Tier::Warm));
             }
             5..8 => {
                 self.state.set_memory_floor(Timestamp(
@@ -98,6 +108,10 @@ impl Subject {
         }
         let Some((mut flush, mut output)) = self.flush.take() else {
             if self.state.applied() > 0 {
+                // The first checkpoints are those of an earlier cluster version.
+                if self.state.applied() > UNINDEXED_ENTRIES {
+                    self.state.allow_expiry_index();
+                }
                 let mut flush = self.state.begin_flush();
                 flush.sort();
                 self.flush = Some((flush, builder()));
@@ -109,6 +123,8 @@ impl Subject {
             self.flush = Some((flush, output));
         } else if commits {
             let (info, run) = store(output);
+            self.last_id += 1;
+            let info = info.map(|info| RunInfo { id: self.last_id, ..info });
             self.manifest = flush.manifest(std::mem::take(&mut self.manifest.runs), info);
             self.runs.extend(run);
             (self.header, self.is_committed) = (Some(flush.header().clone()), true);
@@ -117,15 +133,39 @@ impl Subject {
         }
     }
 
-    fn merge(&mut self, inputs: Range<usize>) {
+    fn merge(&mut self, plan: &Compaction) {
         let header = self.header.as_ref().unwrap();
-        let mut merge =
-            Merge::new(&self.runs[inputs.clone()], Box::new(Retention::new(header, inputs.start == 0)));
-        let mut output = builder();
-        while !merge.step(&mut output, 500).unwrap() {}
-        let (info, run) = store(output);
-        self.manifest.replace(inputs.clone(), info, header.gc_floor);
-        self.runs.splice(inputs, run);
+        let inputs: Vec<_> = plan.inputs(&self.runs).cloned().collect();
+        let mut merge = Merge::new(&inputs, Box::new(Retention::new(header, plan.includes_oldest)))
+            .with_cuts(plan.cuts.clone());
+        let (mut output, mut infos, mut runs, mut is_done) = (builder(), Vec::new(), Vec::new(), false);
+        while !is_done {
+            is_done = merge.step(&mut output, 500).unwrap();
+            if is_done || merge.is_at_cut() {
+                let (info, run) = store(std::mem::replace(&mut output, builder()));
+                self.last_id += 1;
+                infos.extend(info.map(|info| RunInfo { id: self.last_id, ..info }));
+                runs.extend(run);
+            }
+        }
+        self.manifest.replace(plan, infos, header.gc_floor);
+        plan.splice(&mut self.runs, runs);
+    }
+
+    /// Runs the next leveled merge. Returns whether there was one.
+    pub(super) fn merge_levels(&mut self) -> bool {
+        let Some(header) = &self.header else { return false };
+        let policy = Policy { floor: header.gc_floor, cold_before_ms: None, room_bytes: u64::MAX };
+        let runs = self.manifest.runs.iter().zip(&self.runs);
+        let runs: Vec<_> =
+            runs.map(|(&info, run)| Candidate { info, keys: run.keys(), ..Candidate::default() }).collect();
+        let plan = self.leveled.as_mut().unwrap().plan(&policy, &runs);
+        plan.inspect(|plan| self.merge(plan)).is_some()
+    }
+
+    /// The bytes of all runs.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.manifest.runs.iter().map(|run| run.summary.bytes).sum()
     }
 
     /// Writes a checkpoint of all that is applied.
@@ -140,7 +180,7 @@ impl Subject {
     /// Does all background work until none is left.
     pub(super) fn settle(&mut self) {
         self.checkpoint();
-        self.merge(0..self.runs.len());
+        self.merge(&Compaction::of(0..self.runs.len(), Tier::Warm));
         while let Some(load) = self.state.warm_up(true) {
             let begun = self.state.begin_load();
             self.state.finish_load(begun, &load, Some(&load.read(&self.runs).unwrap()));

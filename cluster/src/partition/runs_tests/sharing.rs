@@ -3,13 +3,14 @@
 use super::commands::{Dice, KEYSPACES};
 use super::replica::{builder, store};
 use super::{Bench, comparable, run};
-use crate::command::Command;
+use crate::command::{Command, WriteBatch};
 use crate::digest::Digest;
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, Token};
 use crate::keyspace::{KeyKind, Placement};
 use crate::layout::Base;
 use crate::mvcc::StoredVersion;
+use crate::partition::chain::Chain;
 use crate::partition::{BaseBuilder, PartitionHeader, PartitionState, Retention};
 use crate::reshape::ReshapeStep;
 use crate::run::{Access, Entry, Merge, Run, RunScan, Slice, get, scan, versions_after};
@@ -135,7 +136,7 @@ fn every_read_of_a_slice_sees_exactly_its_entries() {
 }
 
 impl Bench {
-    fn append(&mut self, command: Command) {
+    pub(super) fn append(&mut self, command: Command) {
         let applied = self.model.apply(self.log.len() as u64 + 1, command.clone());
         self.log.push((command, comparable(applied)));
         self.catch_up();
@@ -174,13 +175,43 @@ impl Bench {
         assert!(header.covers(1, base) && !header.covers(2, base));
         let slice = Slice::new(span, base.purged.clone(), base.upto);
         let mut builder = BaseBuilder::new(2, 1, base, &slice, &runs);
-        while !builder.step(300).unwrap() {}
-        let (header, manifest, slices) = builder.finish();
+        let (mut is_done, mut index_infos, mut index_runs) = (false, Vec::new(), Vec::new());
+        while !is_done {
+            is_done = builder.step(300).unwrap();
+            let mut output = super::replica::builder();
+            builder.take_index_run(is_done).iter().flat_map(|it| it.entries()).for_each(|it| output.add(it));
+            let (info, run) = store(output);
+            index_infos.extend(info);
+            index_runs.extend(run);
+        }
+        let (header, manifest, slices) = builder.finish(index_infos);
 
         let views = runs.iter().map(|(_, run)| Arc::new(run.sliced(&slice, 0)));
         let views: Vec<_> = views.filter(|view| !all_versions(view).is_empty()).collect();
-        assert_eq!((manifest.runs.len(), slices.len()), (views.len(), views.len()));
-        PartitionState::open(&header, &manifest, &views).unwrap()
+        assert_eq!((manifest.runs.len(), slices.len()), (views.len() + index_runs.len(), views.len()));
+        let runs = [views, index_runs].concat();
+        self.check_expiry(span, PartitionState::open(&header, &manifest, &runs).unwrap(), &runs);
+        PartitionState::open(&header, &manifest, &runs).unwrap()
+    }
+
+    /// All values of a target that have a TTL expire.
+    fn check_expiry(&self, span: &Span, mut state: PartitionState, runs: &[Arc<Run>]) {
+        let upto = state.last_timestamp();
+        let stays = |chain: &&Chain| {
+            let key = chain.to_key();
+            let lasts = chain.visible(upto).is_some_and(|it| it.value.is_some() && it.ends.is_none());
+            lasts && span.contains(&key) && state.usage().contains_key(&key.keyspace())
+        };
+        let expected = self.model.keys.iter().filter(stays).count() as u64;
+
+        let (timestamp, gc_floor) = (upto.plus(1000), Timestamp::ZERO);
+        let command = Command::Write(WriteBatch { timestamp, gc_floor, writes: Vec::new() });
+        while let Some(load) = state.prepare_apply(&command) {
+            let begun = state.begin_load();
+            state.finish_load(begun, &load, Some(&load.read(runs).unwrap()));
+        }
+        state.apply(3, command);
+        assert_eq!((state.live_keys(), state.next_end()), (expected, None));
     }
 }
 

@@ -26,6 +26,10 @@ pub struct StorageConfig {
     pub wal_lz4_bytes: u64,
     /// How far back reads of the past go; older versions are dropped.
     pub history_ms: u64,
+    /// How runs are merged. It can be changed on an existing directory.
+    pub compaction: CompactionStrategy,
+    /// The size of the runs that leveled compaction writes, before compression.
+    pub run_bytes: u64,
     /// The directory of the cold tier, such as one on a cheaper disk. Empty: there is no cold tier.
     pub cold_dir: PathBuf,
     /// Data moves to the cold tier once it has been neither written nor read from disk for this long, such as `12h` or `7d`.
@@ -65,6 +69,8 @@ impl Default for StorageConfig {
             wal_segment_bytes: 16 << 20,
             wal_lz4_bytes: 0,
             history_ms: 3_600_000,
+            compaction: CompactionStrategy::default(),
+            run_bytes: 8 << 20,
             cold_dir: PathBuf::new(),
             cold_after: "7d".into(),
             cipher: Algorithm::default(),
@@ -76,6 +82,17 @@ impl Default for StorageConfig {
             old_key_command: String::new(),
         }
     }
+}
+
+/// How a partition's runs are merged.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CompactionStrategy {
+    /// Runs of similar size are merged into one. This writes least.
+    #[default]
+    SizeTiered,
+    /// Levels of small runs that do not overlap. This needs least disk space. Requires cluster version 10.
+    Leveled,
 }
 
 /// Memory as a budget.

@@ -1,4 +1,5 @@
-//! Chooses the runs of a partition to merge next.
+//! Chooses the runs of a partition to merge next. These are the rules of size-tiered compaction. [`leveled`] compaction replaces the garbage
+//! and size rules.
 //!
 //! | rule | inputs | purpose |
 //! |---|---|---|
@@ -8,6 +9,12 @@
 //! | age | one warm run that was neither written nor read for `storage.cold_after` | moves it to the cold tier |
 //!
 //! The size rule at least triples the run that a version is in, so a version is rewritten a logarithmic number of times.
+
+mod leveled;
+mod plan;
+
+pub use leveled::{Leveled, level_count};
+pub use plan::{Compaction, Cuts};
 
 use super::{RunInfo, Tier};
 use crate::timestamp::Timestamp;
@@ -22,29 +29,22 @@ const INPUTS_MAX: usize = 64;
 /// Smaller runs count as this large, and less garbage is not worth a merge.
 const SMALL_BYTES: u64 = 64 << 10;
 
-/// Writers slow down from the first of these numbers of runs in one partition, and are slowest at the second.
+/// Writers slow down from the first of these numbers of runs or levels in one partition, and are slowest at the second.
 const DEBT_RUNS: (usize, usize) = (40, 80);
 
 /// A run, and what the policy needs to know of its present use.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Candidate {
+pub struct Candidate<'a> {
     /// Its manifest entry.
     pub info: RunInfo,
+    /// See [`Run::keys`](super::Run::keys).
+    pub keys: (&'a [u8], &'a [u8]),
     /// Bytes of its entries that belong to dropped keyspaces.
     pub dropped_bytes: u64,
     /// When it was last written or read for a request, in milliseconds since the epoch.
     pub touched_ms: u64,
     /// It is being merged, or is damaged.
     pub is_excluded: bool,
-}
-
-/// A merge to run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Compaction {
-    /// Positions of its inputs.
-    pub inputs: Range<usize>,
-    /// Where the output goes.
-    pub tier: Tier,
 }
 
 /// The inputs of the policy besides the runs.
@@ -59,30 +59,32 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// The next merge among a partition's runs, oldest first.
-    pub fn plan(&self, runs: &[Candidate]) -> Option<Compaction> {
-        let single = |is_due: &dyn Fn(&Candidate) -> bool| {
-            runs.iter().position(|run| !run.is_excluded && is_due(run)).map(|nth| nth..nth + 1)
-        };
-        let dropped = |run: &Candidate| {
-            let RunInfo { summary, stored_bytes, .. } = run.info;
-            let kept = summary.bytes.saturating_sub(run.dropped_bytes).min(stored_bytes);
-            run.dropped_bytes * 4 > summary.bytes && kept <= self.room_bytes
-        };
-        if let Some(inputs) = self.garbage(runs).or_else(|| single(&dropped)).or_else(|| self.similar(runs)) {
-            let bytes = |tier| -> u64 {
-                let of_tier = runs[inputs.clone()].iter().filter(|run| run.info.tier == tier);
-                of_tier.map(|run| run.info.summary.bytes).sum()
-            };
-            let tier = if bytes(Tier::Cold) > bytes(Tier::Warm) { Tier::Cold } else { Tier::Warm };
-            return Some(Compaction { inputs, tier });
+    /// The next size-tiered merge among a partition's runs, oldest first.
+    pub fn plan(&self, runs: &[Candidate<'_>]) -> Option<Compaction> {
+        let dropped = || self.dropped(runs).map(|run| run..run + 1);
+        match self.garbage(runs).or_else(dropped).or_else(|| self.similar(runs)) {
+            Some(span) => Some(Compaction::of(span.clone(), tier_of(runs[span].iter()))),
+            None => self.aged(runs),
         }
-        let before_ms = self.cold_before_ms?;
-        let inputs = single(&|run| run.info.tier == Tier::Warm && run.touched_ms < before_ms)?;
-        Some(Compaction { inputs, tier: Tier::Cold })
     }
 
-    fn garbage(&self, runs: &[Candidate]) -> Option<Range<usize>> {
+    fn dropped(&self, runs: &[Candidate<'_>]) -> Option<usize> {
+        runs.iter().position(|run| {
+            let RunInfo { summary, stored_bytes, .. } = run.info;
+            let kept = summary.bytes.saturating_sub(run.dropped_bytes).min(stored_bytes);
+            !run.is_excluded && run.dropped_bytes * 4 > summary.bytes && kept <= self.room_bytes
+        })
+    }
+
+    fn aged(&self, runs: &[Candidate<'_>]) -> Option<Compaction> {
+        let before_ms = self.cold_before_ms?;
+        let is_due = |run: &Candidate<'_>| {
+            !run.is_excluded && run.info.tier == Tier::Warm && run.touched_ms < before_ms
+        };
+        runs.iter().position(is_due).map(|run| Compaction::of(run..run + 1, Tier::Cold))
+    }
+
+    fn garbage(&self, runs: &[Candidate<'_>]) -> Option<Range<usize>> {
         let settled = runs.iter().take_while(|run| !run.is_excluded && run.info.until <= self.floor).count();
         let fits = |&count: &usize| {
             let stored: u64 = runs[..count].iter().map(|run| run.info.stored_bytes).sum();
@@ -92,11 +94,12 @@ impl Policy {
         prefixes_with_garbage(infos).filter(fits).last().map(|count| 0..count)
     }
 
-    fn similar(&self, runs: &[Candidate]) -> Option<Range<usize>> {
+    fn similar(&self, runs: &[Candidate<'_>]) -> Option<Range<usize>> {
         let mut best: Option<(u64, Range<usize>)> = None;
         for start in 0..runs.len() {
             let (mut total, mut largest, mut stored) = (0, 0, 0);
-            let is_eligible = |run: &&Candidate| !run.is_excluded && run.info.tier == runs[start].info.tier;
+            let is_eligible =
+                |run: &&Candidate<'_>| !run.is_excluded && run.info.tier == runs[start].info.tier;
             for (count, run) in (1..=INPUTS_MAX).zip(runs[start..].iter().take_while(is_eligible)) {
                 let bytes = run.info.summary.bytes.max(SMALL_BYTES);
                 (total, largest, stored) =
@@ -113,12 +116,25 @@ impl Policy {
     }
 }
 
+/// The tier that has most of these runs' bytes.
+fn tier_of<'a>(inputs: impl Iterator<Item = &'a Candidate<'a>> + Clone) -> Tier {
+    let bytes = |tier| -> u64 {
+        inputs.clone().filter(|run| run.info.tier == tier).map(|run| run.info.summary.bytes).sum()
+    };
+    if bytes(Tier::Cold) > bytes(Tier::Warm) { Tier::Cold } else { Tier::Warm }
+}
+
+/// Whether runs of this size are worth merging for their garbage.
+fn has_garbage(bytes: u64, live_bytes: u64) -> bool {
+    bytes > live_bytes + live_bytes / 2 + SMALL_BYTES
+}
+
 /// The lengths of the prefixes that are worth merging once they are below the GC floor.
 fn prefixes_with_garbage<'a>(runs: impl Iterator<Item = &'a RunInfo>) -> impl Iterator<Item = usize> {
     let mut bytes = 0;
     runs.zip(1..).filter_map(move |(run, count)| {
         bytes += run.summary.bytes;
-        (bytes > run.live_bytes + run.live_bytes / 2 + SMALL_BYTES).then_some(count)
+        has_garbage(bytes, run.live_bytes).then_some(count)
     })
 }
 
@@ -137,7 +153,7 @@ pub fn reclaimable_bytes(runs: &[RunInfo], floor: Timestamp) -> u64 {
     (warm as f64 * (1.0 - runs[count - 1].live_bytes as f64 / bytes as f64)) as u64
 }
 
-/// How far compaction is behind in a partition with so many runs, from 0 to 1.
+/// How far compaction is behind in a partition with so many runs, or levels if it is leveled, from 0 to 1.
 pub fn compaction_debt(runs: usize) -> f64 {
     let (first, last) = DEBT_RUNS;
     (runs.saturating_sub(first) as f64 / (last - first) as f64).min(1.0)
@@ -151,7 +167,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
     const POLICY: Policy = Policy { floor: Timestamp::ZERO, cold_before_ms: None, room_bytes: u64::MAX };
 
-    fn run(bytes: u64, live_bytes: u64, until: u64) -> Candidate {
+    fn run(bytes: u64, live_bytes: u64, until: u64) -> Candidate<'static> {
         let summary = RunSummary { bytes, ..RunSummary::default() };
         let info = RunInfo {
             summary,
@@ -172,7 +188,7 @@ mod tests {
             for nth in 0..3000 {
                 added += size(nth);
                 runs.push(run(size(nth), added, 1));
-                while let Some(Compaction { inputs, .. }) = POLICY.plan(&runs) {
+                while let Some(Compaction { span: inputs, .. }) = POLICY.plan(&runs) {
                     let bytes = runs[inputs.clone()].iter().map(|run| run.info.summary.bytes).sum();
                     rewritten += bytes;
                     runs.splice(inputs, [run(bytes, added, 1)]);
@@ -186,7 +202,7 @@ mod tests {
     #[test]
     fn overwritten_data_is_merged_once_the_floor_has_passed_it() {
         let runs = [run(MIB, MIB, 10), run(MIB / 4, MIB, 20), run(MIB, MIB, 30), run(MIB, MIB, 40)];
-        let plan = |floor| Policy { floor: Timestamp(floor), ..POLICY }.plan(&runs).map(|plan| plan.inputs);
+        let plan = |floor| Policy { floor: Timestamp(floor), ..POLICY }.plan(&runs).map(|plan| plan.span);
         assert_eq!([plan(29), plan(30), plan(40)], [None, Some(0..3), Some(0..4)]);
         assert_eq!(reclaimable_at(&runs.map(|run| run.info), Timestamp(5)), Some(Timestamp(30)));
         let freed = |floor| reclaimable_bytes(&runs.map(|run| run.info), Timestamp(floor));
@@ -199,9 +215,9 @@ mod tests {
         let mut runs = [run(MIB, MIB, 10), run(MIB, 2 * MIB, 20)];
         let cold = |before_ms| Policy { cold_before_ms: Some(before_ms), ..POLICY };
         assert_eq!(cold(10).plan(&runs), None);
-        assert_eq!(cold(11).plan(&runs), Some(Compaction { inputs: 0..1, tier: Tier::Cold }));
+        assert_eq!(cold(11).plan(&runs), Some(Compaction::of(0..1, Tier::Cold)));
         runs[1].dropped_bytes = MIB / 2;
-        assert_eq!(POLICY.plan(&runs), Some(Compaction { inputs: 1..2, tier: Tier::Warm }));
+        assert_eq!(POLICY.plan(&runs), Some(Compaction::of(1..2, Tier::Warm)));
         runs[1].is_excluded = true;
         assert_eq!(POLICY.plan(&runs), None);
     }
