@@ -12,7 +12,7 @@ pub struct GatewayOptions {
     /// Requests in flight on one native connection; beyond it the connection is not read from.
     pub in_flight_max: u32,
     /// Bytes of requests in flight that came in frames or bodies of up to [`trandb_backend::LARGE_BYTES`], over all
-    /// connections of the listener. At it the native listener stops reading, HTTP answers `overloaded`.
+    /// connections of the listener. At it the native listener stops reading, and HTTP waits before it answers `overloaded`.
     pub small_bytes_max: usize,
     /// The same for larger ones. Separate, so that slow senders of large values hold up only each other.
     pub large_bytes_max: usize,
@@ -28,6 +28,12 @@ pub struct GatewayOptions {
 /// Longest deadline that a client may ask for, in milliseconds; a longer one is cut to this, so that no
 /// request can hold its memory for ever.
 pub const REQUEST_TIMEOUT_MAX_MS: u32 = 60_000;
+
+/// Small requests in flight on one listener take at most one part in so many of the memory limit.
+const SMALL_SHARE: u64 = 64;
+
+/// How long a request waits for memory before it fails with `overloaded`.
+pub(crate) const MEMORY_WAIT: Duration = Duration::from_secs(5);
 
 impl Default for GatewayOptions {
     fn default() -> Self {
@@ -55,9 +61,10 @@ impl GatewayOptions {
         self.large_bytes_max.max(CLIENT_FRAME_BYTES_MAX)
     }
 
-    /// The budget of small requests: at least a few full reads fit.
-    pub(crate) fn small_permits(&self) -> usize {
-        self.small_bytes_max.max(4 << 20)
+    /// The budget of small requests, which reserve no memory. It follows the node's memory limit, but at least a few full reads fit.
+    pub(crate) fn small_permits(&self, memory_limit: Option<u64>) -> usize {
+        let share = memory_limit.map_or(u64::MAX, |limit| limit / SMALL_SHARE);
+        (share.min(self.small_bytes_max as u64) as usize).max(4 << 20)
     }
 }
 

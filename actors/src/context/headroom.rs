@@ -1,32 +1,98 @@
-//! The memory that is left for SQL statements: whatever the process does not use of `memory.limit`.
+//! The memory that is left for requests: whatever the process does not use of `memory.limit`.
 //!
-//! The allocator is asked, so this covers all statements together, and memory that none of them counts. Stored values stop at seven eighths of
-//! the limit, so queries have room on a full node, too.
+//! The allocator is asked, so this covers all requests together, and memory that none of them counts. Stored values stop at seven eighths of
+//! the limit, so requests have room on a full node, too.
+//!
+//! | caller | call | also counts |
+//! |---|---|---|
+//! | a running SQL statement | [`Headroom::check`] | |
+//! | a result that is about to be encoded | [`Headroom::take`] | resident memory |
+//! | a large request before it is received; a repeated read | [`Headroom::reserve`] | resident memory, and other such reservations |
+//! | a reader thread | [`Headroom::reserve_load`] | resident memory, and other loads |
+//!
+//! The meter cannot tell how much of a reservation is in use, so each counts in full. The other calls ignore those of requests, because
+//! their holders make these calls.
 
 use super::memory::FILLED_PER_SECOND;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use trandb_backend::MemoryReservation;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use trandb_backend::{LARGE_BYTES, MemoryReservation};
 use trandb_cluster::Error;
 use trandb_runtime::memory::Meter;
 
-/// Reads the meter for statements, as rarely as is safe.
+/// Resident memory may exceed the limit by one part in so many, because it includes freed pages that the allocator will reuse.
+const RESIDENT_EXCESS_PART: u64 = 16;
+
+/// Callers that wait for memory cause at most one reading in this time.
+const READING_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The blocks that all merges hold take at most one part in so many of the limit.
+const MERGES_PART: u64 = 8;
+
+#[derive(Debug, Clone, Copy)]
+struct Reading {
+    at: Duration,
+    allocated: u64,
+    resident: u64,
+    /// Promised since then.
+    taken: u64,
+}
+
+/// Whether a caller can wait for memory. Only then does resident memory count, which falls seconds after memory is freed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Caller {
+    Statement,
+    Patient,
+}
+
+impl Reading {
+    fn used(&self, caller: Caller, limit: u64) -> u64 {
+        match caller {
+            Caller::Statement => self.allocated,
+            Caller::Patient => self.allocated.max(self.resident.saturating_sub(limit / RESIDENT_EXCESS_PART)),
+        }
+    }
+}
+
+/// Reads the meter for requests, as rarely as is safe.
 pub(crate) struct Headroom {
     limit: Option<u64>,
     meter: Arc<dyn Meter>,
-    /// The time of the last reading, and the bytes that were free then and have not been promised since.
-    last: Mutex<(Duration, u64)>,
-    /// The sum of the reservations.
+    last: Mutex<Option<Reading>>,
+    /// The sum of the reservations of requests, and of loads.
     reserved: Arc<AtomicU64>,
+    loading: Arc<AtomicU64>,
+    /// See [`Self::take_missing`].
+    missing: AtomicU64,
+    /// One permit for each KiB.
+    merges: Semaphore,
+}
+
+fn merge_permits(limit: Option<u64>) -> u32 {
+    const PERMITS_MAX: u64 = 1 << 24;
+    limit.map_or(PERMITS_MAX, |limit| PERMITS_MAX.min((limit / MERGES_PART) >> 10)) as u32
 }
 
 impl Headroom {
     pub(crate) fn new(limit: Option<u64>, meter: Arc<dyn Meter>) -> Self {
-        Self { limit, meter, last: Mutex::default(), reserved: Arc::default() }
+        let (last, reserved, loading, missing) = Default::default();
+        let merges = Semaphore::new(merge_permits(limit) as usize);
+        Self { limit, meter, last, reserved, loading, missing, merges }
     }
 
-    /// The meter cannot tell how much of a reservation is in use, so each counts in full. [`Self::check`] ignores them: their holders call it.
+    /// Whether a statement may allocate so many more bytes.
+    pub(crate) fn check(&self, bytes: u64, now: Duration) -> Result<(), Error> {
+        self.admit(bytes, 0, Caller::Statement, now)
+    }
+
+    /// The same for a caller that tries again later.
+    pub(crate) fn take(&self, bytes: u64, now: Duration) -> Result<(), Error> {
+        self.admit(bytes, 0, Caller::Patient, now)
+    }
+
+    /// Reserves the memory that a request will take.
     pub(crate) fn reserve(&self, bytes: u64, now: Duration) -> Result<MemoryReservation, Error> {
         // Even an idle node uses some of its memory.
         if let Some(limit) = self.limit.filter(|limit| bytes > limit - limit / 8) {
@@ -36,27 +102,67 @@ impl Headroom {
             )));
         }
         let (reservation, total) = MemoryReservation::add_to(&self.reserved, bytes);
-        self.check(total, now).map(|()| reservation)
+        self.admit(bytes, total - bytes, Caller::Patient, now).map(|()| reservation)
     }
 
-    /// Whether so many more bytes fit below the limit.
-    pub(crate) fn check(&self, bytes: u64, now: Duration) -> Result<(), Error> {
+    /// Reserves the memory that a load from disk will take, unless it is small.
+    pub(crate) fn reserve_load(&self, bytes: u64, now: Duration) -> Result<MemoryReservation, Error> {
+        let Some(limit) = self.limit.filter(|_| bytes > LARGE_BYTES as u64) else {
+            return Ok(MemoryReservation::default());
+        };
+        let bytes = bytes.min(limit / 4);
+        let (reservation, total) = MemoryReservation::add_to(&self.loading, bytes);
+        self.admit(bytes, total - bytes, Caller::Patient, now).map(|()| reservation)
+    }
+
+    /// Waits until a merge may hold blocks of so many bytes. One that needs more than all merges may have runs alone.
+    pub(crate) async fn admit_merge(&self, bytes: u64) -> SemaphorePermit<'_> {
+        let permits = (bytes >> 10).min(merge_permits(self.limit).into()) as u32;
+        self.merges.acquire_many(permits).await.expect("it is never closed")
+    }
+
+    /// The most that a refused caller has lacked since the last call, even without the reservations of others. Eviction should free it.
+    pub(super) fn take_missing(&self) -> u64 {
+        self.missing.swap(0, Ordering::Relaxed)
+    }
+
+    /// Promises `bytes` if they fit below the limit together with those that `others` have reserved.
+    fn admit(&self, bytes: u64, others: u64, caller: Caller, now: Duration) -> Result<(), Error> {
         let Some(limit) = self.limit else { return Ok(()) };
+        let needed = bytes.saturating_add(others);
+        let free = |reading: &Reading| limit.saturating_sub(reading.used(caller, limit));
+        let is_current = |reading: &Reading| {
+            let age = now.saturating_sub(reading.at);
+            let may_be_filled = (age.as_secs_f64() * FILLED_PER_SECOND as f64) as u64;
+            needed.saturating_add(reading.taken).saturating_add(may_be_filled) < free(reading)
+                || caller == Caller::Patient && age < READING_INTERVAL && needed >= free(reading)
+        };
+
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let (read_at, free) = &mut *last;
-        let may_be_filled = (now.saturating_sub(*read_at).as_secs_f64() * FILLED_PER_SECOND as f64) as u64;
-        if bytes.saturating_add(may_be_filled) >= *free {
-            let Some(usage) = self.meter.usage() else { return Ok(()) };
-            let used = usage.allocated.unwrap_or(usage.resident);
-            (*read_at, *free) = (now, limit.saturating_sub(used));
-            if bytes >= *free {
-                let [used, limit, more] = [used, limit, bytes.max(1)].map(|bytes| bytes.div_ceil(1 << 20));
-                let why =
-                    format!("the node uses {used} of {limit} MiB, and the statement needs {more} MiB more");
-                return Err(Error::out_of_memory(why));
+        let mut reading = match last.filter(is_current) {
+            Some(reading) => reading,
+            None => {
+                let Some(usage) = self.meter.usage() else { return Ok(()) };
+                let allocated = usage.allocated.unwrap_or(usage.resident);
+                Reading { at: now, allocated, resident: usage.resident, taken: 0 }
             }
+        };
+        let fits = needed < free(&reading);
+        reading.taken += if fits { bytes } else { 0 };
+        *last = Some(reading);
+        drop(last);
+        if fits {
+            return Ok(());
         }
-        *free -= bytes;
-        Ok(())
+
+        if caller == Caller::Patient {
+            self.missing.fetch_max(bytes.saturating_sub(free(&reading)), Ordering::Relaxed);
+        }
+        let used = reading.used(caller, limit).saturating_add(others);
+        let [used, limit, more] = [used, limit, bytes.max(1)].map(|bytes| bytes.div_ceil(1 << 20));
+        let what = if caller == Caller::Statement { "statement" } else { "request" };
+        Err(Error::out_of_memory(format!(
+            "the node uses {used} of {limit} MiB, and the {what} needs {more} MiB more"
+        )))
     }
 }

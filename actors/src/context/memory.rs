@@ -301,6 +301,7 @@ fn follow(context: &NodeContext, mut advice: CacheAdvice) {
     // A waiting put must fit in the allowance, which is a quarter of the room.
     let wanted = memory.wanted_bytes.swap(0, Ordering::Relaxed);
     advice.excess = advice.excess.max(4 * wanted.saturating_sub(memory.allowance.load(Ordering::Relaxed)));
+    advice.excess = advice.excess.max(context.headroom.take_missing());
     memory.lacks_spare.store(!advice.has_spare || advice.excess > 0, Ordering::Relaxed);
     memory.is_evicting.store(advice.excess > 0, Ordering::Relaxed);
     memory.pressure.store((advice.pressure * 1000.0) as u32, Ordering::Relaxed);

@@ -154,8 +154,8 @@ pub(crate) struct NodeContext {
     pub large_writes: LargeWrites,
     /// What may be put here yet.
     pub memory: Memory,
-    /// The memory that is left for SQL statements.
-    pub(crate) headroom: Headroom,
+    /// The memory that is left for requests.
+    pub(crate) headroom: Arc<Headroom>,
     /// The transactions that began here.
     pub transactions: Transactions,
     /// The memory and caches of change feeds.

@@ -1,6 +1,7 @@
 //! Reads by this node's own replica, without a message to anybody: of the past by any replica that has it, and of any time
 //! by a leader that holds a lease.
 
+use crate::database::results::value_bytes;
 use crate::database::{Call, Database, RequestContext, restore};
 use crate::mailboxes::{Answer, Asker, PartitionMessage};
 use crate::partition::step;
@@ -21,6 +22,7 @@ impl Database {
         let mut result =
             self.keys_here(self.partition_of(key)?, from_ref(get), context.trace.as_ref())?.pop()?;
         restore(key.keyspace(), &mut result);
+        self.check_room(value_bytes(&result)).ok()?;
         match result {
             // Only the oracle knows whether the latest value has expired.
             Ok(KeyResult::Value(found))

@@ -63,9 +63,8 @@ impl Database {
         context: &RequestContext,
     ) -> Result<HistoryPage, Error> {
         let call = Call { partition, writes: false, weight: 256 };
-        let answered =
-            self.at_leader(&call, context, |reply| PartitionMessage::History(scan.clone(), reply)).await;
-        answered.map(|(page, _)| page)
+        let read = || self.at_leader(&call, context, |reply| PartitionMessage::History(scan.clone(), reply));
+        self.read_within_memory(true, context, read).await.map(|(page, _)| page)
     }
 
     /// The same over all keyspaces. Purged ones are left out, so the caller must check the journal afterwards.

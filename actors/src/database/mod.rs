@@ -32,6 +32,7 @@ mod quota;
 mod removal;
 mod replication;
 mod reroute;
+mod results;
 mod round_trips;
 mod row_changes;
 mod scan;
@@ -342,12 +343,16 @@ impl Database {
         group: &Group,
         context: &RequestContext,
     ) -> Result<(Vec<Result<KeyResult, Error>>, bool), Error> {
-        let (results, forwarded) = self.ask(group, context).await?;
-        let mut results = self.without_ended(group, results, context).await;
-        for (op, result) in group.ops.iter().zip(&mut results) {
-            restore(op.key().keyspace(), result);
-        }
-        Ok((results, forwarded))
+        let attempt = || async move {
+            let (results, forwarded) = self.ask(group, context).await?;
+            let mut results = self.without_ended(group, results, context).await;
+            for (op, result) in group.ops.iter().zip(&mut results) {
+                restore(op.key().keyspace(), result);
+            }
+            self.check_room(results.iter().map(results::value_bytes).sum())?;
+            Ok((results, forwarded))
+        };
+        self.read_within_memory(!group.writes, context, attempt).await
     }
 
     async fn ask(
@@ -435,6 +440,8 @@ impl Database {
                     // This node has lost touch with the others, so it will not hear of another leader either.
                     Ok(Answer::CutOff(error)) if leader == self.context.node => return Err(error),
                     Ok(Answer::CutOff(error)) => error,
+                    // The reader first frees what it has read elsewhere.
+                    Ok(Answer::Failed(error)) if error.out_of_memory && !call.writes => return Err(error),
                     Ok(Answer::Failed(error)) if error.is_retryable() => error,
                     Ok(Answer::Failed(error) | Answer::Elsewhere(error)) => return Err(error),
                     Err(error) => {

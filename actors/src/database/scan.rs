@@ -127,6 +127,7 @@ impl Database {
         };
         self.context.granted.note_past(scan.at);
         let (page, at) = self.scan_led(partition, &scan, context.trace.as_ref())?;
+        let page = self.with_room(page).ok()?;
         self.context.gauges.scanned(1);
         merge(vec![page], limit, at, range.is_reverse).ok()
     }
@@ -141,6 +142,18 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Page, Error> {
         self.check_direction(range)?;
+        self.read_within_memory(true, context, || self.scan_partitions(range, limit, at, keys_only, context))
+            .await
+    }
+
+    async fn scan_partitions(
+        &self,
+        range: &Range,
+        limit: usize,
+        at: Timestamp,
+        keys_only: bool,
+        context: &RequestContext,
+    ) -> Result<Page, Error> {
         let table = self.routes.borrow().table.clone();
         let (epoch, mut partitions) = (table.epoch(), range.partitions(&table));
         if range.is_reverse {
@@ -186,7 +199,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<RangePage, Error> {
         if let Some(page) = self.scan_here(partition, part, context.trace.as_ref(), PartitionState::scan) {
-            return Ok(page);
+            return self.with_room(page);
         }
         let call = Call { partition, writes: false, weight: 256 };
         let scan = || ScanCall { scan: part.clone(), epoch, trace: context.trace };
@@ -194,11 +207,11 @@ impl Database {
         if let Some(page) =
             self.past_from_disk(&call, context, |core| core.past_state_for_scan(part).is_some(), &make).await
         {
-            return Ok(page);
+            return self.with_room(page);
         }
         match self.at_leader(&call, context, make).await {
             Err(error) if is_moved(&error) => self.reroute_scan(partition, part, context).await,
-            answered => answered.map(|(page, _)| page),
+            answered => self.with_room(answered?.0),
         }
     }
 

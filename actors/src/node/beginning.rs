@@ -120,7 +120,7 @@ impl Beginning {
             checkpoint_turn: Semaphore::new(1),
             large_writes: LargeWrites::new(large::at_once(config.node.worker_threads())),
             memory,
-            headroom: Headroom::new(self.memory_bytes, self.meter.clone()),
+            headroom: Arc::new(Headroom::new(self.memory_bytes, self.meter.clone())),
             gauges: Gauges::default(),
             alarms: Alarms::default(),
             sql,

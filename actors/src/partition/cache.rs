@@ -22,6 +22,9 @@ const HOT_SNAPSHOT_MS_MAX: u64 = 15_000;
 /// The lists of recent versions for feeds and standbys cannot be evicted, so they get one part in so many of the memory limit.
 const RECENT_SHARE: u64 = 16;
 
+/// The SQL catalog is pinned while it takes at most one part in so many of the memory limit.
+const CATALOG_SHARE: u64 = 32;
+
 /// Loads of one key each that a reader thread takes together. Waking a thread costs more than a cached read.
 const LOADS_PER_JOB: usize = 8;
 
@@ -51,8 +54,8 @@ struct Eviction {
 }
 
 impl Partition {
-    /// Starts loads from the runs of the last checkpoint.
-    pub(super) fn start_loads(&self, loads: Vec<(u64, Arc<Load>)>) {
+    /// Starts loads from the runs of the last checkpoint. Unless its number is in `required`, a large one fails if memory has no room for it.
+    pub(super) fn start_loads(&self, loads: Vec<(u64, Arc<Load>)>, required: &[u64]) {
         if loads.is_empty() {
             return;
         }
@@ -66,17 +69,25 @@ impl Partition {
         }
         for job in small.chunks(LOADS_PER_JOB).chain(large.chunks(1)).map(<[_]>::to_vec) {
             let (runs, turns, seat) = (runs.clone(), self.context.turns.clone(), self.seat.clone());
-            let (id, node) = (self.id, self.context.node);
+            let (id, node, required) = (self.id, self.context.node, required.to_vec());
+            let (headroom, now) = (self.context.headroom.clone(), self.context.now());
             self.context.runs.readers.submit(move || {
-                let results: Vec<_> = job.iter().map(|(number, load)| (*number, load.read(&runs))).collect();
-                for (number, result) in results {
-                    let result = result.map_err(|error| {
+                let read = |(number, load): &(u64, Arc<Load>)| -> Result<_, Error> {
+                    if matches!(**load, Load::ExpiryIndex { .. }) {
+                        counter!("trandb_expiry_index_reads_total").increment(1);
+                    }
+                    let bytes = if required.contains(number) { 0 } else { load.working_bytes(&runs) };
+                    let _reservation = headroom.reserve_load(bytes, now)?;
+                    load.read(&runs).map_err(|error| {
                         let failure =
                             Error::unavailable(format!("{id} on {node} has a storage error: {error}"));
                         // A successor of the actor finds it again.
                         let _ = seat.actor().cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
                         failure
-                    });
+                    })
+                };
+                let results: Vec<_> = job.iter().map(|load| (load.0, read(load))).collect();
+                for (number, result) in results {
                     turns.give(&seat, Input::Loaded(number, result));
                 }
             });
@@ -129,10 +140,10 @@ impl Partition {
         } else {
             snapshot.map_or(recent, |at| at.min(recent))
         };
-        let pinned = self.pinned_keyspaces();
         let partitions = self.context.local.load().len().max(1) as u64;
-        let recent_bytes =
-            self.context.memory.limit().map_or(u64::MAX, |limit| limit / RECENT_SHARE / partitions);
+        let share =
+            |part: u64| self.context.memory.limit().map_or(u64::MAX, |limit| limit / part / partitions);
+        let (pinned, recent_bytes) = (self.pinned_keyspaces(share(CATALOG_SHARE)), share(RECENT_SHARE));
         self.state(|state| {
             state.set_memory_floor(floor);
             state.set_pinned(pinned);
@@ -146,9 +157,12 @@ impl Partition {
         }
     }
 
-    fn pinned_keyspaces(&self) -> BTreeSet<KeyspaceId> {
+    fn pinned_keyspaces(&self, catalog_bytes_max: u64) -> BTreeSet<KeyspaceId> {
         let (table, config) = (self.context.routes.borrow().table.clone(), &self.context.config.memory);
-        let mut pinned: BTreeSet<KeyspaceId> = table.keyspace(Some(SQL_CATALOG)).into_iter().collect();
+        let usage = self.replica.load().usage();
+        let is_small = |id: &KeyspaceId| usage.get(id).is_none_or(|usage| usage.bytes <= catalog_bytes_max);
+        let mut pinned: BTreeSet<KeyspaceId> =
+            table.keyspace(Some(SQL_CATALOG)).into_iter().filter(is_small).collect();
         if !config.pinned_keyspaces.is_empty() {
             pinned.extend(table.keyspaces().filter(|(name, _)| config.pins(name)).map(|(_, id)| id));
         }

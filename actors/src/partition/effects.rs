@@ -109,7 +109,7 @@ impl Partition {
         for (asker, reply) in effects.answers {
             asker.answer(reply);
         }
-        self.start_loads(effects.loads);
+        self.start_loads(effects.loads, &effects.apply_loads);
         if effects.missed_reads > 0 {
             metrics::counter!("trandb_tier_misses_total", "tier" => "hot")
                 .increment(effects.missed_reads as u64);

@@ -2,8 +2,35 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use trandb_cluster::Error;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use trandb_cluster::txn::Bounds;
+use trandb_cluster::{Error, ErrorCode};
+
+/// Between two attempts to reserve memory.
+const RETRY: Duration = Duration::from_millis(10);
+
+/// The copies of a request's bytes that exist at once: as received, decoded, in a log entry, and in the log's buffer.
+pub const REQUEST_COPIES: u64 = 4;
+
+/// Repeats an attempt to get memory while it fails with `overloaded`, up to a deadline.
+///
+/// There is no queue, in which a waiter that is not being polled would block the others.
+///
+/// # Errors
+/// That of the last attempt.
+pub async fn wait_for_memory<T>(
+    deadline: Instant,
+    attempt: impl Fn() -> Result<T, Error>,
+) -> Result<T, Error> {
+    loop {
+        match attempt() {
+            Err(error) if error.code == ErrorCode::Overloaded && Instant::now() + RETRY < deadline => {}
+            result => return result,
+        }
+        sleep(RETRY).await;
+    }
+}
 
 /// Memory that is promised to a request until this is dropped.
 #[derive(Debug, Default)]
@@ -38,6 +65,11 @@ pub trait Resources {
     /// `overloaded` if it does not fit now, `too_large` if it never will.
     fn reserve_memory(&self, bytes: u64) -> Result<MemoryReservation, Error> {
         self.check_memory(bytes).map(|()| MemoryReservation::default())
+    }
+
+    /// The node's `memory.limit` in bytes, if it has one.
+    fn memory_limit(&self) -> Option<u64> {
+        None
     }
 
     /// Whether a restore is running. The catalog does not refer to the keyspaces of a restored database before its end.

@@ -139,6 +139,9 @@ impl<C: Caller> Replica<C> {
         let (number, load) = (self.loads.next, Arc::new(load));
         self.loads.next += 1;
         effects.loads.push((number, load.clone()));
+        if matches!(purpose, Purpose::Apply) {
+            effects.apply_loads.push(number);
+        }
         self.loads.running.insert(number, Running { load, begun: self.state.begin_load(), purpose });
         number
     }

@@ -243,6 +243,8 @@ pub struct Effects<C> {
     pub more: bool,
     /// Reads from the runs of the newest checkpoint, each with the number for its [`Input::Loaded`].
     pub loads: Vec<(u64, Arc<Load>)>,
+    /// The numbers of those that the log waits for. They must not be refused for lack of memory.
+    pub apply_loads: Vec<u64>,
     /// Keys and pages that clients read and that were not in memory.
     pub missed_reads: usize,
     /// Entries that were applied.
@@ -277,6 +279,7 @@ impl<C> Default for Effects<C> {
             offer: None,
             more: false,
             loads: Vec::new(),
+            apply_loads: Vec::new(),
             missed_reads: 0,
             applied: Vec::new(),
             steps: Vec::new(),

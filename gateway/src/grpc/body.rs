@@ -43,7 +43,7 @@ async fn receive(body: &mut Incoming, buffer: &mut BytesMut, call: &Call) -> Res
             if matches!(call.stream.get(), Some((StreamKind::Session, _)))
                 && let Some(bytes) = request_bytes(&message[HEADER_BYTES..])
             {
-                call.keep_decoded(call.client.shared.backend.reserve_memory(bytes)?);
+                call.reserve_memory(bytes)?;
             }
             return Ok(Some(message));
         }

@@ -18,7 +18,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
-use trandb_backend::{Backend, LARGE_BYTES, MemoryReservation, Place, RequestContext, request_span, rules};
+use trandb_backend::{
+    Backend, MemoryReservation, Place, REQUEST_COPIES, RequestContext, request_span, rules,
+};
 use trandb_cluster::access::{SignedIn, UserId};
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode};
@@ -32,6 +34,9 @@ const RETURN_TIME: Duration = Duration::from_millis(200);
 
 /// Smaller responses are bounded by the number of calls, so the acknowledgement of a write is never refused.
 const UNCOUNTED_BYTES: usize = 2 << 10;
+
+/// Smaller requests reserve none of the node's memory.
+const UNRESERVED_BYTES: usize = 16 << 10;
 
 /// Shared by all connections.
 pub(super) struct Shared {
@@ -101,8 +106,8 @@ pub(super) struct Call {
     pub(super) deadline: Option<Instant>,
     /// The request that is being received or processed.
     pub(super) received: Reservation,
-    /// The node's memory for the decoded values of a SQL request.
-    decoded: Mutex<MemoryReservation>,
+    /// The node's memory for that request.
+    memory: Mutex<MemoryReservation>,
     /// Responses that are not encoded yet.
     pub(super) unsent: Reservation,
     /// Unset for a unary call.
@@ -124,7 +129,7 @@ impl Call {
             trace: text("traceparent").and_then(parse_traceparent),
             deadline: timeout.transpose()?.and_then(|timeout| Instant::now().checked_add(timeout)),
             received: Reservation::default(),
-            decoded: Mutex::default(),
+            memory: Mutex::default(),
             unsent: Reservation::default(),
             stream: OnceLock::new(),
         })
@@ -194,15 +199,22 @@ impl Call {
 
     /// Reserves the next bytes of a request, of which `buffered` have arrived before.
     pub(super) fn reserve_request(&self, bytes: usize, buffered: usize) -> Result<(), Error> {
-        if buffered > LARGE_BYTES {
-            self.backend().check_memory(bytes as u64)?;
+        if buffered + bytes > UNRESERVED_BYTES {
+            self.reserve_memory((buffered + bytes) as u64 * REQUEST_COPIES)?;
         }
         self.client.budget.reserve(bytes, &self.received)
     }
 
-    /// Replaces the reservation for decoded values.
-    pub(super) fn keep_decoded(&self, reservation: MemoryReservation) {
-        *self.decoded.lock().unwrap_or_else(PoisonError::into_inner) = reservation;
+    /// Replaces the request's reservation of the node's memory.
+    pub(super) fn reserve_memory(&self, bytes: u64) -> Result<(), Error> {
+        self.release_memory();
+        let reservation = self.backend().reserve_memory(bytes)?;
+        *self.memory.lock().unwrap_or_else(PoisonError::into_inner) = reservation;
+        Ok(())
+    }
+
+    pub(super) fn release_memory(&self) {
+        *self.memory.lock().unwrap_or_else(PoisonError::into_inner) = MemoryReservation::default();
     }
 
     pub(super) fn reserve_response(&self, message: &impl prost::Message) -> Result<(), Error> {

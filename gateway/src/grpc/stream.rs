@@ -114,7 +114,7 @@ impl<T: prost::Message> Responder<T> {
     /// Releases the previous request, and waits for the next one.
     pub(super) async fn receive<R>(&self, requests: &mut Streaming<R>) -> Result<Option<R>, Error> {
         drop(self.call.received.take());
-        self.call.keep_decoded(trandb_backend::MemoryReservation::default());
+        self.call.release_memory();
         self.interruptible(requests.message()).await?.map_err(|status| receive_error(&status))
     }
 }

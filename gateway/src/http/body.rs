@@ -2,6 +2,8 @@
 
 use super::Http;
 use super::problem::Failure;
+use crate::options::MEMORY_WAIT;
+use crate::share::Share;
 use axum::body::Body;
 use axum::http::StatusCode;
 use bytes::{Buf, Bytes};
@@ -9,7 +11,7 @@ use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
@@ -64,14 +66,14 @@ impl Purpose {
 #[derive(Debug)]
 pub(super) struct Value {
     pub(super) bytes: Bytes,
-    pub(super) permit: OwnedSemaphorePermit,
+    pub(super) permit: Share,
 }
 
 /// Reads a body. One whose length says that it is too large is refused unread.
 pub(super) async fn read(body: Body, purpose: Purpose, http: &Http) -> Result<Value, Failure> {
     let announced = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
     announced.map_or(Ok(()), |bytes| purpose.check(bytes))?;
-    match tokio::time::timeout(BODY_TIMEOUT, collect(body, announced, purpose, http)).await {
+    match timeout(BODY_TIMEOUT, collect(body, announced, purpose, http)).await {
         Ok(result) => result,
         Err(_) => {
             let error = Error::invalid(format!("the body took over {} s", BODY_TIMEOUT.as_secs()));
@@ -86,7 +88,7 @@ async fn collect(
     purpose: Purpose,
     http: &Http,
 ) -> Result<Value, Failure> {
-    let mut permit = claim(http, announced.unwrap_or(LARGE_BYTES))?;
+    let mut permit = claim(http, announced.unwrap_or(LARGE_BYTES)).await?;
     // Copied out of the read buffers as it comes: keeping slices of those would keep all of them.
     let mut bytes: Vec<u8> = Vec::with_capacity(announced.unwrap_or_default());
     while let Some(frame) = body.frame().await {
@@ -100,9 +102,9 @@ async fn collect(
             ))
             .into());
         }
-        if total > permit.num_permits() {
+        if total > permit.bytes() {
             // Of unknown length and no longer small: from here on it may become a largest one.
-            permit = claim(http, bytes_max)?;
+            permit = claim(http, bytes_max).await?;
         }
         bytes.reserve(data.remaining());
         while data.has_remaining() {
@@ -116,12 +118,16 @@ async fn collect(
     Ok(Value { bytes: Bytes::from(bytes.into_boxed_slice()), permit })
 }
 
-/// A share of the budget, or the error that there is none left now. Bodies do not wait for it: a client
-/// that is told can go elsewhere.
-fn claim(http: &Http, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
-    let budget: &Arc<Semaphore> = if bytes > LARGE_BYTES { &http.large } else { &http.small };
+/// A share of the listener's budget and, for a large body, of the node's memory.
+async fn claim(http: &Http, bytes: usize) -> Result<Share, Error> {
     let permits = u32::try_from(bytes).expect("checked against the largest body");
-    Arc::clone(budget).try_acquire_many_owned(permits).map_err(|_| {
-        Error::overloaded(format!("too many request bodies in flight to accept one of {bytes} bytes"))
-    })
+    let full =
+        || Error::overloaded(format!("too many request bodies in flight to accept one of {bytes} bytes"));
+    if bytes <= LARGE_BYTES {
+        let permit = timeout(MEMORY_WAIT, Arc::clone(&http.small).acquire_many_owned(permits)).await;
+        return permit.ok().and_then(Result::ok).map(Share::small).ok_or_else(full);
+    }
+    // Slow senders can hold this budget for long. A client that is told can go elsewhere.
+    let permit = Arc::clone(&http.large).try_acquire_many_owned(permits).map_err(|_| full())?;
+    Share::large(permit, Arc::clone(&http.backend)).await
 }

@@ -111,11 +111,12 @@ struct Http {
 
 impl Http {
     fn new(backend: Arc<dyn Backend>, options: HttpOptions) -> Self {
+        let small_permits = options.gateway.small_permits(backend.memory_limit());
         Self {
             backend,
             metrics: RequestMetrics::new(),
             requests: AtomicU64::new(1),
-            small: Arc::new(Semaphore::new(options.gateway.small_permits())),
+            small: Arc::new(Semaphore::new(small_permits)),
             large: Arc::new(Semaphore::new(options.gateway.large_permits().max(body::BATCH_BYTES_MAX))),
             options,
             sessions: Sessions::default(),

@@ -9,9 +9,8 @@
 //! 16 in flight, 37,000 with one. An idle connection costs about 12 KiB, most of it its actor.
 //!
 //! **Caveats.** A batch is answered as a whole: reads of one run wait for the slowest partition among them
-//! (writes and large values are batched apart). Answers of requests in flight are bounded by their number
-//! only, so a connection that asks for a thousand of the largest values at once, of a remote leader, can make
-//! the node hold them all; the peer link's budget is what stops it.
+//! (writes and large values are batched apart). If its values do not fit in memory together, some of its reads fail
+//! with `overloaded`.
 
 mod greeting;
 mod input;
@@ -52,10 +51,11 @@ pub(crate) struct Native {
 
 impl Native {
     pub(crate) fn new(backend: Arc<dyn Backend>, options: GatewayOptions) -> Self {
+        let small_permits = options.small_permits(backend.memory_limit());
         Self {
             backend,
             metrics: RequestMetrics::new(),
-            small: Arc::new(Semaphore::new(options.small_permits())),
+            small: Arc::new(Semaphore::new(small_permits)),
             large: Arc::new(Semaphore::new(options.large_permits())),
             options,
             sql: None,

@@ -3,7 +3,8 @@
 //! Each turn it encodes the answers that are there, writes what the network takes, starts the requests that
 //! are there, and reads. It reads only while three things have room: the requests in flight on this
 //! connection, the output that the client has not taken yet, and the listener's budget of request bytes. What
-//! has no room stays in the client's kernel, which is the back-pressure.
+//! has no room stays in the client's kernel, which is the back-pressure. A large frame also waits for the node's
+//! memory; if there is none in time, the connection is refused with `overloaded`.
 //!
 //! Every request that was started is answered before a `Refused` closes the connection. So a client that
 //! gets one knows that its unanswered requests were not done.
@@ -18,16 +19,18 @@ use super::output::Output;
 use super::reply::{self, Answered, Job, Signed};
 use super::request::{Call, Work};
 use crate::postgres::serve_switched;
+use crate::share::Share;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use ractor::ActorRef;
+use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::PollSemaphore;
 use trandb_backend::LARGE_BYTES;
@@ -63,11 +66,15 @@ pub(super) struct Pump {
     input: Input,
     output: Output,
     running: FuturesUnordered<BoxFuture<'static, Answered>>,
+    /// Answers for which the output has no room yet.
+    answered: VecDeque<Answered>,
     in_flight: usize,
     small: PollSemaphore,
     large: PollSemaphore,
     /// Held for the large frame that is coming in.
-    reserved: Option<OwnedSemaphorePermit>,
+    reserved: Option<Share>,
+    /// The wait for its memory.
+    reserving: Option<BoxFuture<'static, Result<Share, Error>>>,
     /// When the frame that has begun must be there; none while none has or we do not read.
     frame_until: Option<Instant>,
     /// When the client must have taken something of the output; none while there is none.
@@ -104,11 +111,13 @@ impl Pump {
             input: Input::new(HELLO_BYTES_MAX),
             output: Output::default(),
             running: FuturesUnordered::new(),
+            answered: VecDeque::new(),
             in_flight: 0,
             small: PollSemaphore::new(Arc::clone(&native.small)),
             large: PollSemaphore::new(Arc::clone(&native.large)),
             native,
             reserved: None,
+            reserving: None,
             frame_until: None,
             write_until: None,
             timer: None,
@@ -182,11 +191,11 @@ impl Pump {
                 return Poll::Ready(Closed::Io(error));
             }
             if held_back && !self.output.is_full() {
-                // Answers that had no room were not polled, so nothing would wake us for them.
+                // Nothing would wake us for the answers that had no room.
                 continue;
             }
             if let Phase::Closing(_) = self.phase {
-                if self.running.is_empty() && self.output.is_empty() {
+                if self.in_flight == 0 && self.output.is_empty() {
                     return Poll::Ready(self.take_reason());
                 }
             } else {
@@ -230,19 +239,28 @@ impl Pump {
         }
     }
 
-    /// Encodes the answers that are there, as long as the output has room.
+    /// Encodes the answers that are there, as long as the output has room. Requests continue without it, to account for their results.
     fn poll_answers(&mut self, cx: &mut Context<'_>) {
-        while !self.output.is_full() && !self.running.is_empty() {
+        loop {
+            while !self.output.is_full()
+                && let Some(first) = self.answered.front_mut()
+            {
+                self.in_flight -= first.write(&mut self.output, &self.native.metrics);
+                self.answered.pop_front_if(|first| first.is_written());
+            }
+            if self.running.is_empty() {
+                break;
+            }
             let Poll::Ready(Some(answered)) = self.running.poll_next_unpin(cx) else { break };
-            self.in_flight -= answered.len();
-            answered.write(&mut self.output, &self.native.metrics);
+            answered.measure(&self.native.metrics);
+            self.answered.push_back(answered);
         }
     }
 
     /// Writes until the network takes no more.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         while !self.output.is_empty() {
-            let keep = !self.running.is_empty();
+            let keep = self.in_flight > 0;
             match self.output.poll_write(&mut self.stream, keep, cx) {
                 Poll::Ready(Ok(_)) => self.write_until = None,
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
@@ -281,14 +299,14 @@ impl Pump {
             Front::Whole { frames, bytes } => {
                 // A large frame comes alone; small ones may be as many bytes together.
                 let large = frames == 1 && bytes > LARGE_BYTES;
-                let permit = ready!(self.poll_budget(bytes, large, cx));
+                let permit = ready!(self.poll_budget(bytes, large, cx)).map_err(Closed::Ordered)?;
                 let result = self.start(frames, permit);
                 self.input.consume(bytes);
                 self.frame_until = None;
                 Poll::Ready(result)
             }
             Front::PartialLarge { bytes } if self.reserved.is_none() => {
-                let permit = ready!(self.poll_budget(bytes, true, cx));
+                let permit = ready!(self.poll_budget(bytes, true, cx)).map_err(Closed::Ordered)?;
                 self.reserved = Some(permit);
                 self.input.reserve_large(bytes);
                 Poll::Ready(Ok(()))
@@ -298,16 +316,27 @@ impl Pump {
     }
 
     /// The share of the listener's budget that a run of `bytes` takes.
-    fn poll_budget(&mut self, bytes: usize, large: bool, cx: &mut Context<'_>) -> Poll<OwnedSemaphorePermit> {
-        if let Some(permit) = self.reserved.take() {
-            return Poll::Ready(permit);
+    fn poll_budget(&mut self, bytes: usize, large: bool, cx: &mut Context<'_>) -> Poll<Result<Share, Error>> {
+        if let Some(share) = self.reserved.take() {
+            return Poll::Ready(Ok(share));
         }
         self.frame_until = None;
-        let budget = if large { &mut self.large } else { &mut self.small };
-        let permits = u32::try_from(bytes).expect("a run is at most one largest frame");
-        budget
-            .poll_acquire_many(cx, permits)
-            .map(|permit| permit.expect("the door's budgets are never closed"))
+        let reserving = match &mut self.reserving {
+            Some(reserving) => reserving,
+            none => {
+                let budget = if large { &mut self.large } else { &mut self.small };
+                let permits = u32::try_from(bytes).expect("a run is at most one largest frame");
+                let permit =
+                    ready!(budget.poll_acquire_many(cx, permits)).expect("the budgets are never closed");
+                if !large {
+                    return Poll::Ready(Ok(Share::small(permit)));
+                }
+                none.insert(Box::pin(Share::large(permit, Arc::clone(&self.native.backend))))
+            }
+        };
+        let share = ready!(reserving.as_mut().poll(cx));
+        self.reserving = None;
+        Poll::Ready(share)
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
@@ -332,7 +361,7 @@ impl Pump {
     }
 
     /// Starts the first `frames` requests, or takes the Hello.
-    fn start(&mut self, frames: usize, permit: OwnedSemaphorePermit) -> Result<(), Closed> {
+    fn start(&mut self, frames: usize, permit: Share) -> Result<(), Closed> {
         if let Phase::Greeting { .. } = self.phase {
             let hello = self.input.frames(1).next().expect("a frame is there");
             let welcome = greet(hello, &self.native).map_err(Closed::Fault)?;
@@ -358,7 +387,7 @@ impl Pump {
         if self.opens_sql { fault.and(Err(Closed::ByClient)) } else { fault }
     }
 
-    fn run_work(&mut self, work: Work, permit: Arc<OwnedSemaphorePermit>) {
+    fn run_work(&mut self, work: Work, permit: Arc<Share>) {
         let native = &self.native;
         let now = Instant::now();
         for (waiting, error) in work.refused {

@@ -4,11 +4,12 @@ use super::super::metrics::{Outcome, RequestMetrics};
 use super::Native;
 use super::output::Output;
 use super::request::{Batch, Call, Terms, Waiting};
+use crate::share::Share;
 use bytes::Bytes;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
+use std::vec::IntoIter;
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument, Span};
 use trandb_backend::rules::{overdue, response};
@@ -26,29 +27,36 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// Answers to one batch or call, on their way into the output.
 pub(super) struct Answered {
-    waiting: Vec<Waiting>,
-    results: Vec<(Result<Response, Error>, bool)>,
+    waiting: IntoIter<Waiting>,
+    results: IntoIter<(Result<Response, Error>, bool)>,
     started: Instant,
     /// The requests' share of the listener's budget, held until they are answered.
-    _permit: Arc<OwnedSemaphorePermit>,
+    _permit: Arc<Share>,
 }
 
 impl Answered {
-    /// How many requests it answers.
-    pub(super) fn len(&self) -> usize {
-        self.waiting.len()
-    }
-
-    /// Encodes and counts the answers.
-    pub(super) fn write(self, output: &mut Output, metrics: &RequestMetrics) {
+    /// Records the time that the requests have taken.
+    pub(super) fn measure(&self, metrics: &RequestMetrics) {
         let elapsed = self.started.elapsed();
         // Neighbours are mostly of one kind: their time is noted once for all of them.
-        for run in self.waiting.chunk_by(|a, b| a.kind == b.kind) {
+        for run in self.waiting.as_slice().chunk_by(|a, b| a.kind == b.kind) {
             metrics.took(run[0].kind, elapsed, run.len());
         }
-        for (waiting, (result, forwarded)) in self.waiting.into_iter().zip(self.results) {
+    }
+
+    /// Encodes and counts answers until the output is full. Returns how many.
+    pub(super) fn write(&mut self, output: &mut Output, metrics: &RequestMetrics) -> usize {
+        let before = self.waiting.len();
+        while !output.is_full()
+            && let Some((waiting, (result, forwarded))) = self.waiting.next().zip(self.results.next())
+        {
             write(waiting, result, forwarded, output, metrics);
         }
+        before - self.waiting.len()
+    }
+
+    pub(super) fn is_written(&self) -> bool {
+        self.waiting.as_slice().is_empty()
     }
 }
 
@@ -112,7 +120,7 @@ pub(super) struct Job {
     context: RequestContext,
     span: Span,
     started: Instant,
-    permit: Arc<OwnedSemaphorePermit>,
+    permit: Arc<Share>,
     signed: Arc<Signed>,
 }
 
@@ -123,7 +131,7 @@ impl Job {
         terms: Terms,
         native: &Native,
         started: Instant,
-        permit: &Arc<OwnedSemaphorePermit>,
+        permit: &Arc<Share>,
         signed: &Arc<Signed>,
     ) -> Self {
         let (span, trace) = request_span(name, terms.trace, native.backend.node());
@@ -142,7 +150,7 @@ impl Job {
     pub(super) async fn batch(self, batch: Batch) -> Answered {
         let Batch { waiting, ops, .. } = batch;
         let replies = self.backend.execute(ops, self.context).instrument(self.span);
-        let results = match timeout_at(self.context.deadline + GRACE, replies).await {
+        let results: Vec<_> = match timeout_at(self.context.deadline + GRACE, replies).await {
             Ok(replies) if replies.len() == waiting.len() => replies
                 .into_iter()
                 .map(|OpReply { result, forwarded }| (result.and_then(response), forwarded))
@@ -154,7 +162,12 @@ impl Job {
             }
             Err(_) => waiting.iter().map(|waiting| (Err(overdue(waiting.kind.is_write())), false)).collect(),
         };
-        Answered { waiting, results, started: self.started, _permit: self.permit }
+        Answered {
+            waiting: waiting.into_iter(),
+            results: results.into_iter(),
+            started: self.started,
+            _permit: self.permit,
+        }
     }
 
     /// Runs a call to its answer.
@@ -199,8 +212,8 @@ impl Job {
             Err(_) => Err(overdue(is_write)),
         };
         Answered {
-            waiting: vec![Waiting { id, kind }],
-            results: vec![(result, false)],
+            waiting: vec![Waiting { id, kind }].into_iter(),
+            results: vec![(result, false)].into_iter(),
             started: self.started,
             _permit: self.permit,
         }

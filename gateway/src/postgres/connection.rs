@@ -39,6 +39,7 @@ async fn run(
     let begun = tokio::time::timeout(STARTUP_TIMEOUT, begin(wire, from, origin, actor, engine)).await;
     let Some(mut session) = begun.map_err(|_| startup_timed_out())?? else { return Ok(()) };
 
+    wire.large.accept(engine.backend().clone());
     let result = handle_messages(wire, &mut session, is_native).await;
     session.close().await;
     result
@@ -90,7 +91,7 @@ async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Mes
 }
 
 async fn simple_query(wire: &mut Wire, session: &mut ClientSession, text: &str) -> Result<(), End> {
-    let Err(error) = wire.take_encoding_error() else { return session.run_script(wire, text).await };
+    let Err(error) = wire.take_input_error() else { return session.run_script(wire, text).await };
     session.close_statement("");
     session.close_portal("");
     session.fail(wire, error).await?;

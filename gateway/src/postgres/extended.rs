@@ -37,7 +37,10 @@ pub(super) async fn handle(
             wire.output.push(&CloseComplete::new());
             return Ok(());
         }
-        Message::Flush(_) => return wire.send().await,
+        Message::Flush(_) => match wire.take_input_error() {
+            Ok(()) => return wire.send().await,
+            Err(error) => error,
+        },
         _ => SqlError::new(state::PROTOCOL_VIOLATION, "invalid frontend message type"),
     };
     session.fail(wire, error).await
@@ -45,7 +48,7 @@ pub(super) async fn handle(
 
 async fn parse(parse: Parse, wire: &mut Wire, session: &mut ClientSession) -> Result<(), End> {
     let name = parse.name.unwrap_or_default();
-    if let Err(error) = wire.take_encoding_error() {
+    if let Err(error) = wire.take_input_error() {
         if name.is_empty() {
             session.close_statement("");
         }

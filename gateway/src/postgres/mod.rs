@@ -5,6 +5,7 @@
 mod authentication;
 mod connection;
 mod extended;
+mod large;
 mod output;
 mod results;
 mod startup;

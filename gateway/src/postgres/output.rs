@@ -15,6 +15,9 @@ use trandb_sql_service::session::{RowFormat, report_text};
 /// The memory that is kept between rows for the text of a value.
 const TEXT_BYTES_KEPT: usize = 1024;
 
+/// The memory that is kept for messages once they are sent.
+const BUFFER_BYTES_KEPT: usize = 256 << 10;
+
 /// Messages that wait to be sent.
 #[derive(Debug, Default)]
 pub(super) struct Output {
@@ -39,6 +42,9 @@ impl Output {
 
     pub(super) fn clear(&mut self) {
         self.buffer.clear();
+        if self.buffer.capacity() > BUFFER_BYTES_KEPT {
+            self.buffer = BytesMut::new();
+        }
     }
 
     /// Bytes that are no message: the answer to a question about TLS.

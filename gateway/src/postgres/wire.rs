@@ -1,5 +1,6 @@
 //! Reads and writes the messages of one connection.
 
+use super::large::{LargeMessages, make_room};
 use super::output::Output;
 use crate::connection::{Closed, farewell};
 use crate::listen::BoxedStream;
@@ -12,6 +13,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
+use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_runtime::strangers::{ListenerKind, Opening, Places, Protocol, recognise, turn_away};
 use trandb_sql::{Result, SqlError, state};
@@ -20,9 +22,6 @@ use trandb_sql_service::session::{End, Interrupts, Timer};
 
 /// Bytes of one message at the most. One that is longer ends the connection, since nothing behind it can be found.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-
-/// Bytes that are made room for before a read, where there is little.
-const READ_BYTES: usize = 8 << 10;
 
 /// Bytes that are read ahead while a statement runs. Of a client that has sent more it is not known then whether it has gone.
 const AHEAD_BYTES_MAX: usize = 64 << 10;
@@ -39,8 +38,9 @@ pub(super) struct Wire {
     stream: BoxedStream,
     input: BytesMut,
     pub(super) context: DecodeContext,
-    /// Why the statement text of the last message is invalid in the client's encoding.
-    encoding_error: Option<SqlError>,
+    pub(super) large: LargeMessages,
+    /// Why the last message failed: there was no memory for it, or its statement text is invalid in the client's encoding.
+    input_error: Option<SqlError>,
     pub(super) output: Output,
     pub(super) interrupts: Interrupts,
     write_timer: Timer,
@@ -54,7 +54,8 @@ impl Wire {
             stream,
             input: BytesMut::new(),
             context: DecodeContext::default(),
-            encoding_error: None,
+            large: LargeMessages::default(),
+            input_error: None,
             output: Output::default(),
             interrupts: Interrupts::new(close),
             write_timer: Timer::default(),
@@ -108,9 +109,9 @@ impl Wire {
         !self.input.is_empty()
     }
 
-    /// Fails if the statement text of the last message was invalid.
-    pub(super) fn take_encoding_error(&mut self) -> Result<()> {
-        self.encoding_error.take().map_or(Ok(()), Err)
+    /// Fails if the last message was discarded, or its statement text was invalid.
+    pub(super) fn take_input_error(&mut self) -> Result<()> {
+        self.input_error.take().map_or(Ok(()), Err)
     }
 
     /// The statement text in the next message, if that is a complete Query or Parse.
@@ -133,9 +134,9 @@ impl Wire {
             Cow::Owned(text) => Ok(Some(text)),
         });
         let mut message = Message::decode(&mut self.input, &self.context).map_err(violation)?;
-        self.encoding_error = None;
+        self.input_error = None;
         match (converted.transpose().map(Option::flatten), &mut message) {
-            (Err(error), _) => self.encoding_error = Some(error),
+            (Err(error), _) => self.input_error = Some(error),
             (Ok(Some(text)), Some(Message::Query(query))) => query.query = text,
             (Ok(Some(text)), Some(Message::Parse(parse))) => parse.query = text,
             _ => {}
@@ -145,10 +146,11 @@ impl Wire {
 
     fn check_length(&self) -> Result<(), End> {
         let offset = usize::from(!self.context.awaiting_frontend_startup);
+        let bytes_max = if self.large.are_accepted() { MESSAGE_BYTES_MAX } else { LARGE_BYTES };
         let length = self.input.get(offset..offset + 4).map(|mut length| length.get_u32() as usize);
         match length {
-            Some(length) if length > MESSAGE_BYTES_MAX => {
-                Err(violation(format!("a message has {length} bytes, the limit is {MESSAGE_BYTES_MAX}")))
+            Some(length) if length > bytes_max => {
+                Err(violation(format!("a message has {length} bytes, the limit is {bytes_max}")))
             }
             _ => Ok(()),
         }
@@ -170,6 +172,11 @@ impl Wire {
     /// The next message if it is there already.
     pub(super) fn received(&mut self) -> Result<Option<Message>, End> {
         self.interrupts.check()?;
+        if self.large.is_discarding() {
+            let Some((substitute, error)) = self.large.discard(&mut self.input) else { return Ok(None) };
+            self.input_error = Some(error);
+            return Ok(Some(substitute));
+        }
         // What no client of PostgreSQL begins with is looked at before it is taken for a length.
         let is_first =
             self.context.awaiting_frontend_ssl && self.input.first().is_some_and(|first| *first != 0);
@@ -186,30 +193,30 @@ impl Wire {
             return Err(End::DISCONNECTED);
         }
         self.check_length()?;
-        Ok(None)
+        Ok(self.large.split_copy_data(&mut self.input))
     }
 
     /// Reads more bytes, and answers how many. Nothing is lost if it is given up.
     pub(super) async fn read(&mut self) -> Result<usize, End> {
-        self.make_room();
+        let Self { stream, input, large, context, interrupts, .. } = self;
+        let read = async {
+            if !context.awaiting_frontend_startup && large.is_involved(input) {
+                return Box::pin(large.read(input, stream)).await;
+            }
+            make_room(input);
+            Ok(stream.read_buf(input).await?)
+        };
         tokio::select! {
             biased;
-            read = self.stream.read_buf(&mut self.input) => Ok(read?),
-            end = self.interrupts.wait() => Err(end),
-        }
-    }
-
-    /// Has the next read take much at once: left to itself, the buffer has room for 64 bytes.
-    fn make_room(&mut self) {
-        if self.input.capacity() - self.input.len() < READ_BYTES / 8 {
-            self.input.reserve(READ_BYTES);
+            read = read => read,
+            end = interrupts.wait() => Err(end),
         }
     }
 
     /// Whether the client has gone. What it has sent before is kept.
     pub(super) fn has_client_gone(&mut self) -> bool {
         while self.input.len() < AHEAD_BYTES_MAX {
-            self.make_room();
+            make_room(&mut self.input);
             match self.stream.read_buf(&mut self.input).now_or_never() {
                 None => return false,
                 Some(Ok(0) | Err(_)) => return true,

@@ -49,7 +49,7 @@ impl KeyValue for Database {
         context: RequestContext,
     ) -> BoxFuture<'static, Result<TxnResponse, Error>> {
         let database = self.clone();
-        Box::pin(async move { database.txn_allowed(request, &context).await })
+        Box::pin(async move { database.txn_within_memory(request, &context).await })
     }
 
     fn begin_session(

@@ -18,6 +18,11 @@ impl Resources for Database {
         self.context.headroom.reserve(bytes, self.context.now())
     }
 
+    /// Needs no right: it only reads the configuration.
+    fn memory_limit(&self) -> Option<u64> {
+        self.context.memory.limit()
+    }
+
     /// Needs no right: it reveals nothing of the job.
     fn is_restoring(&self) -> bool {
         self.context.system().jobs.active().any(|(_, job)| matches!(job.spec, JobSpec::Restore(..)))

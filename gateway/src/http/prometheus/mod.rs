@@ -17,25 +17,21 @@ use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::Query;
 use super::sql::Caller;
+use crate::options::MEMORY_WAIT;
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use connection::{Connection, Failed};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{Backend, MemoryReservation};
-use trandb_cluster::{Error, ErrorCode};
+use trandb_backend::{Backend, MemoryReservation, wait_for_memory};
+use trandb_cluster::Error;
 
 pub(super) const WRITE_PATH: &str = "/prometheus/write";
 
 /// The memory that a byte of a read request takes at most once it is decoded.
 const DECODED_BYTES_PER_BYTE: usize = 48;
-
-/// How long a request waits for others to release their memory, and how often it looks.
-const MEMORY_WAIT: Duration = Duration::from_secs(5);
-const MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Prometheus repeats a write only after a 5xx status, and discards its samples after any other.
 pub(super) fn for_retry(failure: Failure) -> Failure {
@@ -64,14 +60,7 @@ fn check_format(request: &Request) -> Result<(), Failure> {
 }
 
 async fn reserve(backend: &dyn Backend, bytes: usize) -> Result<MemoryReservation, Error> {
-    let until = Instant::now() + MEMORY_WAIT;
-    loop {
-        match backend.reserve_memory(bytes as u64) {
-            Err(error) if error.code == ErrorCode::Overloaded && Instant::now() < until => {}
-            result => return result,
-        }
-        tokio::time::sleep(MEMORY_PAUSE).await;
-    }
+    wait_for_memory(Instant::now() + MEMORY_WAIT, || backend.reserve_memory(bytes as u64)).await
 }
 
 /// Opens the request's session, and decompresses and handles its body in that session's task.

@@ -1,0 +1,95 @@
+//! Keeps the results of reads within the memory limit.
+//!
+//! The size of a result is known only once it has been read. A large one is kept if memory has room for encoding it. Otherwise it is
+//! discarded, and the read is repeated with a reservation, until its deadline.
+
+use super::{Database, MEMORY_MARGIN, RETRY, RequestContext};
+use tokio::time::{Instant, sleep};
+use trandb_backend::rules::txn_is_write;
+use trandb_backend::{MemoryReservation, wait_for_memory};
+use trandb_cluster::Error;
+use trandb_cluster::limits::VALUE_BYTES_MAX;
+use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::wire::{KeyResult, RangePage};
+
+/// Smaller results are bounded by the number of requests, so they are returned even at the limit.
+const UNCHECKED_BYTES: usize = 16 << 10;
+
+/// The copies that encoding makes of a value, for example as Base64 in JSON.
+const ENCODED_COPIES: u64 = 3;
+
+/// Each operation of a batch counts as a result of this size.
+const OP_BYTES: usize = 256;
+
+/// The reservation for the first repetition of a read. It doubles with each further one, up to a quarter of the limit.
+const RETRY_BYTES: u64 = 4 << 20;
+
+pub(super) fn value_bytes(result: &Result<KeyResult, Error>) -> usize {
+    if let Ok(KeyResult::Value(Some(found))) = result { found.value.len() } else { 0 }
+}
+
+impl Database {
+    /// Whether there is room to encode a result of this size. The values of a larger one than any response are encoded one at a time.
+    #[inline]
+    pub(super) fn check_room(&self, bytes: usize) -> Result<(), Error> {
+        if bytes <= UNCHECKED_BYTES {
+            return Ok(());
+        }
+        self.context.headroom.take(bytes.min(VALUE_BYTES_MAX) as u64 * ENCODED_COPIES, self.context.now())
+    }
+
+    /// The same for the page of a partition.
+    pub(super) fn with_room(&self, page: RangePage) -> Result<RangePage, Error> {
+        let bytes = page.entries.iter().map(|(key, found)| key.as_bytes().len() + found.value.len()).sum();
+        self.check_room(bytes).map(|()| page)
+    }
+
+    /// Runs an attempt. If `may_repeat`, runs it again while it fails for lack of memory, here or at a partition's leader.
+    pub(super) async fn read_within_memory<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        may_repeat: bool,
+        context: &RequestContext,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, Error> {
+        let (mut reservation, mut bytes) = (MemoryReservation::default(), RETRY_BYTES);
+        loop {
+            let may_wait = || Instant::now() + RETRY + MEMORY_MARGIN < context.deadline;
+            match attempt().await {
+                Err(error) if error.out_of_memory && may_repeat && may_wait() => drop(reservation),
+                result => return result,
+            }
+            reservation = Box::pin(self.reserve_for_retry(bytes, context)).await?;
+            bytes = bytes.saturating_mul(2).min(self.context.memory.limit().map_or(bytes, |limit| limit / 4));
+        }
+    }
+
+    async fn reserve_for_retry(
+        &self,
+        bytes: u64,
+        context: &RequestContext,
+    ) -> Result<MemoryReservation, Error> {
+        sleep(RETRY).await;
+        let reserve = || self.context.headroom.reserve(bytes, self.context.now());
+        wait_for_memory(context.deadline - MEMORY_MARGIN, reserve).await
+    }
+
+    /// Runs a client's request of a transaction once there is room for its operations, and returns once there is room for its response.
+    pub(super) async fn txn_within_memory(
+        &self,
+        request: TxnRequest,
+        context: &RequestContext,
+    ) -> Result<TxnResponse, Error> {
+        let wait_for_room =
+            |bytes: usize| wait_for_memory(context.deadline - MEMORY_MARGIN, move || self.check_room(bytes));
+        if let TxnRequest::Batch(batch) = &request {
+            wait_for_room(batch.ops.len() * OP_BYTES).await?;
+        }
+        let is_write = txn_is_write(&request);
+        let response = self.txn_allowed(request, context).await?;
+        match wait_for_room(response.weight()).await {
+            // The response to a write is the only evidence of its outcome.
+            Err(error) if !is_write => Err(error),
+            _ => Ok(response),
+        }
+    }
+}
