@@ -163,7 +163,8 @@ impl fmt::Display for Settings {
         let Self { checkpoint_interval_ms, checkpoint_log_bytes, wal_segment_bytes, history_ms, .. } = self;
         let Self { peer_heartbeat_ms, calls_in_flight, leader_wait_ms, in_flight_per_connection, .. } = self;
         let (heartbeat, election_min, election_max) = self.raft_ms;
-        let Self { kept_entries, sleep_after_ms, spill_bytes, wal_lz4_bytes, transport, compaction, .. } = self;
+        let Self { kept_entries, sleep_after_ms, spill_bytes, wal_lz4_bytes, transport, compaction, .. } =
+            self;
         let eviction = if self.evicts { "random" } else { "no" };
         write!(
             f,
