@@ -4,6 +4,7 @@ mod actor_kills;
 mod colocation;
 mod divergence;
 mod elastic;
+mod evicted_expiry;
 mod failures;
 mod health;
 mod idle;

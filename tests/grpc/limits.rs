@@ -94,3 +94,26 @@ fn unread_responses_are_bounded_and_other_clients_continue() {
         assert_eq!(other.get(get("k")).await.unwrap().into_inner().entry.unwrap().value.len(), 4 << 20);
     });
 }
+
+#[test]
+#[ignore = "long/chaos: moves gigabytes"]
+fn large_puts_and_gets_on_many_connections_stay_within_the_memory_limit() {
+    const LIMIT: u64 = 256 << 20;
+    let cluster =
+        crate::harness::Cluster::single(&["--partitions", "4", "--memory-limit", &LIMIT.to_string()]);
+    let node = &cluster.nodes[0];
+    run(async {
+        let call = async |is_put: bool| {
+            let mut kv = Channel::to(node).await.kv();
+            if is_put { kv.put(put("k", 4 << 20)).await.map(drop) } else { kv.get(get("k")).await.map(drop) }
+        };
+        call(true).await.unwrap();
+        for is_put in [true, false] {
+            let results = futures_util::future::join_all((0..80).map(|_| call(is_put))).await;
+            let (served, refused): (Vec<_>, Vec<_>) = results.into_iter().partition(Result::is_ok);
+            println!("{} served, at most {} MiB resident", served.len(), node.peak_bytes() >> 20);
+            refused.into_iter().for_each(|result| assert_eq!(refusal(result), "overloaded"));
+            assert!(!served.is_empty() && node.peak_bytes() <= LIMIT * 115 / 100);
+        }
+    });
+}

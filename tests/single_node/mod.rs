@@ -8,5 +8,6 @@ mod lost_log;
 mod malformed_input;
 mod memory;
 mod panics;
+mod request_memory;
 mod startup_errors;
 mod tour;
