@@ -11,6 +11,7 @@ use crate::ids::{KeyspaceId, NodeId, PartitionId};
 use crate::placement::Spread;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use trandb_collections::IndexedMap;
 
 /// The system group's record of colocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +22,7 @@ pub struct Colocation {
     /// Each group, with the database that it was last given to.
     pub groups: BTreeMap<KeyspaceId, u32>,
     /// The group of each colocated keyspace.
-    pub members: BTreeMap<KeyspaceId, KeyspaceId>,
+    pub members: IndexedMap<KeyspaceId, KeyspaceId>,
     /// The relocations that a retired partition predates, oldest first.
     pub past: Vec<PastRelocation>,
     /// Whether leaders have left the oracle's node.

@@ -31,6 +31,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The keyspaces of a cluster, by name and by ID.
+pub type KeyspaceNames = trandb_collections::IndexedMap<String, KeyspaceId>;
+
 /// Keyspaces that a cluster ever makes: their numbers must fit.
 pub const NUMBER_MAX: u32 = (1 << 22) - 1;
 

@@ -27,8 +27,14 @@ pub const HISTORY_MS_MAX: u64 = 366 * 24 * 3_600_000;
 /// Prefixes that a keyspace can place on groups of nodes: each takes up to two partitions. At the limit: `invalid`.
 pub const DIRECTORY_MAX: usize = 256;
 
-/// Keyspaces of one cluster: every node and client knows all of them. At the limit a new one is refused.
-pub const KEYSPACES_MAX: usize = 10_000;
+/// Keyspaces of one cluster: the system group's snapshot lists them all, and must fit in one message. At the limit a new one is refused.
+pub const KEYSPACES_MAX: usize = 100_000;
+
+/// The same before cluster version 10.
+pub const OLD_KEYSPACES_MAX: usize = 10_000;
+
+/// Keyspaces in a topology or a list for a native client, which must fit in a frame. Beyond it, those of SQL tables and indexes are left out.
+pub const LISTED_KEYSPACES_MAX: usize = 12_000;
 
 /// Largest client frame in bytes, both ways: the largest value and room for its key and envelope. At the
 /// limit: the connection is refused with the reason and closed, since nothing after it can be trusted.

@@ -12,6 +12,7 @@ use crate::span::Span;
 pub use crate::span::Territory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use trandb_collections::SharedMap;
 
 /// See the [module](self).
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub struct PartitionMap {
     /// Partitions that a split or merge has replaced.
     retired: BTreeMap<PartitionId, Span>,
     /// The group of each colocated keyspace.
-    members: BTreeMap<KeyspaceId, KeyspaceId>,
+    members: SharedMap<KeyspaceId, KeyspaceId>,
     /// See [`Colocation::past`].
     relocations: Vec<PastRelocation>,
 }
@@ -55,7 +56,7 @@ impl PartitionMap {
     /// The same map, which also knows the members of colocation groups.
     #[must_use]
     pub fn with_colocation(self, colocation: &Colocation) -> Self {
-        Self { members: colocation.members.clone(), relocations: colocation.past.clone(), ..self }
+        Self { members: SharedMap::clone(&colocation.members), relocations: colocation.past.clone(), ..self }
     }
 
     /// All partitions with their bounds, in order.

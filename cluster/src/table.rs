@@ -3,7 +3,8 @@
 use crate::access::Rules;
 use crate::error::Error;
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
-use crate::keyspace::KeyspaceSettings;
+use crate::key::EncodedKey;
+use crate::keyspace::{KeyspaceNames, KeyspaceSettings};
 use crate::limits::KEYSPACE_BYTES_MAX;
 use crate::partition_map::PartitionMap;
 use crate::system::{DEFAULT_KEYSPACE, NodeInfo, SystemState};
@@ -11,6 +12,7 @@ use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use trandb_collections::{SharedMap, SharedSet};
 
 /// Where every key lives, as of one epoch. Empty before the cluster is founded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,9 +21,13 @@ pub struct RoutingTable {
     map: PartitionMap,
     /// The nodes that should hold a replica of each partition, most preferred leader first.
     replicas: BTreeMap<PartitionId, Vec<NodeId>>,
-    keyspaces: BTreeMap<String, KeyspaceId>,
-    /// Every keyspace, with the earliest timestamp at which it may be read.
-    readable_from: BTreeMap<KeyspaceId, Timestamp>,
+    keyspaces: KeyspaceNames,
+    /// Dropped keyspaces that the map still routes.
+    dropped: SharedSet<KeyspaceId>,
+    /// The highest number that a keyspace has had.
+    last_keyspace: u32,
+    /// The keyspaces that may be read only from some timestamp on.
+    readable_from: SharedMap<KeyspaceId, Timestamp>,
     /// Of the keyspaces whose values end by themselves.
     lifetimes: BTreeMap<KeyspaceId, Lifetime>,
     /// Of the keyspaces that have limits.
@@ -35,13 +41,14 @@ pub struct RoutingTable {
 impl RoutingTable {
     /// The table of a state.
     pub fn from_state(state: &SystemState) -> Self {
-        let readable_from = |&id| (id, state.readable_from.get(&id).copied().unwrap_or_default());
         Self {
             epoch: state.epoch,
             map: state.partition_map(),
             replicas: state.partitions.iter().map(|(&id, info)| (id, info.replicas.clone())).collect(),
             keyspaces: state.keyspaces.clone(),
-            readable_from: state.keyspaces.values().map(readable_from).collect(),
+            dropped: state.dropped_keyspaces.clone(),
+            last_keyspace: state.last_keyspace,
+            readable_from: state.readable_from.clone(),
             lifetimes: state.lifetimes().collect(),
             limits: state.limits().collect(),
             nodes: state.members().map(|(id, info)| (id, info.clone())).collect(),
@@ -107,7 +114,26 @@ impl RoutingTable {
 
     /// Whether the keyspace exists.
     pub fn has_keyspace(&self, keyspace: KeyspaceId) -> bool {
-        self.readable_from.contains_key(&keyspace)
+        self.keyspaces.contains_value(keyspace)
+    }
+
+    /// The name of a keyspace that exists.
+    pub fn keyspace_name(&self, keyspace: KeyspaceId) -> Option<&str> {
+        self.keyspaces.key_of(keyspace).map(String::as_str)
+    }
+
+    /// Whether a keyspace was dropped and then removed from the map. The map sends its keys to the shared partitions, which may not know of the
+    /// drop and would report them as absent. So a request must be refused by the table that routes it.
+    pub fn is_forgotten(&self, keyspace: KeyspaceId) -> bool {
+        !self.has_keyspace(keyspace)
+            && keyspace != KeyspaceId::INTERNAL
+            && (1..=self.last_keyspace).contains(&keyspace.number())
+            && !self.dropped.contains(&keyspace)
+    }
+
+    /// The partition that answers for a key. None before the cluster is founded, and in a [forgotten](Self::is_forgotten) keyspace.
+    pub fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
+        self.map.partition_of(key).filter(|_| !self.is_forgotten(key.keyspace()))
     }
 
     /// Checks that a keyspace can answer for its name at a time in the past.

@@ -64,14 +64,12 @@ pub(crate) struct Shown(BTreeMap<KeyspaceId, String>);
 impl Shown {
     pub(crate) fn show(&mut self, context: &NodeContext) {
         let usage = usage_here(context);
-        if usage.keys().any(|id| !self.0.contains_key(id)) {
-            let table = context.routes.borrow().table.clone();
-            let names = table.keyspaces().map(|(name, id)| (id, name.to_owned()));
-            for (id, name) in names.filter(|(id, _)| usage.contains_key(id)).collect::<BTreeMap<_, _>>() {
-                if self.0.len() < SHOWN_MAX {
-                    self.0.entry(id).or_insert(name);
-                }
+        let table = context.routes.borrow().table.clone();
+        for (id, name) in usage.keys().filter_map(|id| Some((*id, table.keyspace_name(*id)?))) {
+            if self.0.len() == SHOWN_MAX {
+                break;
             }
+            self.0.entry(id).or_insert_with(|| name.to_owned());
         }
         for (id, name) in &self.0 {
             // Its partitions may have other leaders now.

@@ -18,6 +18,7 @@ use crate::database::Database;
 use crate::mailboxes::{ControlCall, ControlMessage};
 use crate::survey::Survey;
 use elastic::Elastic;
+use futures_util::{StreamExt, stream};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +43,10 @@ const CALM: Duration = Duration::from_millis(1500);
 const RECONFIGURE_MAX: usize = 4;
 
 /// Dropped keyspaces that are emptied after one look. The end of a hold can release thousands.
-const EMPTIED_MAX: usize = 64;
+const EMPTIED_MAX: usize = 1024;
+
+/// Those that are emptied concurrently, so that their log entries share syncs.
+const EMPTIED_AT_ONCE: usize = 16;
 
 /// What the controller is sent.
 #[derive(Debug)]
@@ -228,20 +232,22 @@ impl Controller {
 
     /// Empties the first dropped keyspaces that no history hold needs.
     fn empty(&mut self, state: &SystemState) {
-        let retained: BTreeSet<_> = state.jobs.journal.retained().collect();
+        let dropped = state.dropped_keyspaces.iter().copied();
         let keyspaces: Vec<_> =
-            state.dropped_keyspaces.difference(&retained).take(EMPTIED_MAX).copied().collect();
+            dropped.filter(|id| !state.jobs.journal.retains(*id)).take(EMPTIED_MAX).collect();
         if keyspaces.is_empty() || std::mem::replace(&mut self.emptying, true) {
             return;
         }
         let (database, me) = (Database::new(self.context.clone()), self.me.clone());
         tokio::spawn(async move {
-            for keyspace in keyspaces {
+            let database = &database;
+            let empty = |keyspace| async move {
                 match database.empty_keyspace(keyspace).await {
                     Ok(()) => tracing::info!(%keyspace, "dropped keyspace fully deleted"),
                     Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
                 }
-            }
+            };
+            stream::iter(keyspaces).for_each_concurrent(EMPTIED_AT_ONCE, empty).await;
             let _ = me.cast(ControllerMessage::Emptied);
         });
     }

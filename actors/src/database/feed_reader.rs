@@ -7,13 +7,12 @@ use super::feed::POLL;
 use super::history::PAGE_BYTES;
 use super::{Database, RequestContext};
 use futures_util::{StreamExt, stream};
-use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use trandb_cluster::feed_spans::{KeyRange, Spans, prefix_range};
 use trandb_cluster::history::{HistoryScan, ScanPosition};
-use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, PartitionId, Timestamp};
+use trandb_cluster::{EncodedKey, Epoch, Error, PartitionId, Timestamp};
 
 /// The longest time between two rounds. It is below the interval of progress events, so that these need no round of their own.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -145,8 +144,7 @@ impl Reader {
         if crosses_keyspaces {
             let context = RequestContext::until(Instant::now() + ROUND_MAX);
             let state = this.database.current_state(&context).await?;
-            let existing: BTreeSet<KeyspaceId> = state.keyspaces.values().copied().collect();
-            subscriptions().cancel(|prefix| !existing.contains(&prefix.keyspace()));
+            subscriptions().cancel(|prefix| !state.keyspaces.contains_value(prefix.keyspace()));
         }
         let has_changes = subscriptions().end_round();
         Ok(has_changes)

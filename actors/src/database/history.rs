@@ -33,10 +33,10 @@ pub(crate) fn partitions_since(state: &SystemState, journal_next: u64) -> Result
         MetadataChange::Keyspace(id, None) => Some(id),
         _ => None,
     });
-    let keyspaces: BTreeSet<KeyspaceId> = dropped.chain(state.keyspaces.values().copied()).collect();
-    let needed = state
-        .active_partitions()
-        .filter(|(_, info)| info.territory.owner().is_none_or(|id| keyspaces.contains(&id)));
+    let dropped: BTreeSet<KeyspaceId> = dropped.collect();
+    let needed = state.active_partitions().filter(|(_, info)| {
+        info.territory.owner().is_none_or(|id| state.keyspaces.contains_value(id) || dropped.contains(&id))
+    });
     Ok(needed.map(|(id, _)| id).collect())
 }
 

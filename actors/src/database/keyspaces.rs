@@ -55,7 +55,7 @@ impl Database {
             }
             KeyspaceRequest::Drop { name } => {
                 self.known_keyspace(&name)?;
-                let is_gone = |system: &SystemState, id| system.keyspaces.values().all(|known| *known != id);
+                let is_gone = |system: &SystemState, id| !system.keyspaces.contains_value(id);
                 let command = SystemCommand::DropKeyspace { name };
                 let id = self.change_keyspace(command, is_gone, context).await?;
                 // From then on nobody can write to it, whatever map he has.
@@ -83,7 +83,7 @@ impl Database {
             }
             None => SystemCommand::MakeKeyspace(new),
         };
-        let is_there = |system: &SystemState, id| system.keyspaces.values().any(|known| *known == id);
+        let is_there = |system: &SystemState, id| system.keyspaces.contains_value(id);
         let id = self.change_keyspace(command, is_there, context).await?;
         self.until_led(id, context).await?;
         self.until_readable(id, context).await?;
@@ -182,7 +182,7 @@ impl Database {
 
     async fn drop_keys_once(&self, id: KeyspaceId, context: &RequestContext) -> Result<bool, Error> {
         let system = self.context.system();
-        let keeps_history = system.jobs.journal.retained().any(|retained| retained == id);
+        let keeps_history = system.jobs.journal.retains(id);
         let at_once = system.version() >= ClusterVersion::V3;
         let step = Arc::new(TxnStep::DropKeys { keyspace: id, at_once, keeps_history });
         let steps = self.partitions_of(id).into_iter().map(|partition| {

@@ -1,9 +1,11 @@
-//! Commits that are in progress while their keyspace is dropped.
+//! Commits and reads that are in progress while their keyspace is dropped.
 
 use super::*;
+use crate::database::Range;
 use crate::testing;
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::txn::{Effects, Prepare, TxnPut};
+use trandb_cluster::wire::{KeyOp, ScanRequest};
 use trandb_cluster::{EncodedKey, Timestamp, TxnId};
 use trandb_runtime::disk::SimDisk;
 
@@ -68,5 +70,20 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
     assert_eq!(step(TxnStep::Prepare(prepare)).await, dropped);
     assert_eq!(step(commit(begin().await)).await, dropped);
     assert_eq!(step(commit(first)).await, committed, "a repeated commit keeps its outcome");
+
+    // The map now sends the key to a shared partition, which has never heard of the keyspace.
+    let (at, error) = (begin().await.begin, trandb_cluster::replica::keyspace_dropped());
+    let other = EncodedKey::from_parts(database.context.system().keyspaces["sql-2.1"], b"k");
+    for at in [None, Some(at)] {
+        let gets = Vec::from([&key, &other].map(|key| KeyOp::Get { key: key.clone(), at }));
+        assert!(database.get_here(&gets[0], &request()).is_none());
+        let replies = database.execute(gets, &request()).await;
+        assert_eq!(replies[0].result.as_ref().err(), Some(&error));
+        assert!(replies[1].result.is_ok());
+    }
+    for partition in [None, Some(partition)] {
+        let range = Range::of(&ScanRequest { partition, ..ScanRequest::default() }, key.keyspace()).unwrap();
+        assert_eq!(database.scan_range(&range, 10, at, false, &request()).await.err().as_ref(), Some(&error));
+    }
     node.shutdown().await;
 }

@@ -185,9 +185,7 @@ impl Database {
         if id.is_group() {
             return format!("sql-group-{}", id.number());
         }
-        let routes = self.routes.borrow();
-        let name = routes.table.keyspaces().find(|(_, known)| *known == id).map(|(name, _)| name.to_owned());
-        name.unwrap_or_else(|| id.to_string())
+        self.routes.borrow().table.keyspace_name(id).map_or_else(|| id.to_string(), str::to_owned)
     }
 
     /// Whether a value of so many bytes may be put: by this node, which holds it until it is committed, and where it is
@@ -260,7 +258,7 @@ impl Database {
         mut replies: Vec<Option<OpReply>>,
         context: &RequestContext,
     ) -> Vec<OpReply> {
-        let groups = match self.group(ops, &replies) {
+        let groups = match self.group(ops, &mut replies) {
             Ok(groups) => groups,
             Err((total, error)) => {
                 return (0..total)
@@ -294,15 +292,22 @@ impl Database {
     }
 
     /// Parts operations by partition, and reads from writes: the two are answered at different times. Skips those that have a
-    /// reply.
-    fn group(&self, ops: Vec<KeyOp>, replies: &[Option<OpReply>]) -> Result<Vec<Group>, (usize, Error)> {
+    /// reply, and answers those of forgotten keyspaces.
+    fn group(&self, ops: Vec<KeyOp>, replies: &mut [Option<OpReply>]) -> Result<Vec<Group>, (usize, Error)> {
         /// Operations, which results they are, and their bytes.
         type Part = (Vec<KeyOp>, Vec<usize>, usize);
         let routes = self.routes.borrow().clone();
         let (total, epoch) = (ops.len(), routes.table.epoch());
         let mut parts: BTreeMap<(PartitionId, bool), Part> = BTreeMap::new();
         let mut full: Vec<Group> = Vec::new();
-        for (place, mut op) in ops.into_iter().enumerate().filter(|(place, _)| replies[*place].is_none()) {
+        for (place, mut op) in ops.into_iter().enumerate() {
+            if replies[place].is_some() {
+                continue;
+            }
+            if routes.table.is_forgotten(op.key().keyspace()) {
+                replies[place] = Some(OpReply { result: Err(keyspace_dropped()), forwarded: false });
+                continue;
+            }
             if let KeyOp::Write(write) = &mut op
                 && write.lifetime.is_none()
                 && write.is_put()

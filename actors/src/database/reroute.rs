@@ -5,6 +5,7 @@ use futures_util::future::{BoxFuture, join_all, try_join_all};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::history::{HistoryPage, HistoryScan};
+use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::{KeyResult, RangePage, RangeScan};
@@ -50,10 +51,10 @@ impl Database {
         };
         let mut parts: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
         for nth in refused {
-            parts
-                .entry(table.map().partition_of(group.ops[nth].key()).unwrap_or_default())
-                .or_default()
-                .push(nth);
+            match table.partition_of(group.ops[nth].key()) {
+                Some(partition) => parts.entry(partition).or_default().push(nth),
+                None => results[nth] = Err(keyspace_dropped()),
+            }
         }
 
         let asks = parts.into_iter().map(|(partition, places)| {
@@ -84,6 +85,9 @@ impl Database {
         context: &RequestContext,
     ) -> Result<RangePage, Error> {
         let table = self.map_without(partition, context).await?;
+        if table.is_forgotten(scan.start.keyspace()) {
+            return Err(keyspace_dropped());
+        }
         let successors = table.map().successors(partition).unwrap_or_default();
         let order = |one: &EncodedKey, other: &EncodedKey| {
             if scan.is_reverse { other.cmp(one) } else { one.cmp(other) }

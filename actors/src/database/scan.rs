@@ -13,6 +13,7 @@ use trandb_cluster::cursor::{Cursor, Position};
 use trandb_cluster::key::after_prefix;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::partition::PartitionState;
+use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::version::ClusterVersion;
@@ -101,6 +102,9 @@ impl Database {
     pub(super) fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         let range = Range::of(scan, self.keyspace(scan.keyspace.as_deref())?)?;
         let routes = self.routes.borrow();
+        if routes.table.is_forgotten(range.start.keyspace()) {
+            return Err(keyspace_dropped());
+        }
         Ok(range.partitions(&routes.table).into_iter().map(|id| (id, routes.leader(id))).collect())
     }
 
@@ -156,6 +160,9 @@ impl Database {
     ) -> Result<Page, Error> {
         let table = self.routes.borrow().table.clone();
         let (epoch, mut partitions) = (table.epoch(), range.partitions(&table));
+        if partitions.is_empty() && table.is_forgotten(range.start.keyspace()) {
+            return Err(keyspace_dropped());
+        }
         if range.is_reverse {
             partitions.reverse();
         }
@@ -321,8 +328,11 @@ impl Range {
         })
     }
 
-    /// The partitions that can have its keys.
+    /// The partitions that can have its keys. None in a forgotten keyspace.
     pub(crate) fn partitions(&self, table: &RoutingTable) -> Vec<PartitionId> {
+        if table.is_forgotten(self.start.keyspace()) {
+            return Vec::new();
+        }
         // The caller chose that partition by another map.
         if let Some(only) = self.partition.filter(|only| !table.map().contains(*only)) {
             return vec![only];

@@ -110,10 +110,11 @@ impl Database {
 
     /// Waits until this node has seen that it is so, so that whoever asks next is told the same.
     pub(super) async fn until(&self, context: &RequestContext, is_so: impl Fn(&SystemState) -> bool) {
-        /// Between two looks.
+        /// Between two looks. A change of the map ends the wait early.
         const LOOK: Duration = Duration::from_millis(5);
+        let mut states = self.context.system.subscribe();
         while !is_so(&self.context.system()) && Instant::now() < context.deadline {
-            tokio::time::sleep(LOOK).await;
+            let _ = tokio::time::timeout(LOOK, states.changed()).await;
         }
     }
 }

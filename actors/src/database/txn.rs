@@ -263,9 +263,9 @@ impl Database {
         self.at_leader(&call, context, make).await.map(|(answer, _)| answer)
     }
 
-    /// Where a key lives; none before the partition map is known.
+    /// Where a key lives; none before the partition map is known, and in a forgotten keyspace.
     pub(crate) fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
-        self.routes.borrow().table.map().partition_of(key)
+        self.routes.borrow().table.partition_of(key)
     }
 
     pub(crate) fn context(&self) -> &Arc<NodeContext> {

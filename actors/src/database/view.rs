@@ -4,8 +4,10 @@ use super::Database;
 use crate::group_health::GroupHealth;
 use std::collections::BTreeMap;
 use trandb_backend::Endpoint;
+use trandb_cluster::access::is_sql_keyspace;
 use trandb_cluster::health::{Health, PartitionsHealth, names};
 use trandb_cluster::keyspace::is_hidden;
+use trandb_cluster::limits::LISTED_KEYSPACES_MAX;
 use trandb_cluster::span::Span;
 use trandb_cluster::wire::{ClusterView, NodeView, PartitionView, Topology};
 use trandb_cluster::{NodeId, PartitionId};
@@ -17,7 +19,10 @@ impl Database {
         let state = self.context.system();
         // Clients know no colocation groups. They send the keys of a split one to any node, which forwards them.
         let small_groups = state.small_groups();
-        let colocated = state.layout.colocation.members.iter().filter_map(|(&keyspace, group)| {
+        // The same goes for a keyspace that is not listed.
+        let lists_tables = state.keyspaces.len() + state.dropped_keyspaces.len() <= LISTED_KEYSPACES_MAX;
+        let members = state.layout.colocation.members.iter().take_while(|_| lists_tables);
+        let colocated = members.filter_map(|(&keyspace, group)| {
             let id = *small_groups.get(group)?;
             Some((Span::whole(keyspace).start, id, routes.leader(id)))
         });
@@ -42,7 +47,8 @@ impl Database {
             keyspaces: state
                 .keyspaces
                 .iter()
-                .filter(|(name, _)| !is_hidden(name))
+                .filter(|(name, _)| !is_hidden(name) && (lists_tables || !is_sql_keyspace(name)))
+                .take(LISTED_KEYSPACES_MAX)
                 .map(|(name, &id)| (name.clone(), id))
                 .collect(),
         }

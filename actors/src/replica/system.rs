@@ -6,7 +6,8 @@ use crate::mailboxes::SystemMessage;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::time::Duration;
 use tokio::sync::watch;
 use trandb_cluster::raft::{Body, Committed, LogId, MembershipAt};
 use trandb_cluster::stored::Applied;
@@ -121,17 +122,18 @@ impl SystemMachine {
         durable[0].as_ref().map(|at| at.id.index)
     }
 
-    /// Writes the state. Answers whether Raft may be told.
+    /// Writes the state, and returns its size.
     ///
     /// # Errors
     /// When the engine fails.
-    pub(crate) async fn checkpoint(&self) -> io::Result<()> {
+    pub(crate) async fn checkpoint(&self) -> io::Result<usize> {
         let _writing = self.writing.lock().await;
         let applied = self.applied_now().clone();
         if applied.at.id.index == 0 {
-            return Ok(());
+            return Ok(0);
         }
         let bytes = wire::encode(&applied);
+        let size = bytes.len();
         self.engine
             .run(move |engine| engine.commit(PartitionId::SYSTEM, &bytes))
             .await
@@ -139,7 +141,7 @@ impl SystemMachine {
         let mut durable = self.durable.lock().expect("no holder of the lock panics");
         durable[0] = durable[1].take();
         durable[1] = Some(applied.at);
-        Ok(())
+        Ok(size)
     }
 
     fn publish(&self, Applied { state, at }: &Applied) {
@@ -202,14 +204,16 @@ impl SystemMachine {
         Ok(results)
     }
 
-    /// The state as it travels to a replica that lacks entries.
-    pub(super) fn encoded(&self) -> Bytes {
-        wire::encode(&*self.applied_now()).into()
+    /// Returns a function that encodes the present state for a replica that lacks entries.
+    pub(super) fn encoder(&self) -> Box<dyn Fn() -> Bytes + Send + Sync> {
+        let applied = self.applied_now().clone();
+        let encoded = LazyLock::new(move || Bytes::from(applied.to_snapshot()));
+        Box::new(move || Bytes::clone(&encoded))
     }
 
     /// Takes another replica's state and makes it durable; answers how far it reaches.
     pub(super) async fn install(&self, encoded: &Bytes) -> io::Result<MembershipAt> {
-        let received: Applied = wire::decode(encoded).map_err(io::Error::other)?;
+        let received = Applied::from_snapshot(encoded).map_err(io::Error::other)?;
         let at = received.at.clone();
         {
             let mut applied = self.applied_now();
@@ -230,7 +234,10 @@ impl SystemMachine {
 pub(crate) async fn checkpoint_loop(context: Arc<NodeContext>, machine: Arc<SystemMachine>) {
     /// Entries after which the state is written: some minutes of timestamp windows.
     const ENTRIES: u64 = 128;
-    let mut tick = tokio::time::interval(std::time::Duration::from_millis(500));
+    /// A large state is written less often, so that a series of changes does not cost its size for each.
+    const BYTES_PER_SECOND: u64 = 512 << 10;
+    const INTERVAL: Duration = Duration::from_millis(500);
+    let mut tick = tokio::time::interval(INTERVAL);
     let mut written = trandb_cluster::Epoch::default();
     loop {
         tick.tick().await;
@@ -238,10 +245,16 @@ pub(crate) async fn checkpoint_loop(context: Arc<NodeContext>, machine: Arc<Syst
         if epoch == written && machine.entries_since_checkpoint() < ENTRIES {
             continue;
         }
-        if let Err(error) = machine.checkpoint().await {
-            tracing::error!(%error, "the system group's checkpoint failed; its log is kept");
-            context.gauges.checkpoint_failed();
-            continue;
+        let pause = match machine.checkpoint().await {
+            Ok(bytes) => Duration::from_millis(bytes as u64 * 1000 / BYTES_PER_SECOND),
+            Err(error) => {
+                tracing::error!(%error, "the system group's checkpoint failed; its log is kept");
+                context.gauges.checkpoint_failed();
+                continue;
+            }
+        };
+        if pause > INTERVAL {
+            tick.reset_after(pause);
         }
         written = epoch;
         if let Some(actor) = context.system_group.actor() {

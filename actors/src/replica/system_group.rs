@@ -241,8 +241,8 @@ impl System {
 
     /// Has the group offer the state as it is now to replicas that are far behind.
     fn offer_state(&self) {
-        let small_state = self.machine.encoded();
-        self.group(|group| group.set_small_state(small_state));
+        let encode = self.machine.encoder();
+        self.group(|group| group.set_small_state(encode));
     }
 
     /// Takes the leader's state, once it is durable here.

@@ -6,11 +6,11 @@ use crate::command::Write;
 use crate::error::Error;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
-use crate::keyspace::{KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
+use crate::keyspace::{KeyspaceNames, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
 use crate::system::TokenDigest;
 use crate::version::ClusterVersion;
 use crate::wire::KeyOp;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The start of the message with which a read-only cluster refuses a write.
 pub const READ_ONLY: &str = "the cluster is read-only";
@@ -43,9 +43,9 @@ pub fn is_sql_keyspace(name: &str) -> bool {
 
 /// The keyspaces that a grant on `name` is about: the one of that name. Those of a table's rows and indexes are named after the table,
 /// `sql-16384.16385`, and a grant on `sql-16384` is about all of them.
-fn meant(name: &str, keyspaces: &BTreeMap<String, KeyspaceId>) -> Vec<KeyspaceId> {
+fn meant(name: &str, keyspaces: &KeyspaceNames) -> Vec<KeyspaceId> {
     let of_table = format!("{name}.");
-    let all = keyspaces.range(of_table.clone()..).take_while(|(known, _)| known.starts_with(&of_table));
+    let all = keyspaces.seek(|known| *known < of_table).take_while(|(known, _)| known.starts_with(&of_table));
     let is_table = name.starts_with(SQL_PREFIX);
     keyspaces.get(name).into_iter().chain(all.map(|(_, id)| id).filter(|_| is_table)).copied().collect()
 }
@@ -96,7 +96,7 @@ pub struct Rules {
     tokens: BTreeMap<TokenDigest, (UserId, Option<u64>)>,
     /// Those with rules of their own.
     keyspaces: BTreeMap<KeyspaceId, KeyspaceRules>,
-    sql_keyspaces: BTreeSet<KeyspaceId>,
+    names: KeyspaceNames,
     access: Access,
     version: ClusterVersion,
     /// The reason why clients cannot write.
@@ -107,7 +107,7 @@ impl Rules {
     /// Those of a state.
     pub fn new(
         access: &Access,
-        keyspaces: &BTreeMap<String, KeyspaceId>,
+        keyspaces: &KeyspaceNames,
         settings: &BTreeMap<KeyspaceId, KeyspaceSettings>,
     ) -> Self {
         let allowed = |role: &String| {
@@ -126,8 +126,6 @@ impl Rules {
                 })
             })
         };
-        let sql_keyspaces =
-            keyspaces.iter().filter(|(name, _)| is_sql_keyspace(name)).map(|(_, id)| *id).collect();
         let users = access.users.iter().map(|(name, user)| {
             let known = Known {
                 name: name.clone(),
@@ -140,8 +138,8 @@ impl Rules {
             (user.id, known)
         });
         let tokens = access.tokens.values().map(|token| (token.digest, (token.user, token.ends_ms)));
-        let keyspaces = keyspaces.iter().filter_map(|(name, id)| {
-            let settings = settings.get(id)?;
+        let with_rules = settings.iter().filter_map(|(id, settings)| {
+            let name = keyspaces.key_of(*id)?;
             let rules =
                 KeyspaceRules { name: name.clone(), rate: settings.rate(), is_audited: settings.audit };
             (rules.is_audited || !rules.rate.is_unlimited()).then_some((*id, rules))
@@ -149,8 +147,8 @@ impl Rules {
         Self {
             users: users.collect(),
             tokens: tokens.collect(),
-            keyspaces: keyspaces.collect(),
-            sql_keyspaces,
+            keyspaces: with_rules.collect(),
+            names: keyspaces.clone(),
             access: access.clone(),
             version: ClusterVersion::default(),
             read_only: None,
@@ -189,7 +187,8 @@ impl Rules {
 
     /// Whether any keyspace belongs to SQL.
     pub fn has_sql_keyspaces(&self) -> bool {
-        !self.sql_keyspaces.is_empty()
+        let names = self.names.seek(|name| name.as_str() < SQL_PREFIX).map(|(name, _)| name);
+        names.take_while(|name| name.starts_with(SQL_PREFIX)).any(|name| is_sql_keyspace(name))
     }
 
     /// Refuses a client's change to a keyspace of SQL, whoever the user is.
@@ -197,7 +196,7 @@ impl Rules {
     /// # Errors
     /// `denied`.
     pub fn protect_sql(&self, keyspace: KeyspaceId) -> Result<(), Error> {
-        match self.sql_keyspaces.contains(&keyspace) {
+        match self.names.key_of(keyspace).is_some_and(|name| is_sql_keyspace(name)) {
             true => Err(Error::denied("the keyspace belongs to SQL: only SQL statements change it")),
             false => Ok(()),
         }
@@ -332,6 +331,7 @@ mod tests {
     use super::*;
     use crate::access::{Grant, User};
     use crate::error::ErrorCode;
+    use std::collections::BTreeSet;
 
     const OTHER: KeyspaceId = KeyspaceId(5);
 
@@ -453,7 +453,7 @@ mod tests {
         access.tokens.insert(5, crate::access::UserToken { digest: token, user: one, ends_ms: Some(10) });
         let rules = |access: &Access, user: &User| {
             let users = [("ada".to_owned(), user.clone())].into();
-            Rules::new(&Access { users, ..access.clone() }, &BTreeMap::new(), &BTreeMap::new())
+            Rules::new(&Access { users, ..access.clone() }, &KeyspaceNames::default(), &BTreeMap::new())
         };
         let before = rules(&access, &user);
         let by_password = SignedIn { user: one, proof: Proof::Password([1; 8]) };

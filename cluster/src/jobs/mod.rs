@@ -86,7 +86,7 @@ pub struct Following {
     /// The primary.
     pub primary: ClusterId,
     /// The names of its keyspaces, by their numbers there.
-    pub keyspaces: BTreeMap<KeyspaceId, String>,
+    pub keyspaces: trandb_collections::SharedMap<KeyspaceId, String>,
     /// The number of the next entry of its journal.
     pub journal_next: u64,
 }

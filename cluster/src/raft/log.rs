@@ -55,8 +55,8 @@ pub struct EntryLog {
     /// The last entry that the state holds, and the members as of it: what a snapshot would say of itself.
     pub(super) applied: LogId,
     pub(super) membership: Membership,
-    /// The state itself, where it is small enough to travel with Raft's own message.
-    pub(super) small_state: Bytes,
+    /// Encodes the state itself, where it is small enough to travel with Raft's own message.
+    pub(super) small_state: Option<Box<dyn Fn() -> Bytes + Send + Sync>>,
 }
 
 impl EntryLog {
@@ -74,7 +74,7 @@ impl EntryLog {
             committed: 0,
             applied: LogId::default(),
             membership: Membership::default(),
-            small_state: Bytes::new(),
+            small_state: None,
         }
     }
 
@@ -240,7 +240,7 @@ impl Storage for EntryLog {
             return Err(StorageError::SnapshotTemporarilyUnavailable.into());
         }
         let mut snapshot = snapshot(self.applied, self.membership.to_conf_state());
-        snapshot.data = self.small_state.clone();
+        snapshot.data = self.small_state.as_ref().map(|encode| encode()).unwrap_or_default();
         Ok(snapshot)
     }
 }

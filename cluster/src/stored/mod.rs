@@ -6,6 +6,7 @@ use crate::partition::{Manifest, PartitionHeader};
 use crate::raft::{MembershipAt, Vote};
 use crate::run::Slice;
 use crate::system::{LEVEL, SystemState};
+use crate::version::ClusterVersion;
 use crate::{Error, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -89,4 +90,29 @@ pub struct Applied {
     pub state: SystemState,
     /// The last applied entry, and the members as of it.
     pub at: MembershipAt,
+}
+
+/// Begins a compressed snapshot. MessagePack never uses this byte.
+const COMPRESSED: u8 = 0xC1;
+
+impl Applied {
+    /// Encodes it for another replica. From cluster version 10 on it is compressed, so that a long journal fits in one message.
+    pub fn to_snapshot(&self) -> Vec<u8> {
+        let encoded = wire::encode(self);
+        if self.state.version() < ClusterVersion::V10 {
+            return encoded;
+        }
+        [&[COMPRESSED][..], &lz4_flex::block::compress_prepend_size(&encoded)].concat()
+    }
+
+    /// The inverse of [`Self::to_snapshot`].
+    ///
+    /// # Errors
+    /// `invalid` if it cannot be decoded.
+    pub fn from_snapshot(snapshot: &[u8]) -> Result<Self, Error> {
+        let Some(block) = snapshot.strip_prefix(&[COMPRESSED]) else { return wire::decode(snapshot) };
+        let encoded = lz4_flex::block::decompress_size_prepended(block)
+            .map_err(|error| Error::invalid(format!("undecodable snapshot: {error}")))?;
+        wire::decode(&encoded)
+    }
 }

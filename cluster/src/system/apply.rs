@@ -160,7 +160,7 @@ impl SystemState {
         self.cluster_id = Some(cluster_id);
         self.nodes = nodes;
         self.replication = replication;
-        self.keyspaces = BTreeMap::from([(DEFAULT_KEYSPACE.to_owned(), KeyspaceId::DEFAULT)]);
+        self.keyspaces = [(DEFAULT_KEYSPACE.to_owned(), KeyspaceId::DEFAULT)].into();
         if let Some(digest) = token {
             let standing = Invitation { guest: Guest::Token(digest), uses_left: None, ends_ms: None };
             self.invitations.insert(epoch.0, standing);

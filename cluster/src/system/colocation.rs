@@ -76,14 +76,16 @@ impl SystemState {
             return None;
         }
         let (colocation, small) = (&self.layout.colocation, self.small_groups());
-        let used: BTreeSet<KeyspaceId> = self.live_members().map(|(_, group)| group).collect();
+        let is_used = |group: KeyspaceId| {
+            colocation.members.keys_of(group).any(|member| !self.dropped_keyspaces.contains(member))
+        };
 
         // Copies may be of another database than the earlier ones, which have outgrown their partition.
         let is_own = |group: &&KeyspaceId| {
             colocation.groups.get(*group) == Some(&home.database)
                 && (home.database != 0 || small.contains_key(*group))
         };
-        if let Some(group) = used.iter().rev().find(is_own) {
+        if let Some(group) = colocation.groups.keys().rev().filter(is_own).find(|group| is_used(**group)) {
             return Some(GroupChoice::Join(*group));
         }
         if let Some(neighbor) = home.neighbor.as_ref().and_then(|name| self.keyspaces.get(name)) {
@@ -94,7 +96,7 @@ impl SystemState {
         }
 
         let is_free = |(group, partition): &(&KeyspaceId, &PartitionId)| {
-            !used.contains(*group) && !self.layout.is_reshaping(**partition)
+            !is_used(**group) && !self.layout.is_reshaping(**partition)
         };
         if let Some((group, _)) = small.iter().find(is_free) {
             return Some(GroupChoice::Reuse(*group, home.database));
@@ -163,8 +165,7 @@ impl SystemState {
         database: u32,
         mut keyspaces: BTreeSet<KeyspaceId>,
     ) -> Result<(), Refusal> {
-        let named: BTreeSet<KeyspaceId> = self.keyspaces.values().copied().collect();
-        keyspaces.retain(|keyspace| named.contains(keyspace));
+        keyspaces.retain(|keyspace| self.keyspaces.contains_value(*keyspace));
         let map = self.partition_map();
         let holders: BTreeSet<PartitionId> = keyspaces.iter().flat_map(|id| map.partitions_of(*id)).collect();
         let mut running = self.layout.reshapes.values().filter_map(|reshape| reshape.relocation.as_ref());
@@ -236,9 +237,11 @@ impl SystemState {
         let colocation = &mut self.layout.colocation;
         colocation.past.push(PastRelocation { before, from });
         colocation.groups.extend(database.map(|database| (to, database)));
-        colocation.members.retain(|keyspace, _| !keyspaces.contains(keyspace));
-        if to.is_group() {
-            colocation.members.extend(keyspaces.into_iter().map(|keyspace| (keyspace, to)));
+        for keyspace in keyspaces {
+            colocation.members.remove(&keyspace);
+            if to.is_group() {
+                colocation.members.insert(keyspace, to);
+            }
         }
     }
 }

@@ -12,7 +12,10 @@ use std::collections::BTreeSet;
 
 /// Entries of the journal, and partitions of dropped keyspaces that are kept. Beyond either limit the oldest hold is lost.
 /// The journal is part of the system group's snapshot, and each partition costs memory.
-const LIMITS: (u64, usize) = (32_768, 512);
+const LIMITS: (u64, usize) = (100_000, 512);
+
+/// The same before cluster version 10.
+const V8_LIMITS: (u64, usize) = (32_768, 512);
 
 /// The same before cluster version 8.
 const OLD_LIMITS: (u64, usize) = (4096, 256);
@@ -65,7 +68,11 @@ impl SystemState {
     }
 
     fn journal_limits(&self) -> (u64, usize) {
-        if self.version() >= ClusterVersion::V8 { LIMITS } else { OLD_LIMITS }
+        match self.version() {
+            version if version >= ClusterVersion::V10 => LIMITS,
+            version if version >= ClusterVersion::V8 => V8_LIMITS,
+            _ => OLD_LIMITS,
+        }
     }
 
     /// Whether a partition belongs to a dropped keyspace. It serves no client, and stays only until no hold needs its history.
@@ -80,12 +87,17 @@ impl SystemState {
     }
 
     fn retained_partitions(&self) -> usize {
-        self.partitions_of_dropped(self.jobs.journal.retained())
+        self.owners_of_dropped().filter(|id| self.jobs.journal.retains(*id)).count()
+    }
+
+    /// The keyspace of each partition that belongs to a dropped one.
+    fn owners_of_dropped(&self) -> impl Iterator<Item = KeyspaceId> {
+        let owners = self.partitions.values().filter_map(|info| info.territory.keyspace);
+        owners.filter(|id| self.dropped_keyspaces.contains(id))
     }
 
     fn partitions_of_dropped(&self, keyspaces: impl Iterator<Item = KeyspaceId>) -> usize {
-        let owners = self.partitions.values().filter_map(|info| info.territory.keyspace);
-        let mut owners: Vec<KeyspaceId> = owners.filter(|id| self.dropped_keyspaces.contains(id)).collect();
+        let mut owners: Vec<KeyspaceId> = self.owners_of_dropped().collect();
         if !owners.is_empty() {
             let keyspaces: BTreeSet<KeyspaceId> = keyspaces.collect();
             owners.retain(|id| keyspaces.contains(id));
@@ -96,10 +108,7 @@ impl SystemState {
     /// The dropped keyspaces that a hold retains. Before cluster version 8 a hold can be older than the journal.
     fn dropped_since(&self, hold: &Hold) -> impl Iterator<Item = KeyspaceId> {
         let journal = &self.jobs.journal;
-        let count = journal.since(hold.journal_next).map_or(usize::MAX, |entries| {
-            entries.filter(|entry| matches!(entry.change, MetadataChange::Keyspace(_, None))).count()
-        });
-        journal.retained().skip(journal.retained().count().saturating_sub(count))
+        journal.dropped_since(if hold.journal_next <= journal.next() { hold.journal_next } else { 0 })
     }
 
     /// Whether a hold retains one of these dropped keyspaces.

@@ -14,7 +14,7 @@ use crate::key::{Token, after_prefix};
 use crate::keyspace::{
     KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, SQL_PREFIX, check_name, is_hidden,
 };
-use crate::limits::{KEYSPACES_MAX, OLD_PARTITIONS_MAX};
+use crate::limits::{KEYSPACES_MAX, OLD_KEYSPACES_MAX, OLD_PARTITIONS_MAX};
 use crate::metadata::MetadataChange;
 use crate::partition_map::{PartitionMap, Territory};
 use crate::placement::{self, Seat};
@@ -23,8 +23,8 @@ use crate::version::ClusterVersion;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
-/// Keyspaces by which copies may exceed the limit: the source may be at it, and a standby keeps its old copy during a resync.
-const COPY_ALLOWANCE: usize = KEYSPACES_MAX + 16;
+/// Copies may exceed twice the limit by so many keyspaces: the source may be at the limit, and a standby keeps its old copy during a resync.
+const COPY_ALLOWANCE: usize = 16;
 
 /// The source of a keyspace's definition.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -145,15 +145,17 @@ impl SystemState {
                 Err(format!("a different keyspace called {name} already exists"))
             };
         }
-        let retained = self.jobs.journal.retained().count();
+        let retained = self.jobs.journal.retained_count();
+        let keyspaces_max =
+            if self.version() >= ClusterVersion::V10 { KEYSPACES_MAX } else { OLD_KEYSPACES_MAX };
         let is_full = match origin {
             Origin::Request => {
-                self.keyspaces.len() + self.dropped_keyspaces.len() >= KEYSPACES_MAX + retained
+                self.keyspaces.len() + self.dropped_keyspaces.len() >= keyspaces_max + retained
             }
-            Origin::Copy => self.keyspaces.len() >= KEYSPACES_MAX + COPY_ALLOWANCE,
+            Origin::Copy => self.keyspaces.len() >= 2 * keyspaces_max + COPY_ALLOWANCE,
         };
         if is_full {
-            return Err(format!("the cluster has {KEYSPACES_MAX} keyspaces, which is the limit"));
+            return Err(format!("the cluster has {keyspaces_max} keyspaces, which is the limit"));
         }
         let number = self.last_keyspace.max(KeyspaceId::DEFAULT.number()) + 1;
         if number > NUMBER_MAX {
@@ -481,27 +483,33 @@ mod tests {
 
     #[test]
     fn the_last_keyspace_fits_and_one_more_does_not() {
-        let known = (1..KEYSPACES_MAX as u32).map(|number| (format!("k{number}"), KeyspaceId(number)));
-        let mut state = SystemState {
-            cluster_id: Some(ClusterId(1)),
-            keyspaces: known.collect(),
-            last_keyspace: KEYSPACES_MAX as u32,
-            ..SystemState::default()
-        };
-        let mut make = |name: &str| {
-            let (name, settings) = (name.to_owned(), KeyspaceSettings::default());
-            let new = NewKeyspace {
-                name,
-                placement: Placement::Hash,
-                keys: KeyKind::Text,
-                compression: Compression::None,
-                bounds: Vec::new(),
-                settings,
+        for (active_version, limit) in [(ClusterVersion::V9, 10_000), (ClusterVersion::V10, 100_000)] {
+            let known = (1..limit).map(|number| (format!("k{number}"), KeyspaceId(number)));
+            let mut state = SystemState {
+                cluster_id: Some(ClusterId(1)),
+                keyspaces: known.collect(),
+                last_keyspace: limit,
+                active_version,
+                ..SystemState::default()
             };
-            state.make_keyspace(Epoch(1), new)
-        };
-        assert!(make("last").is_ok());
-        assert!(make("last").is_ok(), "it is there already");
-        assert!(make("more").is_err_and(|why| why.contains("10000 keyspaces, which is the limit")));
+            let mut make = |name: &str| {
+                let (name, settings) = (name.to_owned(), KeyspaceSettings::default());
+                let new = NewKeyspace {
+                    name,
+                    placement: Placement::Hash,
+                    keys: KeyKind::Text,
+                    compression: Compression::None,
+                    bounds: Vec::new(),
+                    settings,
+                };
+                state.make_keyspace(Epoch(1), new)
+            };
+            assert!(make("last").is_ok());
+            assert!(make("last").is_ok(), "it is there already");
+            assert!(
+                make("more")
+                    .is_err_and(|why| why.contains(&format!(" {limit} keyspaces, which is the limit")))
+            );
+        }
     }
 }

@@ -174,7 +174,7 @@ impl SystemState {
         layout.colocation.past.retain(|relocation| oldest_retired.is_some_and(|id| *id < relocation.before));
         layout.automatic.retain(|id| partitions.contains_key(id));
         layout.pinned.retain(|id| partitions.contains_key(id));
-        layout.resized.retain(|id| self.keyspaces.values().any(|known| known == id));
+        layout.resized.retain(|id| self.keyspaces.contains_value(*id));
         layout.leaving.retain(|node, _| is_member(node));
         layout.grpc.retain(|node, _| is_member(node));
         layout.zones.retain(|node, _| is_member(node));

@@ -22,7 +22,7 @@ use crate::access::{Access, AccessCommand};
 use crate::colocation::TableHome;
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 use crate::jobs::{JobCommand, Jobs};
-use crate::keyspace::{KeyspaceSettings, NewKeyspace};
+use crate::keyspace::{KeyspaceNames, KeyspaceSettings, NewKeyspace};
 use crate::layout::{Layout, LayoutCommand};
 use crate::partition_map::Territory;
 use crate::timeline::{NewTimeline, Side, Timelines};
@@ -30,6 +30,7 @@ use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use trandb_collections::{SharedMap, SharedSet};
 
 /// The number of the newest [`ClusterVersion`] that this release supports, as its nodes report it.
 pub const LEVEL: u32 = ClusterVersion::CURRENT.number();
@@ -82,7 +83,7 @@ pub struct PartitionInfo {
     pub founders: Vec<NodeId>,
 }
 
-/// Everything the system group knows.
+/// Everything the system group knows. Each change publishes a copy, so the maps that grow with the number of SQL tables are shared.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemState {
     /// None until [`SystemCommand::Found`] is applied.
@@ -92,7 +93,7 @@ pub struct SystemState {
     /// Members, the removed ones too.
     pub nodes: BTreeMap<NodeId, NodeInfo>,
     /// Keyspaces by name.
-    pub keyspaces: BTreeMap<String, KeyspaceId>,
+    pub keyspaces: KeyspaceNames,
     /// Their settings, where these are not the default ones.
     #[serde(default)]
     pub keyspace_settings: BTreeMap<KeyspaceId, KeyspaceSettings>,
@@ -101,7 +102,7 @@ pub struct SystemState {
     pub last_keyspace: u32,
     /// Keyspaces that are dropped, and of which some partition may still have keys.
     #[serde(default)]
-    pub dropped_keyspaces: BTreeSet<KeyspaceId>,
+    pub dropped_keyspaces: SharedSet<KeyspaceId>,
     /// The partition map.
     pub partitions: BTreeMap<PartitionId, PartitionInfo>,
     /// The highest number that a partition ever had; zero as long as none was ever dropped or added.
@@ -124,8 +125,8 @@ pub struct SystemState {
     #[serde(default, skip_serializing_if = "DroppedNames::is_empty")]
     pub dropped_names: DroppedNames,
     /// For each keyspace that reuses a name, the earliest timestamp at which it may be read.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub readable_from: BTreeMap<KeyspaceId, Timestamp>,
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub readable_from: SharedMap<KeyspaceId, Timestamp>,
     /// See [`SystemState::version`].
     #[serde(default, skip_serializing_if = "ClusterVersion::is_first")]
     pub active_version: ClusterVersion,

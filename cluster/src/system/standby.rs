@@ -17,7 +17,7 @@ impl SystemState {
         // A primary that is a standby has such a keyspace too.
         let is_own =
             |name: &String| following.is_some_and(|it| it.keyspaces.values().all(|other| other != name));
-        let names = self.keyspaces.range(STANDBY_PREFIX.to_owned()..).map(|(name, _)| name);
+        let names = self.keyspaces.seek(|name| name.as_str() < STANDBY_PREFIX).map(|(name, _)| name);
         let own = names.take_while(|name| name.starts_with(STANDBY_PREFIX)).find(|name| is_own(name));
         own.and_then(|name| name[STANDBY_PREFIX.len()..].parse().ok()).or(self.cluster_id).unwrap_or_default()
     }

@@ -9,7 +9,7 @@ use crate::keyspace::{KeyKind, NewKeyspace, Placement, SQL_CATALOG, is_hidden};
 use crate::switchover::{
     Demoted, Demotion, FENCED, Fence, FenceState, Goal, Promotion, RoleCommand, WriteFence,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 fn standby_hold(standby: ClusterId) -> String {
     format!("standby {standby}")
@@ -224,7 +224,7 @@ impl SystemState {
             return Err(refusal);
         }
 
-        let names: BTreeMap<_, _> = keyspaces.into_iter().map(|(id, keyspace)| (id, keyspace.name)).collect();
+        let names = keyspaces.into_iter().map(|(id, keyspace)| (id, keyspace.name)).collect();
         let job = self.jobs.jobs.get_mut(&epoch.0).ok_or("a job has the switchover's token")?;
         job.is_published = true;
         job.following = Some(Following {

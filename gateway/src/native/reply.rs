@@ -15,11 +15,22 @@ use tracing::{Instrument, Span};
 use trandb_backend::rules::{overdue, response};
 use trandb_backend::{Backend, request_span};
 use trandb_backend::{OpReply, Place, RequestContext};
-use trandb_cluster::access::SignedIn;
-use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_cluster::access::{SignedIn, is_sql_keyspace};
+use trandb_cluster::keyspace::KeyspaceResponse;
+use trandb_cluster::limits::{CLIENT_FRAME_BYTES_MAX, LISTED_KEYSPACES_MAX};
 use trandb_cluster::txn::TxnResponse;
 use trandb_cluster::wire::{Response, ServerFrame, Versioned, encode};
 use trandb_cluster::{Error, ErrorCode, Timestamp};
+
+/// See [`LISTED_KEYSPACES_MAX`].
+fn within_frame(mut response: KeyspaceResponse) -> KeyspaceResponse {
+    if let KeyspaceResponse::List(keyspaces) = &mut response
+        && keyspaces.len() > LISTED_KEYSPACES_MAX
+    {
+        keyspaces.retain(|keyspace| !is_sql_keyspace(&keyspace.name));
+    }
+    response
+}
 
 /// How much longer than a request's deadline its answer is waited for. The database answers by the deadline
 /// itself and knows better what became of the request; this only holds if it does not.
@@ -200,7 +211,7 @@ impl Job {
                     backend.invitations(request, context).await.map(Response::Invitations)
                 }
                 Call::Keyspaces(request) => {
-                    backend.keyspaces(request, context).await.map(Response::Keyspaces)
+                    backend.keyspaces(request, context).await.map(within_frame).map(Response::Keyspaces)
                 }
                 Call::RemoveNode(node) => {
                     backend.remove_node(node, context).await.map(|()| Response::NodeRemoved)

@@ -63,9 +63,9 @@ use std::sync::Arc;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
 
-/// Bytes of a partition's meta at the most: a checkpoint's header, a log id and the group's members, of which
-/// there are few. At the limit: [`EngineError::Failed`].
-pub const META_BYTES_MAX: usize = 1 << 20;
+/// Bytes of a partition's meta at the most: a checkpoint's header and manifest, which list the partition's keyspaces, or the system group's
+/// state. At the limit: [`EngineError::Failed`].
+pub const META_BYTES_MAX: usize = 64 << 20;
 
 /// A store of checkpoints. All calls block, and calls for one partition come one after the other; partition
 /// numbers are opaque.

@@ -169,13 +169,13 @@ fn versions_and_metas_of_any_size_survive() {
             versions.push(version("sizes", 10 + n as u64, Some(large(bytes))));
         }
         bench.engine().put(P, &versions).expect("puts");
-        for bytes in [0, 4092, 4093, 50_000, 7] {
+        for bytes in [0, 4092, 4093, 50_000, 3 << 20, 7] {
             bench.engine().commit(P, &large(bytes)).expect("commits");
             bench.reopen();
             assert_eq!(bench.engine().meta(P).expect("reads").expect("is there"), large(bytes));
         }
         assert_eq!(load(bench.engine(), P), versions);
-        let too_large = large(super::META_BYTES_MAX + 1);
+        let too_large = vec![0; super::META_BYTES_MAX + 1];
         assert!(matches!(bench.engine().commit(P, &too_large), Err(EngineError::Failed { .. })));
     });
 }
@@ -230,7 +230,7 @@ fn what_was_not_committed_leaves_the_old_meta() {
         bench.engine().put(P, &committed).expect("puts");
         bench.engine().commit(P, b"first").expect("commits");
         bench.engine().put(P, &[version("b", 20, value("2"))]).expect("puts");
-        let too_large = large(super::META_BYTES_MAX + 1);
+        let too_large = vec![0; super::META_BYTES_MAX + 1];
         bench.engine().commit(P, &too_large).expect_err("does not fit");
         bench.reopen();
         assert_eq!(bench.engine().meta(P).expect("reads").expect("is there"), "first");

@@ -103,8 +103,11 @@ impl Standby<'_> {
             keyspaces.iter().map(|(id, keyspace)| (*id, keyspace.name.clone())).collect();
         let catalog = names.iter().find(|(_, name)| *name == SQL_CATALOG).filter(|_| catalog_offset != 0);
         let shifted = catalog.map(|(id, _)| (EncodedKey::from_parts(*id, CATALOG_VERSION), catalog_offset));
-        let following =
-            Following { primary: baseline.cluster, keyspaces: names, journal_next: baseline.journal_next };
+        let following = Following {
+            primary: baseline.cluster,
+            keyspaces: names.into_iter().collect(),
+            journal_next: baseline.journal_next,
+        };
         keyspaces.insert(POSITION_SOURCE, self.position_keyspace());
         let loader = Loader::stage(self.run, keyspaces).await?;
 
