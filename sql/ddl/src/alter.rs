@@ -107,7 +107,9 @@ impl Schema<'_> {
 
     /// Applies actions to a table, and unless `only` to its descendants.
     pub(super) async fn alter_family(&mut self, table: &Table, actions: &[Action], only: bool) -> Result<()> {
-        let before: Vec<_> = self.catalog.descendants(table.id).into_iter().cloned().collect();
+        let leaves_descendants = matches!(actions, [Action::AttachPartition { .. }]);
+        let family = self.family(table.id, leaves_descendants);
+        let before: Vec<_> = family.into_iter().filter_map(|id| self.catalog.table(id).cloned()).collect();
         before
             .iter()
             .try_for_each(|table| self.environment.deferred.require_no_triggers(table, "ALTER TABLE"))?;

@@ -148,8 +148,10 @@ impl Schema<'_> {
 
         for object in &objects {
             // A constraint trigger is dropped with the table after its `FROM`.
-            let triggers =
-                self.catalog.triggers().filter(|(_, trigger)| trigger.referenced == Some(object.id()));
+            let users = self.catalog.users_of(object).into_iter();
+            let triggers = users
+                .flat_map(|user| user.triggers().iter().map(move |trigger| (user, trigger)))
+                .filter(|(_, trigger)| trigger.referenced == Some(object.id()));
             for (table, part) in
                 triggers.map(|(table, trigger)| (table.id(), Part::Trigger(trigger.id))).collect::<Vec<_>>()
             {
@@ -193,7 +195,7 @@ impl Schema<'_> {
         let (id, types) = (object.id(), object.defined_types());
         let definitions = self.catalog.dependents(id, None).into_iter();
         let mut parts: Vec<_> = definitions.map(|(id, dependent)| (id, Part::of(dependent))).collect();
-        for user in self.catalog.objects() {
+        for user in self.catalog.referrers_of(object) {
             parts.extend(direct_uses(user, id, &types).into_iter().map(|part| (user.id(), part)));
         }
         if let Object::Table(table) = object {

@@ -260,7 +260,10 @@ impl Schema<'_> {
         let has_any = |table: ObjectId, columns: &[u32]| {
             columns.iter().any(|column| converted.contains(&(table, *column)))
         };
-        for table in self.catalog.tables().cloned().collect::<Vec<_>>() {
+        let mut ids: BTreeSet<ObjectId> = converted.iter().map(|(table, _)| *table).collect();
+        let references: Vec<_> = ids.iter().flat_map(|id| self.catalog.references_to(*id)).collect();
+        ids.extend(references.iter().map(|(from, _)| from.id));
+        for table in ids.iter().filter_map(|id| self.catalog.table(*id)).cloned().collect::<Vec<_>>() {
             for key in &table.foreign_keys {
                 if !has_any(table.id, &key.columns) && !has_any(key.to, &key.to_columns) {
                     continue;

@@ -5,7 +5,7 @@ use super::column_definition::refuse_set_functions;
 use super::errors::{duplicate_constraint, invalid_table, missing_constraint, wrong_object};
 use super::inherit::check_mergeable;
 use super::renames::without_qualifier;
-use trandb_sql_catalog::catalog::{Check, Deferral, ObjectId, Table};
+use trandb_sql_catalog::catalog::{Check, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, Reading};
 use trandb_sql_planner::bind::{Stored, columns_in, of_row};
 use trandb_sql_types::error::{Result, SqlError};
@@ -61,14 +61,13 @@ impl Schema<'_> {
 
     /// Generates a name that no constraint in the table's schema has.
     pub(super) fn constraint_name(&self, table: &Table, columns: &[&str], ending: &str) -> String {
-        let others = self
-            .catalog
-            .tables()
-            .filter(|other| other.schema == table.schema)
-            .flat_map(|other| other.constraint_names());
-        let taken: Vec<String> =
-            others.filter(|name| name.contains(ending)).map(str::to_owned).chain(names_of(table)).collect();
-        self.free_name(table.schema, &[&[&*table.name], columns].concat(), ending, &taken)
+        let own = names_of(table);
+        let is_unused = |name: &String| {
+            let mut others =
+                self.catalog.with_name(name, Some(table.schema)).into_iter().filter_map(Object::as_table);
+            !own.contains(name) && !others.any(|other| other.has_constraint(name))
+        };
+        self.free_name_where(table.schema, &[&[&*table.name], columns].concat(), ending, is_unused)
     }
 
     fn new_check(&self, table: &Table, constraint: &Constraint, condition: &ast::Expr) -> Result<Check> {

@@ -4,9 +4,9 @@
 //! column is qualified and given its new name. Where that is not enough, as for `USING` and `NATURAL`, the query keeps the old names as
 //! an alias: `FROM t` becomes `FROM u AS t (a, b, x_1)`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Dependent, Object, ObjectId};
+use trandb_sql_catalog::catalog::{Catalog, Dependent, Mark, Object, ObjectId};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
@@ -141,26 +141,24 @@ pub fn follow_relations(
             _ => false,
         })
     };
-    let mut views: Vec<&Object> =
-        after.objects().filter(|object| !queried(object, after).is_empty()).collect();
-    let mut changed: Vec<ObjectId> = views.iter().flat_map(|view| queried(view, after)).collect();
-    changed.sort_unstable();
-    changed.dedup();
-    changed.retain(has_changed);
-    if changed.is_empty() {
+    let changed: BTreeSet<ObjectId> =
+        after.changed_ids(&before.catalog).into_iter().filter(has_changed).collect();
+    let changed_in = |view: &Object| -> Vec<ObjectId> {
+        queried(view, after).into_iter().filter(|id| changed.contains(id)).collect()
+    };
+    let mut users: Vec<&Object> =
+        changed.iter().filter_map(|id| after.object(*id)).flat_map(|object| after.users_of(object)).collect();
+    let functions = users.iter().filter(|user| matches!(user, Object::Function(_)));
+    let callers: Vec<&Object> = functions.flat_map(|function| after.users_of(function)).collect();
+    users.extend(callers);
+    users.retain(|user| !changed_in(user).is_empty());
+    if users.is_empty() {
         return Ok(Vec::new());
     }
 
     let (mut environment, mut rewritten) = (environment_of(Arc::new(after.clone())), Vec::new());
-    while !views.is_empty() {
-        // A view binds only after those that it reads are rewritten.
-        let is_ready = |view: &&Object| {
-            let needs = queried(view, after);
-            !views.iter().any(|other| other.query().is_some() && needs.contains(&other.id()))
-        };
-        let view = views.remove(views.iter().position(is_ready).unwrap_or(0));
-        let changed: Vec<ObjectId> =
-            queried(view, after).into_iter().filter(|id| changed.contains(id)).collect();
+    for view in readers_last(users, after) {
+        let changed = changed_in(view);
         if changed.is_empty() {
             continue;
         }
@@ -173,6 +171,36 @@ pub fn follow_relations(
         }
     }
     Ok(rewritten)
+}
+
+/// Returns some objects and all views beneath them, each once, and after the views that it reads. A view binds only after those are rewritten.
+fn readers_last<'a>(mut objects: Vec<&'a Object>, catalog: &'a Catalog) -> Vec<&'a Object> {
+    objects.sort_by_key(|object| std::cmp::Reverse(object.id()));
+    let mut pending: Vec<(&Object, bool)> = objects.into_iter().map(|object| (object, false)).collect();
+    let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+    while let Some((object, is_ready)) = pending.pop() {
+        if is_ready {
+            ordered.push(object);
+        } else if seen.insert(object.id()) {
+            pending.push((object, true));
+            let read = queried(object, catalog).into_iter().filter_map(|id| catalog.object(id));
+            pending.extend(read.filter(|other| other.query().is_some()).map(|other| (other, false)));
+        }
+    }
+    ordered
+}
+
+/// The objects whose definitions can reach a value of the type that one of some objects defines, in any number of steps.
+fn reaching<'a>(ids: &BTreeSet<ObjectId>, catalog: &'a Catalog) -> Vec<&'a Object> {
+    let mut pending: Vec<&Object> = ids.iter().filter_map(|id| catalog.own_object(*id)).collect();
+    pending.extend(catalog.marked(Mark::Legacy));
+    let mut all = BTreeMap::new();
+    while let Some(object) = pending.pop() {
+        if all.insert(object.id(), object).is_none() {
+            pending.extend(catalog.users_of(object));
+        }
+    }
+    all.into_values().collect()
 }
 
 /// Returns the objects that the query of a view, the body of a function or the policies of a table name, and the relations and types
@@ -256,7 +284,10 @@ pub fn check_field_references(
         });
         found
     };
-    for object in after.catalog.objects().filter(|_| checks_all || !lost.is_empty()) {
+    if !checks_all && lost.is_empty() {
+        return Ok(());
+    }
+    for object in reaching(changed, &after.catalog) {
         let broken = invalid(object, after);
         if !broken.is_empty()
             && before.catalog.object(object.id()).is_some_and(|old| !broken.is_subset(&invalid(old, before)))

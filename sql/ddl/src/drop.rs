@@ -92,7 +92,7 @@ impl Schema<'_> {
             return Err(SqlError::unsupported(format!("dropping the schema {name}")));
         }
         let is_inside = |object: &&Object| object.qualified_name().is_some_and(|(place, _)| place == schema);
-        let objects: Vec<Object> = self.catalog.objects().filter(is_inside).cloned().collect();
+        let objects: Vec<Object> = self.catalog.in_schema(schema).filter(is_inside).cloned().collect();
         if let Some(object) = objects.first().filter(|_| !cascade) {
             let message = format!("cannot drop schema {name} because other objects depend on it");
             return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)

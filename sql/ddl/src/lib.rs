@@ -93,10 +93,28 @@ pub struct Keyspaces {
 }
 
 impl Keyspaces {
-    /// Goes back to a savepoint: keyspaces that were to be dropped since then are needed again, and those that were made are not.
-    pub fn back_to(&mut self, then: &Self) {
-        self.dropped = [&then.dropped, &self.made[then.made.len()..]].concat();
+    pub fn mark(&self) -> KeyspacesMark {
+        KeyspacesMark { made: self.made.len(), dropped: self.dropped.len() }
     }
+
+    /// Goes back to a savepoint: keyspaces that were to be dropped since then are needed again, and those that were made are not.
+    pub fn back_to(&mut self, then: KeyspacesMark) {
+        self.dropped.truncate(then.dropped);
+        self.dropped.extend_from_slice(&self.made[then.made..]);
+    }
+
+    /// Adds those of a later statement.
+    pub fn append(&mut self, later: Self) {
+        self.made.extend(later.made);
+        self.dropped.extend(later.dropped);
+    }
+}
+
+/// The lengths of the lists in [`Keyspaces`] at some moment.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyspacesMark {
+    pub made: usize,
+    dropped: usize,
 }
 
 /// Changes what there is, within a transaction.
@@ -228,8 +246,7 @@ impl Schema<'_> {
 
     /// Creates a keyspace beside those of the other tables. An ordered table is no guide, because it may have its own partitions.
     fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>> {
-        let permanent = self.catalog.tables().filter(|table| table.schema != TEMPORARY);
-        let mut keyspaces = permanent.map(|table| &*table.rows.keyspace);
+        let mut keyspaces = self.catalog.permanent_tables().map(|table| &*table.rows.keyspace);
         let neighbor =
             keyspaces.find(|keyspace| matches!(self.database.placement(keyspace), Ok(Placement::Column)));
         self.database.create_keyspace(name, placement, self.catalog.placement_id(), neighbor)
@@ -260,6 +277,17 @@ impl Schema<'_> {
 
     /// A name that is not taken yet, made of these parts.
     fn free_name(&self, schema: ObjectId, parts: &[&str], ending: &str, taken: &[String]) -> String {
+        self.free_name_where(schema, parts, ending, |name| !taken.contains(name))
+    }
+
+    /// The same among the names that satisfy a condition.
+    fn free_name_where(
+        &self,
+        schema: ObjectId,
+        parts: &[&str],
+        ending: &str,
+        may_use: impl Fn(&String) -> bool,
+    ) -> String {
         let (table, columns) = (parts[0], parts[1..].join("_"));
         let name = |number: usize| {
             let ending = if number == 0 { ending.to_owned() } else { format!("{ending}{number}") };
@@ -272,7 +300,7 @@ impl Schema<'_> {
             ];
             format!("{}_{ending}", kept[..parts.len().min(2)].join("_"))
         };
-        let is_free = |name: &String| !self.catalog.is_taken(schema, name) && !taken.contains(name);
+        let is_free = |name: &String| !self.catalog.is_taken(schema, name) && may_use(name);
         (0..).map(name).find(is_free).unwrap_or_else(|| unreachable!("there are more numbers than names"))
     }
 

@@ -141,9 +141,9 @@ impl Schema<'_> {
     ) -> Result<()> {
         self.alter_composite(name, actions).await?;
         let id = self.user_type_named(name)?.id;
-        for table in
-            self.catalog.tables().filter(|table| table.of_type == Some(id)).cloned().collect::<Vec<_>>()
-        {
+        let users = self.catalog.object(id).map(|own| self.catalog.users_of(own)).unwrap_or_default();
+        let tables = users.into_iter().filter_map(Object::as_table);
+        for table in tables.filter(|table| table.of_type == Some(id)).cloned().collect::<Vec<_>>() {
             if !cascade {
                 let message =
                     format!("cannot alter type \"{}\" because it is the type of a typed table", name.name());

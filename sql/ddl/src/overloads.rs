@@ -39,14 +39,27 @@ fn function_names(ddl: &Ddl) -> Vec<&str> {
     }
 }
 
+fn is_built_in(name: &str) -> bool {
+    exists(name) || rows_named(name).next().is_some() || extension_of(name).is_some()
+}
+
+/// The objects that can satisfy [`may_call`] for one of some names.
+fn candidates<'a>(names: &[&str], catalog: &'a Catalog) -> Vec<&'a Object> {
+    if names.iter().any(|name| is_built_in(name)) {
+        return catalog.objects().collect();
+    }
+    let named = names.iter().flat_map(|name| catalog.with_name(name, None));
+    let ids: BTreeSet<ObjectId> = named.flat_map(|object| catalog.users_of(object)).map(Object::id).collect();
+    ids.into_iter().filter_map(|id| catalog.object(id)).collect()
+}
+
 /// Whether one of an object's definitions may find a function of this name through a schema.
 fn may_call(object: &Object, name: &str, catalog: &Catalog) -> bool {
     let has_name = |used: &Dependency| {
         catalog.routine(used.object).is_some_and(|routine| routine.name == name)
             || catalog.user_type(used.object).is_some_and(|own| own.name == name)
     };
-    let is_built_in = exists(name) || rows_named(name).next().is_some() || extension_of(name).is_some();
-    (is_built_in || object.dependencies().unwrap_or_default().iter().any(has_name))
+    (is_built_in(name) || object.dependencies().unwrap_or_default().iter().any(has_name))
         && object.clone().definitions_mut().iter().any(|(_, text)| function_ids::has_qualified_call(text))
 }
 
@@ -68,8 +81,9 @@ impl Overloads {
             return (overloads, catalog);
         }
         let (environment, mut migrated) = (environment_of(catalog.clone()), catalog.clone());
-        for old in
-            catalog.objects().filter(|object| names.iter().any(|name| may_call(object, name, &catalog)))
+        for old in candidates(&names, &catalog)
+            .into_iter()
+            .filter(|object| names.iter().any(|name| may_call(object, name, &catalog)))
         {
             let new = if has_ids { with_function_ids(old, &catalog, &environment) } else { old.clone() };
             let dependencies = derive_dependencies(&new, &environment);

@@ -64,7 +64,7 @@ impl Schema<'_> {
                 format!("empty range bound specified for partition \"{name}\""),
             );
         }
-        for (sibling, other) in self.catalog.partitions(parent)?.all() {
+        for (sibling, other) in self.catalog.partitions(parent)?.near(&bound) {
             if let Some(fault) = conflict(&bound, other) {
                 return fail(
                     state::INVALID_OBJECT_DEFINITION,

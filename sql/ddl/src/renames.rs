@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table, UserType};
+use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, Table, UserType};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_planner::bind::{Stored, is_valid, map_definitions, with_absolute_times, with_new_names};
@@ -131,7 +131,15 @@ pub fn follow_renames(
         }
         None => None,
     };
-    after.objects().filter_map(|object| rewrite(object).filter(|new| new != object)).collect()
+    let candidates: Vec<&Object> = if affects_all || label.is_some() {
+        after.objects().collect()
+    } else {
+        let users =
+            renamed.iter().filter_map(|id| after.object(*id)).flat_map(|object| after.users_of(object));
+        let ids: BTreeSet<ObjectId> = users.chain(after.marked(Mark::Legacy)).map(Object::id).collect();
+        ids.into_iter().filter_map(|id| after.object(id)).collect()
+    };
+    candidates.into_iter().filter_map(|object| rewrite(object).filter(|new| new != object)).collect()
 }
 
 /// A label that `ALTER TYPE … RENAME VALUE` has changed.

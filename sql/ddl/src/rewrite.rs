@@ -154,7 +154,7 @@ impl Schema<'_> {
             ObjectKind::Database => self.catalog.tables().collect(),
             ObjectKind::Schema => {
                 let schema = self.catalog.schema(name.name()).ok_or_else(|| missing_schema(name.name()))?;
-                self.catalog.tables().filter(|table| table.schema == schema).collect()
+                self.catalog.in_schema(schema).filter_map(Object::as_table).collect()
             }
             _ => match self.target(kind, name, false)? {
                 Some(Target::Relation(Object::Table(table)) | Target::Index(table, _))

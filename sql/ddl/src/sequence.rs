@@ -160,13 +160,7 @@ impl Schema<'_> {
 
     /// The sequences that a table's columns own.
     pub(super) fn sequences_of(&self, table: ObjectId) -> Vec<Arc<Sequence>> {
-        let owned = |object: &Object| match object {
-            Object::Sequence(sequence) if sequence.owner.is_some_and(|(owner, _)| owner == table) => {
-                Some(sequence.clone())
-            }
-            _ => None,
-        };
-        self.catalog.objects().filter_map(owned).collect()
+        self.catalog.sequences_of(table).cloned().collect()
     }
 
     /// The column that `OWNED BY` names.

@@ -2,7 +2,7 @@
 
 use super::Session;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::catalog::{Object, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::SqlError;
 
@@ -38,7 +38,9 @@ impl Session {
         let catalog = self.cached_catalog();
         let rights = self.authority().rights(&catalog);
         let mut involved = Vec::new();
-        for table in catalog.tables().filter(|table| Some(&table.name) == fields.table.as_ref()) {
+        let named =
+            fields.table.iter().flat_map(|name| catalog.with_name(name, None)).filter_map(Object::as_table);
+        for table in named.filter(|table| Some(&table.name) == fields.table.as_ref()) {
             let keys = table.foreign_keys.iter().filter(|key| Some(&key.name) == fields.constraint.as_ref());
             // The values of a missing parent are the child's own. Those of a referenced one are the parent's.
             let is_referenced = fields.message.starts_with("update or delete");

@@ -8,7 +8,7 @@
 //! the index from the start. The lock only saves work: two builders write the same entries.
 
 use super::{Answer, Prepared, Session};
-use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::catalog::{Catalog, Index, Mark, Object, ObjectId, Table};
 use trandb_sql_ddl::{ROWS_AT_ONCE, duplicate, fill_next};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
@@ -35,7 +35,7 @@ fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
 
 /// The indexes of a database that are not yet readable, other than automatic ones.
 pub(super) fn unfinished_builds(catalog: &Catalog) -> impl Iterator<Item = Build> {
-    catalog.tables().flat_map(|table| {
+    catalog.marked_tables(Mark::UnfinishedIndex).flat_map(|table| {
         let indexes = table.indexes.iter().filter(|index| index.is_building && !index.is_automatic);
         indexes.map(|index| (table.id, index.id))
     })
@@ -179,7 +179,7 @@ impl Session {
         self.roll_back().await;
         self.notices.truncate(notices);
         let mut has_retired = false;
-        for table in before.tables().filter(|table| table.schema != TEMPORARY) {
+        for table in before.changed_tables(&after) {
             let goes = |index: &&Index| {
                 !index.is_building && !index.is_automatic && find(&after, (table.id, index.id)).is_none()
             };

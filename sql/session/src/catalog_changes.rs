@@ -9,10 +9,11 @@ use super::{Open, Session, without_transaction};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Footprint, Resource};
+use trandb_sql_catalog::catalog::{Catalog, Footprint, Resource, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{bump_version, lock_key, lock_version, write_object};
+use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The number of locks per request.
@@ -60,10 +61,7 @@ impl Session {
         }
 
         let mut merged = Catalog::clone(committed);
-        committed
-            .objects()
-            .filter(|object| object.is_temporary())
-            .for_each(|object| merged.remove(object.id()));
+        committed.in_schema(TEMPORARY).for_each(|object| merged.remove(object.id()));
         let mut merged = merged.with_temporary_of(&open.catalog);
         // A name may have moved from one object to another.
         open.changed.iter().for_each(|id| merged.remove(*id));
@@ -115,6 +113,9 @@ impl Session {
                 write_object(&mut *open.store, id, object.as_ref()).await?;
             }
         }
+        let changed = Vec::from_iter(open.changed.iter().copied());
+        let tagged = log_change(&mut *open.store, &*self.shared.database, &open.written_by, changed).await?;
+        Arc::make_mut(&mut open.catalog).tagged = tagged;
         Ok(())
     }
 }

@@ -179,7 +179,7 @@ impl Shared {
         Ok(current)
     }
 
-    /// Reads the version at a new snapshot, and all records if it has changed.
+    /// Reads the version at a new snapshot, and the records that have changed.
     async fn check_at_snapshot(&self, epoch: CatalogEpoch) -> Result<Current> {
         let known = self.copy().catalog.clone();
         let mut store = self

@@ -2,7 +2,7 @@
 
 use super::write_buffer::Key;
 use super::{Answer, Open, Session, Status};
-use trandb_sql_catalog::catalog::{Catalog, Deferral, ObjectId, Table};
+use trandb_sql_catalog::catalog::{Catalog, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, Once, Reading, Taken};
 use trandb_sql_exec::exec::Exec;
 use trandb_sql_exec::exec::dml::check_deferred;
@@ -15,7 +15,8 @@ fn constraints_named(name: &QualifiedName, catalog: &Catalog) -> Result<Vec<Obje
     let (schema, name) =
         (catalog.object_name(name)?.schema.map(|schema| catalog.schema(&schema)), name.name());
     let (mut found, mut exists) = (Vec::new(), false);
-    for table in catalog.tables().filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
+    let tables = catalog.with_name(name, None).into_iter().filter_map(Object::as_table);
+    for table in tables.filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
         let Some((id, _, deferral, _)) = constraints(table).find(|(_, known, ..)| *known == name) else {
             continue;
         };

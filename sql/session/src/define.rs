@@ -12,7 +12,7 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Amendment, LockMode};
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{
-    Fill, Keyspaces, Overloads, Schema, Transaction, check_field_references, follow_relations,
+    Fill, Keyspaces, KeyspacesMark, Overloads, Schema, Transaction, check_field_references, follow_relations,
     follow_renames, truncated_tables,
 };
 use trandb_sql_exec::kv::KvTransaction;
@@ -100,7 +100,7 @@ impl Session {
         let attempt = loop {
             self.lock_targets(what).await?;
             let open = self.open.as_ref().ok_or_else(without_transaction)?;
-            let (keyspaces, unfilled) = (open.keyspaces.clone(), open.unfilled.clone());
+            let (keyspaces, unfilled) = (open.keyspaces.mark(), open.unfilled.clone());
             let attempt = Box::pin(self.attempt(what)).await?;
             match self.lock_footprint(&attempt).await? {
                 None => break attempt,
@@ -108,7 +108,7 @@ impl Session {
                 Some(_) if matches!(what, Definition::MaterializedView(..)) => {
                     return Err(concurrent_change());
                 }
-                Some(committed) => self.undo_attempt((&keyspaces, unfilled), &committed).await?,
+                Some(committed) => self.undo_attempt((keyspaces, unfilled), &committed).await?,
             }
         };
 
@@ -169,11 +169,11 @@ impl Session {
     /// An attempt writes rows only to the keyspaces that it creates.
     async fn undo_attempt(
         &mut self,
-        (keyspaces, unfilled): (&Keyspaces, Vec<(ObjectId, ObjectId)>),
+        (keyspaces, unfilled): (KeyspacesMark, Vec<(ObjectId, ObjectId)>),
         committed: &Arc<Catalog>,
     ) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        for keyspace in &open.keyspaces.made[keyspaces.made.len()..] {
+        for keyspace in &open.keyspaces.made[keyspaces.made..] {
             open.store.amend(Amendment::Discard(keyspace.as_str().into())).await?;
         }
         open.keyspaces.back_to(keyspaces);
@@ -205,7 +205,8 @@ impl Session {
         let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
         // New keyspaces are dropped with the transaction, also after an error.
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        (open.keyspaces, open.unfilled, open.own) = (keyspaces, unfilled, own);
+        open.keyspaces.append(keyspaces);
+        (open.unfilled, open.own) = (unfilled, own);
         let fill = result?;
 
         // An automatic `ANALYZE` changes no definition, and may run in another database.
@@ -274,7 +275,7 @@ impl Session {
             sequences: &shared.sequences,
             environment,
             catalog,
-            keyspaces: open.keyspaces.clone(),
+            keyspaces: Keyspaces::default(),
             notices: Vec::new(),
             unfilled: open.unfilled.clone(),
             own: open.own.clone(),

@@ -1,10 +1,13 @@
 //! How a transaction ends: commit, failure and rollback.
 
 use super::{Open, Session};
-use futures_util::future::{BoxFuture, join};
+use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::store::{Amendment, is_temporary};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, state};
+
+/// Keyspaces that are dropped concurrently, so that their log entries share syncs.
+const DROPPED_AT_ONCE: usize = 32;
 
 impl Session {
     /// Ends the transaction of statements that stand alone, if there is one.
@@ -140,15 +143,19 @@ impl Session {
     }
 
     pub(super) async fn drop_keyspaces(&mut self, names: Vec<String>) {
-        for name in names {
-            if is_temporary(&name) {
-                self.temporary.clear(&name);
-            } else if let Err(error) = self.shared.database.drop_keyspace(&name).await {
+        let (temporary, permanent): (Vec<String>, Vec<String>) =
+            names.into_iter().partition(|name| is_temporary(name));
+        temporary.iter().for_each(|name| self.temporary.clear(name));
+        for names in permanent.chunks(DROPPED_AT_ONCE) {
+            let drops: Vec<_> = names.iter().map(|name| self.shared.database.drop_keyspace(name)).collect();
+            for (name, dropped) in std::iter::zip(names, join_all(drops).await) {
                 // Its rows take memory, and nobody sees them.
-                self.notices.push((
-                    "WARNING",
-                    format!("the keyspace {name} is not needed any more and could not be dropped: {error}"),
-                ));
+                if let Err(error) = dropped {
+                    let warning = format!(
+                        "the keyspace {name} is not needed any more and could not be dropped: {error}"
+                    );
+                    self.notices.push(("WARNING", warning));
+                }
             }
         }
     }

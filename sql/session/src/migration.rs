@@ -11,6 +11,7 @@
 
 use super::Session;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::Amendment;
 use trandb_sql_exec::kv::KvTransaction;
@@ -62,7 +63,22 @@ pub(super) fn replaced_since<'a>(first: &'a Catalog, now: &'a Catalog) -> impl I
             other => other.id() != table.id,
         })
     };
-    now.tables().map(|table| &**table).filter(|table| table.schema != TEMPORARY).filter(had_other_rows)
+    now.changed_tables(first).into_iter().map(|table| &**table).filter(had_other_rows)
+}
+
+/// The permanent tables of `before` that have changed, or whose ancestor has been detached or has new triggers.
+fn affected_tables<'a>(before: &'a Catalog, after: &Catalog) -> Vec<&'a Arc<Table>> {
+    let mut ids = BTreeSet::new();
+    for table in before.changed_tables(after) {
+        ids.insert(table.id);
+        if is_detached(table, before, after) {
+            ids.extend(before.descendants(table.id).iter().map(|descendant| descendant.id));
+        }
+        if after.table(table.id).is_some_and(|later| after.has_new_triggers(later, before)) {
+            ids.extend(after.descendants(table.id).iter().map(|descendant| descendant.id));
+        }
+    }
+    ids.into_iter().filter_map(|id| before.table(id)).filter(|table| table.schema != TEMPORARY).collect()
 }
 
 impl Session {
@@ -94,7 +110,7 @@ impl Session {
         let (before, after) = (open.written_by.clone(), open.catalog.clone());
 
         let mut affects_writers = false;
-        for table in before.tables().filter(|table| table.schema != TEMPORARY) {
+        for table in affected_tables(&before, &after) {
             let kept = after.table(table.id).filter(|later| later.rows.keyspace == table.rows.keyspace);
             if kept.is_none_or(|later| later.name != table.name || lacks_column(table, later))
                 || is_detached(table, &before, &after)
@@ -111,7 +127,7 @@ impl Session {
         let is_new = |table: &Table, key: &ForeignKey| {
             before.table(table.id).is_none_or(|then| then.foreign_keys.iter().all(|known| known.id != key.id))
         };
-        affects_writers |= after.tables().any(|table| {
+        affects_writers |= after.changed_tables(&before).into_iter().any(|table| {
             table.foreign_keys.iter().any(|key| before.table(key.to).is_some() && is_new(table, key))
         });
         if affects_writers {

@@ -5,7 +5,7 @@
 use super::{Answer, Planned, Prepared, Receiver, Session};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use trandb_sql_catalog::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
+use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Mark, ObjectId, Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, ChangeKind};
 use trandb_sql_types::error::{Result, SqlError};
@@ -36,7 +36,7 @@ pub(super) fn paused(planned: &Planned, catalog: &Catalog, now: i64) -> Option<O
     }
     let is_written = |table: &Table| changes.iter().any(|change| writes_to(change, table, catalog));
     catalog
-        .tables()
+        .marked_tables(Mark::Paused)
         .find(|table| {
             table.is_paused(now)
                 && catalog

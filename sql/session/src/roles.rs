@@ -10,7 +10,7 @@ use super::define::Definition;
 use super::{Answer, Session, without_transaction};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{AccessData, Catalog, Object, ObjectId};
+use trandb_sql_catalog::catalog::{AccessData, Catalog, Mark, Object, ObjectId};
 use trandb_sql_catalog::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles};
 use trandb_sql_catalog::store::Signal;
 use trandb_sql_ddl::access::{Editor, needs_catalog, role_name};
@@ -67,13 +67,14 @@ fn dropped_column_markers([before, after]: [&Catalog; 2], cluster: &Roles) -> Op
     let marker = Privileges::DROPPED_COLUMN_MARKER;
     let is_marked = |id| cluster.has_marker(&Grantee::Public, id, marker);
     let is_new = |object: &&Object| match object {
-        Object::Table(table) => table.has_dropped_values() && !object.is_temporary() && !is_marked(table.id),
+        Object::Table(table) => !object.is_temporary() && !is_marked(table.id),
         _ => false,
     };
     let is_over =
         |id: &&ObjectId| is_marked(**id) && before.table(**id).is_none() && after.table(**id).is_none();
 
-    let grant: Acl = after.records().filter(is_new).map(|table| (table.id(), marker)).collect();
+    let grant: Acl =
+        after.marked_records(Mark::DroppedValues).filter(is_new).map(|table| (table.id(), marker)).collect();
     let listed = cluster.acls.get(&Grantee::Public).into_iter().flat_map(Acl::keys);
     let revoke: Acl = listed.filter(is_over).map(|id| (*id, marker)).collect();
     let has_changes = !grant.is_empty() || !revoke.is_empty();

@@ -40,11 +40,12 @@ impl Session {
         mut waited: Option<Result<()>>,
     ) -> Result<()> {
         let catalog = self.shared.of_database(self.shared.catalog(false).await?, self.database.as_ref());
-        let all: Vec<Stricter<'_>> =
-            catalog.objects().filter_map(|object| stricter(before, object)).collect();
+        let changed = catalog.changed_objects(before);
+        let all: Vec<Stricter<'_>> = changed.iter().filter_map(|object| stricter(before, object)).collect();
         // A commit that has not fired a new trigger must not follow the statement that created it.
-        let has_new_triggers = catalog
-            .tables()
+        let has_new_triggers = changed
+            .iter()
+            .filter_map(|object| object.as_table())
             .any(|table| before.table(table.id).is_some() && catalog.has_new_triggers(table, before));
         if (has_new_triggers || !all.is_empty()) && waited.is_none() {
             waited = Some(self.wait_for_writers().await);

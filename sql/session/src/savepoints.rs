@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::store::Amendment;
-use trandb_sql_ddl::Keyspaces;
+use trandb_sql_ddl::KeyspacesMark;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -18,7 +18,7 @@ pub(super) struct Savepoint {
     catalog: Arc<Catalog>,
     has_new_catalog: bool,
     changed: Arc<BTreeSet<ObjectId>>,
-    keyspaces: Keyspaces,
+    keyspaces: KeyspacesMark,
     unfilled: usize,
     wanted: (usize, usize),
     deferred: trandb_sql_catalog::deferred::DeferredMark,
@@ -73,7 +73,7 @@ impl Session {
             wanted: open.wanted.mark(),
             deferred: open.deferred.mark(),
             read_only: open.begin.read_only,
-            keyspaces: open.keyspaces.clone(),
+            keyspaces: open.keyspaces.mark(),
             settings,
             kept_settings: open.kept_settings.clone(),
         });
@@ -109,7 +109,7 @@ impl Session {
         open.wanted.back_to(savepoint.wanted);
         open.deferred.back_to(&savepoint.deferred);
         open.begin.read_only = savepoint.read_only;
-        open.keyspaces.back_to(&savepoint.keyspaces);
+        open.keyspaces.back_to(savepoint.keyspaces);
         open.kept_settings = savepoint.kept_settings.clone();
         let (settings, cursors_opened) = (savepoint.settings.clone(), savepoint.cursors_opened);
         open.savepoints.truncate(at + 1);

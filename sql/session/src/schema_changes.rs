@@ -50,8 +50,7 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
             && then.access.lockers.contains_key(&table.id) == now.access.lockers.contains_key(&table.id)
             && references(now, later).is_subset(&references(then, table))
     };
-    then.version == now.version
-        || then.tables().filter(|table| written.contains(&table.rows.keyspace)).all(agrees)
+    then.version == now.version || then.tables_in(written).into_iter().all(agrees)
 }
 
 /// Marks as incomplete the automatic indexes that were started during a commit. The commit is decided later, so a snapshot with its rows
@@ -63,7 +62,7 @@ async fn abandon_missed_indexes(
     now: &Catalog,
 ) -> Result<()> {
     let mut puts = Vec::new();
-    for table in then.tables().filter(|table| written.contains(&table.rows.keyspace)) {
+    for table in then.tables_in(written) {
         let indexes = now.table(table.id).into_iter().flat_map(|later| later.automatic_indexes());
         puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Put {
             keyspace: index.keyspace.clone(),
@@ -116,12 +115,11 @@ impl Session {
             return Ok(());
         };
         let then = std::mem::replace(&mut open.written_by, now.clone());
-        let is_written =
-            |table: &&Arc<Table>| table.schema != TEMPORARY && open.store.has_written(&table.rows.keyspace);
         // A table that was dropped refuses the commit by itself.
         let tables: Vec<_> = then
-            .tables()
-            .filter(is_written)
+            .tables_in(&open.store.written_keyspaces())
+            .into_iter()
+            .filter(|table| table.schema != TEMPORARY)
             .filter_map(|table| Some((table, now.table(table.id)?)))
             .collect();
         for (table, later) in &tables {
@@ -194,7 +192,7 @@ impl Session {
         if let Some(usable) = &mut usable {
             usable.shrunk_trees = shrunk_trees;
         }
-        for table in catalog.tables().filter(|table| table.schema != TEMPORARY) {
+        for table in catalog.changed_tables(first) {
             let Some(known) = first.table(table.id).map(|then| &then.indexes) else { continue };
             let is_late =
                 |index: &Index| !known.iter().any(|known| known.id == index.id && !known.is_building);

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::catalog::{AccessData, AccessRecord, Catalog, Lockers, Object, ObjectId, Relation};
+use trandb_sql_catalog::catalog::{
+    AccessData, AccessRecord, Catalog, Lockers, Object, ObjectId, Relation, Table,
+};
 use trandb_sql_catalog::privileges::{Authority, Privileges, key_value};
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockTarget};
 use trandb_sql_exec::kv::{Fault, KvTransaction};
@@ -35,11 +37,13 @@ struct Needed<'a> {
     modes: BTreeMap<ObjectId, LockMode>,
     /// The uses of tables that need no lock yet.
     unlocked: Vec<(ObjectId, LockMode)>,
+    /// A partitioned table may stand for its partitions in `unlocked`. From cluster version 10 on, `LOCK TABLE` looks for that.
+    lists_roots: bool,
 }
 
 impl<'a> Needed<'a> {
     fn new(catalog: &'a Catalog) -> Self {
-        Self { catalog, modes: BTreeMap::new(), unlocked: Vec::new() }
+        Self { catalog, modes: BTreeMap::new(), unlocked: Vec::new(), lists_roots: false }
     }
 
     fn add(&mut self, table: ObjectId, mode: LockMode) {
@@ -57,7 +61,16 @@ impl<'a> Needed<'a> {
     }
 
     fn add_tree(&mut self, table: ObjectId, mode: LockMode) {
-        self.catalog.descendants(table).into_iter().for_each(|table| self.add(table.id, mode));
+        let catalog = self.catalog;
+        let is_within =
+            |locked: &Arc<Table>| catalog.ancestors(locked).iter().any(|ancestor| ancestor.id == table);
+        if self.lists_roots
+            && catalog.table(table).is_some_and(|table| table.is_partitioned())
+            && !catalog.access.lockers.keys().filter_map(|id| catalog.table(*id)).any(is_within)
+        {
+            return self.add(table, mode);
+        }
+        catalog.descendants(table).into_iter().for_each(|table| self.add(table.id, mode));
     }
 
     fn planned(&mut self, planned: &Planned) {
@@ -73,6 +86,7 @@ impl<'a> Needed<'a> {
         match plan {
             Plan::Change(change) => return self.change(change),
             Plan::Scan(scan) => self.add(scan.table.id, LockMode::AccessShare),
+            Plan::Partitioned(scan) => self.add_tree(scan.table.id, LockMode::AccessShare),
             Plan::Lock { tables, .. } => {
                 tables.iter().for_each(|locked| self.add_tree(locked.table.id, LockMode::RowShare))
             }
@@ -271,6 +285,12 @@ impl Session {
 
         let _waiting = self.locks.list.add(LockTarget::table(table, mode), false);
         if is_explicit && excluded_by(mode).is_some() {
+            let catalog = self.open_catalog()?;
+            let partition = catalog.table(table).filter(|table| table.is_partition());
+            let _with_ancestors: Vec<_> =
+                (partition.map(|table| catalog.ancestors(table)).unwrap_or_default().into_iter())
+                    .map(|ancestor| self.locks.list.add(LockTarget::table(ancestor.id, mode), false))
+                    .collect();
             Box::pin(self.wait_for_earlier_users(table, wait == Wait::No)).await?;
         }
         match self.lock_table_keys(table, mode, wait, is_in_companion).await {
@@ -329,7 +349,7 @@ impl Session {
     }
 
     pub(super) fn needs_table_locks(&self, planned: &Planned, catalog: &Catalog) -> bool {
-        let mut needed = Needed::new(catalog);
+        let mut needed = Needed { lists_roots: true, ..Needed::new(catalog) };
         if !catalog.access.lockers.is_empty() {
             needed.planned(planned);
         }
@@ -341,8 +361,9 @@ impl Session {
         if !self.outlasts_statement() {
             return;
         }
+        let lists_roots = catalog.has_hierarchies() && self.shared.database.has_version_10();
         let find = || {
-            let mut needed = Needed::new(catalog);
+            let mut needed = Needed { lists_roots, ..Needed::new(catalog) };
             needed.planned(planned);
             needed.unlocked
         };

@@ -9,6 +9,7 @@ use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
+use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::{Result, SqlError};
 
 /// How long a step waits for a lock before it looks for a cancellation. So a cancelled statement can usually still clean up.
@@ -122,7 +123,8 @@ impl Session {
                 let catalog = self.lock_for_step(&mut *store, id, may_give_up).await?;
                 let Some(object) = change(&catalog) else { return Ok(None) };
                 write_object(&mut *store, id, Some(&object)).await?;
-                Ok::<_, SqlError>(Some((catalog, object)))
+                let tagged = log_change(&mut *store, &*self.shared.database, &catalog, vec![id]).await?;
+                Ok::<_, SqlError>(Some((catalog, object, tagged)))
             }
             .await;
             let done = match written {
@@ -134,10 +136,10 @@ impl Session {
             };
             match done {
                 Ok(None) => return Ok(()),
-                Ok(Some((catalog, object))) => {
+                Ok(Some((catalog, object, tagged))) => {
                     let mut newer = (*catalog).clone();
                     newer.put(object);
-                    newer.version += 1;
+                    (newer.version, newer.tagged) = (catalog.version + 1, tagged);
                     self.shared.changed(Arc::new(newer));
                     return Ok(());
                 }

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId};
+use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{
     Amendment, Lease, Lock, LockAhead, LockedAhead, Page, Put, Range, Reading, Snapshot, TransactionList,
     Values, is_temporary,
@@ -100,7 +100,7 @@ impl Temporary {
 
     /// Keeps those of a catalog that was committed. Answers the others.
     pub(super) fn keep(&mut self, catalog: Arc<Catalog>) -> Arc<Catalog> {
-        let found: Vec<Object> = catalog.objects().filter(|object| object.is_temporary()).cloned().collect();
+        let found: Vec<Object> = catalog.in_schema(TEMPORARY).cloned().collect();
         if found.is_empty() && self.objects.is_empty() {
             return catalog;
         }

@@ -10,6 +10,7 @@ use super::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use trandb_collections::SharedMap;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The OID of a role.
@@ -220,7 +221,7 @@ pub struct AccessIndex {
     /// Replaced when a schema or an access record changes. A role's rights stay valid as long as this pointer is the same.
     pub generation: Arc<()>,
     /// By table.
-    pub lockers: BTreeMap<ObjectId, Lockers>,
+    pub lockers: SharedMap<ObjectId, Lockers>,
 }
 
 impl AccessIndex {

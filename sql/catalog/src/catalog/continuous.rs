@@ -1,5 +1,6 @@
 //! The definition of a continuous aggregate.
 
+use super::indexes::Link;
 use super::{Catalog, ObjectId, Table};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -47,8 +48,7 @@ pub struct Continuous {
 impl Catalog {
     /// The continuous aggregates that read a table directly.
     pub fn aggregates_of(&self, source: ObjectId) -> impl Iterator<Item = &Continuous> {
-        let all = self.tables().filter_map(|table| table.continuous.as_deref());
-        all.filter(move |aggregate| aggregate.source == source)
+        self.linked(Link::Aggregates(source)).filter_map(|object| object.as_table()?.continuous.as_deref())
     }
 
     /// A table's continuous aggregates that another catalog lacks.

@@ -3,6 +3,7 @@
 //! Column types, foreign keys and owned sequences are stored as OIDs. The dependencies of definitions that are stored as text are recorded
 //! beside them. A record of cluster version 1 has none, so `bind::dependencies` derives them from its text.
 
+use super::indexes::Link;
 use super::{Catalog, Object, ObjectId, Table, Trigger};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -139,7 +140,7 @@ impl Catalog {
     /// Returns the definitions that refer to an object, or to one of its columns, each with the object that stores it.
     pub fn dependents(&self, id: ObjectId, column: Option<u32>) -> Vec<(ObjectId, Dependent)> {
         let mut found = Vec::new();
-        for object in self.objects() {
+        for object in self.linked(Link::Uses(id)) {
             let matching = object.dependencies().unwrap_or_default().iter().filter(|dependency| {
                 dependency.object == id && (column.is_none() || dependency.column == column)
             });

@@ -4,8 +4,7 @@
 //! the user's objects first, and then in the extensions regardless of the search path.
 
 use super::{
-    AccessData, AccessRecord, Catalog, Name, ObjectId, PG_CATALOG, PUBLIC, SystemTable,
-    TIMESCALEDB_INFORMATION,
+    AccessData, AccessRecord, Catalog, Name, ObjectId, PG_CATALOG, SystemTable, TIMESCALEDB_INFORMATION,
 };
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::types::Type;
@@ -143,13 +142,6 @@ impl Catalog {
     pub fn is_unsupported_function(&self, name: &str) -> bool {
         UNSUPPORTED_FUNCTIONS.split(' ').any(|known| known == name)
             && self.has_extension(extension_of(name).unwrap_or("timescaledb"))
-    }
-
-    /// The key of the current database's record.
-    pub fn own_database_key(&self) -> ObjectId {
-        // `Self::schema` would recurse, as the list of schemas depends on the extensions.
-        let mut own = self.schema_records.values().filter(|schema| schema.database == self.database);
-        own.find(|schema| schema.name == "public").map_or(PUBLIC, |schema| schema.id)
     }
 
     /// Whether `CREATE EXTENSION` has run in the current database.

@@ -87,9 +87,11 @@ impl Footprint {
 
     /// Of all changes between two committed versions.
     pub fn between(before: &Catalog, after: &Catalog) -> Self {
-        let permanent =
-            before.objects.iter().chain(&after.objects).filter(|(_, object)| !object.is_temporary());
-        let mut changed: BTreeSet<ObjectId> = permanent.map(|(id, _)| *id).collect();
+        let is_permanent = |id: &ObjectId| {
+            before.object(*id).or(after.object(*id)).is_some_and(|object| !object.is_temporary())
+        };
+        let mut changed: BTreeSet<ObjectId> =
+            before.changed_ids(after).into_iter().filter(is_permanent).collect();
         let differs = |id: &ObjectId| {
             before
                 .table(*id)

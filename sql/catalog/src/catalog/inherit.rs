@@ -53,16 +53,27 @@ impl Catalog {
 
     /// The tables that have a descendant here, and lack it in a later catalog.
     pub fn trees_shrunk_in(&self, later: &Self) -> BTreeSet<ObjectId> {
-        let parents =
-            self.inheritance.difference(&later.inheritance).filter_map(|(parent, _)| self.table(*parent));
+        let links = &self.indexes.inheritance;
+        let lost = links
+            .symmetric_difference(&later.indexes.inheritance)
+            .into_iter()
+            .filter(|link| links.contains(link));
+        let parents = lost.filter_map(|(parent, _)| self.table(*parent));
         let above = |parent: &Arc<Table>| {
             self.ancestors(parent).iter().map(|ancestor| ancestor.id).chain([parent.id]).collect::<Vec<_>>()
         };
         parents.filter(|parent| parent.schema != TEMPORARY).flat_map(above).collect()
     }
 
-    fn child_ids(&self, id: ObjectId) -> impl Iterator<Item = ObjectId> {
-        self.inheritance.range((id, 0)..=(id, ObjectId::MAX)).map(|(_, child)| *child)
+    /// Whether any table has a parent.
+    pub fn has_hierarchies(&self) -> bool {
+        !self.indexes.inheritance.is_empty()
+    }
+
+    /// The OIDs of the direct children of a table, oldest first.
+    pub fn child_ids(&self, id: ObjectId) -> impl Iterator<Item = ObjectId> {
+        let from = self.indexes.inheritance.seek(move |(parent, _)| *parent < id);
+        from.take_while(move |(parent, _)| *parent == id).map(|(_, child)| *child)
     }
 
     /// Whether a table has partitions, or tables that inherit from it.
@@ -83,7 +94,8 @@ impl Catalog {
             next += 1;
             match table.is_partitioned().then(|| self.partitions(table)) {
                 Some(Ok(partitions)) => {
-                    let children = partitions.all().iter().filter_map(|(child, _)| self.table(child.id));
+                    let children: Vec<_> =
+                        partitions.all().filter_map(|(child, _)| self.table(child.id)).collect();
                     all.splice(next..next, children);
                 }
                 _ => all.extend(self.children(table.id).into_iter().filter(|child| seen.insert(child.id))),

@@ -108,6 +108,6 @@ impl Table {
 impl Catalog {
     /// The jobs of the current database.
     pub fn jobs(&self) -> impl Iterator<Item = (&Arc<Table>, &Job)> {
-        self.tables().flat_map(|table| table.jobs.iter().map(move |job| (table, job)))
+        self.marked_tables(super::Mark::Jobs).flat_map(|table| table.jobs.iter().map(move |job| (table, job)))
     }
 }

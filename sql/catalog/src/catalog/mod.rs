@@ -14,18 +14,22 @@ mod footprint;
 pub mod graph;
 mod hypertable;
 mod index_options;
+mod indexes;
 mod inherit;
 pub mod jobs;
 mod names;
 mod objects;
 mod partition;
 mod partition_hash;
+mod partition_index;
 mod past;
 mod policies;
 mod privileges;
 mod records;
 mod roles;
 pub mod routines;
+mod schemas;
+mod search;
 mod statistics;
 mod system;
 mod table;
@@ -38,11 +42,11 @@ pub use dependencies::{Dependency, Dependent};
 pub use footprint::{Footprint, Resource};
 pub use hypertable::{Compression, Hypertable, TimeSpan};
 pub use index_options::{IndexMethod, IndexOptions, OperatorClass};
+pub use indexes::Mark;
 pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
-pub use partition::{
-    PartitionBound, PartitionKey, PartitionStrategy, Partitions, RangeDatum, compare_limits,
-};
+pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, compare_limits};
 pub use partition_hash::{is_hashable, lookup3, partition_hash};
+pub use partition_index::Partitions;
 pub use past::has_lost_attributes;
 pub use records::Object;
 pub use routines::{Routine, Volatility};
@@ -54,10 +58,10 @@ pub use triggers::{BuiltInTrigger, Trigger, TriggerEvent, TriggerMode, TriggerTi
 pub use types::{Domain, DomainCheck, TypeKind, TypeReference, UserType, row_type_oid};
 pub use {access::*, policies::*, privileges::*, roles::*};
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_collections::SharedMap;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::truncated;
 
 /// Numbers from here on are given to new objects; those below are PostgreSQL's own.
 pub const FIRST_ID: ObjectId = 16_384;
@@ -78,7 +82,7 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// All objects, as of one version.
+/// All objects, as of one version. A copy takes constant time, and shares all that does not change afterwards.
 #[derive(Debug, Default, Clone)]
 pub struct Catalog {
     /// Grows with each change.
@@ -87,17 +91,18 @@ pub struct Catalog {
     pub temporary: u64,
     /// The database whose objects are seen; none: the one that is always there.
     pub database: Option<String>,
-    objects: BTreeMap<ObjectId, Object>,
-    names: BTreeMap<(ObjectId, String), ObjectId>,
+    /// A committed version, and its random tag in the log of changes. See [`Self::tag`].
+    pub tagged: Option<(i64, u64)>,
+    objects: SharedMap<ObjectId, Object>,
+    names: SharedMap<(ObjectId, Arc<str>), ObjectId>,
     /// The schemas among `objects`.
-    schema_records: BTreeMap<ObjectId, Arc<Schema>>,
+    schema_records: SharedMap<ObjectId, Arc<Schema>>,
+    indexes: indexes::Indexes,
     types: types::Types,
     pub access: AccessIndex,
     /// In a transaction's own copy, the tables that have lost a descendant since its snapshot. It must not read them as a whole.
     pub shrunk_trees: BTreeSet<ObjectId>,
-    /// Each parent table with each of its children.
-    inheritance: BTreeSet<(ObjectId, ObjectId)>,
-    partition_cache: partition::Cache,
+    partition_cache: partition_index::Cache,
     /// The number of user-defined functions.
     routine_count: usize,
     system: &'static [&'static SystemTable],
@@ -171,10 +176,15 @@ impl Catalog {
         (self.version, self.temporary, self.present.as_ref().map(|present| present.version))
     }
 
+    /// Identifies this version in the log of changes, which a restore or a standby may replace by one with the same version numbers.
+    pub fn tag(&self) -> Option<u64> {
+        self.tagged.filter(|(version, _)| *version == self.version).map(|(_, tag)| tag)
+    }
+
     /// The same with the temporary tables of another one.
     #[must_use]
     pub fn with_temporary_of(mut self, other: &Self) -> Self {
-        other.objects().filter(|object| object.is_temporary()).cloned().for_each(|own| self.put(own));
+        other.in_schema(TEMPORARY).cloned().for_each(|own| self.put(own));
         self.temporary = other.temporary;
         self.database.clone_from(&other.database);
         self
@@ -189,19 +199,6 @@ impl Catalog {
     /// The name of the database whose objects are seen.
     pub fn database_name(&self) -> &str {
         self.database.as_deref().unwrap_or(trandb_sql_types::DATABASE)
-    }
-
-    /// Databases beside the one that is always there: number and name.
-    pub fn databases(&self) -> Vec<(ObjectId, String)> {
-        let public = self.schema_records.values().filter(|schema| schema.name == "public");
-        public.filter_map(|schema| Some((schema.id, schema.database.clone()?))).collect()
-    }
-
-    /// The number by which the cluster keeps the tables of this database together.
-    pub fn placement_id(&self) -> ObjectId {
-        let mut public = self.schema_records.values().filter(|schema| schema.name == "public");
-        let own = public.find(|schema| self.database.is_some() && schema.database == self.database);
-        own.map_or(PUBLIC, |schema| schema.id)
     }
 
     /// Whether a schema belongs to the database whose objects are seen.
@@ -220,35 +217,50 @@ impl Catalog {
 
     /// Adds or replaces an object.
     pub fn put(&mut self, object: Object) {
-        self.remove(object.id());
-        if let Some(name) = object.qualified_name() {
-            self.names.insert(name, object.id());
-        }
-        self.inheritance.extend(object.parents().iter().map(|parent| (*parent, object.id())));
-        self.routine_count += usize::from(matches!(object, Object::Function(_)));
-        if let Object::Schema(schema) = &object {
-            self.schema_records.insert(schema.id, schema.clone());
-        }
-        self.access.put(&object);
         let id = object.id();
-        self.objects.insert(id, object);
+        let old = self.replace(id, Some(object));
         self.define_types(id);
+        self.update_partitions(id, old.as_ref());
     }
 
     /// Removes an object.
     pub fn remove(&mut self, id: ObjectId) {
-        self.partition_cache = partition::Cache::default();
-        let Some(object) = self.objects.remove(&id) else { return };
-        for parent in object.parents() {
-            self.inheritance.remove(&(*parent, id));
+        if let Some(old) = self.replace(id, None) {
+            self.update_partitions(id, Some(&old));
         }
-        if let Some(name) = object.qualified_name().filter(|name| self.names.get(name) == Some(&id)) {
-            self.names.remove(&name);
+    }
+
+    /// Stores or removes a record, and updates the indexes. Returns the previous record.
+    fn replace(&mut self, id: ObjectId, new: Option<Object>) -> Option<Object> {
+        let old = match &new {
+            Some(new) => self.objects.insert(id, new.clone()),
+            None => self.objects.remove(&id),
+        };
+        self.indexes.update([old.as_ref(), new.as_ref()]);
+        let name_of =
+            |object: &Object| object.qualified_name().map(|(schema, name)| (schema, Arc::<str>::from(name)));
+
+        if let Some(old) = &old {
+            // Another object may have taken the name already.
+            if let Some(name) = name_of(old).filter(|name| self.names.get(name) == Some(&id)) {
+                self.names.remove(&name);
+            }
+            self.routine_count -= usize::from(matches!(old, Object::Function(_)));
+            self.schema_records.remove(&id);
+            self.access.remove(old);
+            self.forget_types(old);
         }
-        self.routine_count -= usize::from(matches!(object, Object::Function(_)));
-        self.schema_records.remove(&id);
-        self.access.remove(&object);
-        self.forget_types(&object);
+        if let Some(new) = &new {
+            if let Some(name) = name_of(new) {
+                self.names.insert(name, id);
+            }
+            self.routine_count += usize::from(matches!(new, Object::Function(_)));
+            if let Object::Schema(schema) = new {
+                self.schema_records.insert(id, schema.clone());
+            }
+            self.access.put(new);
+        }
+        old
     }
 
     /// The object of that number.
@@ -261,29 +273,24 @@ impl Catalog {
         self.objects.values().filter(|object| object.schema() != 0 && self.is_own(object.schema()))
     }
 
+    /// The number of records in all databases.
+    pub fn record_count(&self) -> usize {
+        self.objects.len()
+    }
+
     /// All tables.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
-        self.objects().filter_map(|object| match object {
-            Object::Table(table) => Some(table),
-            _ => None,
-        })
+        self.objects().filter_map(Object::as_table)
     }
 
     /// The keyspaces of the tables and indexes of all databases.
     pub fn all_keyspaces(&self) -> impl Iterator<Item = &str> {
-        let tables = self
-            .objects
-            .values()
-            .filter_map(|object| if let Object::Table(table) = object { Some(table) } else { None });
-        tables.flat_map(|table| table.keyspaces())
+        self.objects.values().filter_map(Object::as_table).flat_map(|table| table.keyspaces())
     }
 
     /// The table of that number.
     pub fn table(&self, id: ObjectId) -> Option<&Arc<Table>> {
-        match self.objects.get(&id)? {
-            Object::Table(table) => Some(table),
-            _ => None,
-        }
+        self.objects.get(&id)?.as_table()
     }
 
     /// The sequence of that number.
@@ -294,76 +301,16 @@ impl Catalog {
         }
     }
 
-    fn schema_names(&self) -> impl Iterator<Item = (ObjectId, &str)> {
-        let fixed = [
-            (PG_CATALOG, "pg_catalog"),
-            (PUBLIC, "public"),
-            (INFORMATION_SCHEMA, "information_schema"),
-            (TEMPORARY, "pg_temp_1"),
-        ];
-        let made = self
-            .schema_records
-            .values()
-            .filter(|schema| schema.database == self.database && !schema.is_dropped);
-        let fixed =
-            fixed.into_iter().filter(|(id, _)| self.is_own(*id) && !self.schema_records.contains_key(id));
-        let added = std::iter::once((TIMESCALEDB_INFORMATION, "timescaledb_information"))
-            .filter(|_| self.has_extension("timescaledb"));
-        fixed.chain(made.map(|schema| (schema.id, &*schema.name))).chain(added)
-    }
-
-    /// All schemas: number and name.
-    pub fn schemas(&self) -> Vec<(ObjectId, String)> {
-        self.schema_names().map(|(id, name)| (id, name.to_owned())).collect()
-    }
-
-    /// The schema of that name.
-    pub fn schema(&self, name: &str) -> Option<ObjectId> {
-        let name = if name == "pg_temp" { "pg_temp_1" } else { name };
-        self.schema_names().find(|(_, known)| *known == name).map(|(id, _)| id)
-    }
-
-    /// The name of a schema.
-    pub fn schema_name(&self, id: ObjectId) -> String {
-        self.schema_names().find(|(known, _)| *known == id).map_or("", |(_, name)| name).to_owned()
-    }
-
     /// What a name in a schema stands for: a table, a view, a sequence or an index.
     pub fn named(&self, schema: ObjectId, name: &str) -> Option<&Object> {
-        self.names.get(&(schema, name.to_owned())).and_then(|id| self.objects.get(id))
-    }
-
-    /// The names in all databases that are too long for an identifier.
-    pub fn long_names(&self) -> BTreeSet<&str> {
-        let mut names: Vec<&String> = Vec::new();
-        for object in self.objects.values() {
-            match object {
-                Object::Schema(schema) => names.extend(schema.database.iter().chain([&schema.name])),
-                Object::Table(table) => {
-                    names.extend(table.columns.iter().map(|column| &column.name));
-                    names.extend(table.all_indexes().map(|index| &index.name));
-                    names.extend(table.checks.iter().map(|check| &check.name));
-                    names.extend(table.foreign_keys.iter().map(|key| &key.name));
-                }
-                Object::View(view) => names.extend(view.columns.iter().map(|(name, ..)| name)),
-                _ => {}
-            }
-        }
-        names.extend(self.names.keys().map(|(_, name)| name));
-        names.into_iter().map(String::as_str).filter(|name| truncated(name) != *name).collect()
+        let ((place, known), id) =
+            self.names.last_where(|(place, known)| (*place, &**known) <= (schema, name))?;
+        self.objects.get(id).filter(|_| (*place, &**known) == (schema, name))
     }
 
     /// Whether a name is taken, by an index, too.
     pub fn is_taken(&self, schema: ObjectId, name: &str) -> bool {
         self.named(schema, name).is_some() || self.index_named(schema, name).is_some()
-    }
-
-    /// An index and its table.
-    pub fn index_named(&self, schema: ObjectId, name: &str) -> Option<(&Arc<Table>, &Index)> {
-        let tables = self.tables().filter(|table| table.schema == schema);
-        tables.into_iter().find_map(|table| {
-            table.all_indexes().find(|index| index.name == name).map(|index| (table, index))
-        })
     }
 
     /// The schemas in which a name is looked for, in order.
@@ -448,11 +395,5 @@ impl Catalog {
             return Err(SqlError::new(state::INSUFFICIENT_PRIVILEGE, message));
         }
         Ok((schema, name.name.clone()))
-    }
-
-    /// Foreign keys of other tables, or of the same one, that refer to a table.
-    pub fn references_to(&self, table: ObjectId) -> Vec<(Arc<Table>, ForeignKey)> {
-        let all = self.tables().flat_map(|from| from.foreign_keys.iter().map(move |key| (from, key)));
-        all.filter(|(_, key)| key.to == table).map(|(from, key)| (from.clone(), key.clone())).collect()
     }
 }

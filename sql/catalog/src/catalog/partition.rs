@@ -1,15 +1,14 @@
-//! Declarative partitioning: keys, bounds, and the search for a row's partition.
+//! Declarative partitioning: keys and bounds.
 //!
 //! These are the partitions of `PARTITION BY`, each an ordinary table. They are unrelated to the partitions of the cluster.
 
-use super::{Catalog, Column, ForeignKey, Index, ObjectId, Table, partition_hash};
+use super::{Catalog, Column, ForeignKey, Index, ObjectId, Table};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::{Value, compare, from_text};
+use trandb_sql_types::value::{Value, compare};
 
 /// How a key selects a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +108,7 @@ impl RangeDatum<Value> {
     }
 }
 
-fn first_difference(mut orders: impl Iterator<Item = Ordering>) -> Ordering {
+pub(super) fn first_difference(mut orders: impl Iterator<Item = Ordering>) -> Ordering {
     orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
 }
 
@@ -124,7 +123,7 @@ pub fn compare_limits(left: &[RangeDatum<Value>], right: &[RangeDatum<Value>]) -
 }
 
 /// The order in which PostgreSQL scans partitions.
-fn compare_bounds(left: &PartitionBound<Value>, right: &PartitionBound<Value>) -> Ordering {
+pub(super) fn compare_bounds(left: &PartitionBound<Value>, right: &PartitionBound<Value>) -> Ordering {
     use PartitionBound::{Default, Hash, List, Range};
     match (left, right) {
         (Range { from: left, .. }, Range { from: right, .. }) => compare_limits(left, right),
@@ -140,84 +139,6 @@ fn compare_bounds(left: &PartitionBound<Value>, right: &PartitionBound<Value>) -
         _ => (*left == Default).cmp(&(*right == Default)),
     }
 }
-
-/// The direct partitions of one table.
-#[derive(Debug)]
-pub struct Partitions {
-    /// In the order of their bounds, with the default partition last.
-    all: Vec<(Arc<Table>, PartitionBound<Value>)>,
-    /// The values of all lists in order, each with its position in `all`.
-    listed: Vec<(Value, usize)>,
-    /// The position in `all`, by OID.
-    positions: BTreeMap<ObjectId, usize>,
-}
-
-impl Partitions {
-    fn new(mut all: Vec<(Arc<Table>, PartitionBound<Value>)>) -> Self {
-        all.sort_by(|(_, left), (_, right)| compare_bounds(left, right));
-        let mut listed = Vec::new();
-        for (position, (_, bound)) in all.iter().enumerate() {
-            if let PartitionBound::List(values) = bound {
-                listed.extend(values.iter().flatten().map(|value| (value.clone(), position)));
-            }
-        }
-        listed.sort_by(|(left, _), (right, _)| compare(left, right));
-        let positions = all.iter().enumerate().map(|(position, (table, _))| (table.id, position)).collect();
-        Self { all, listed, positions }
-    }
-
-    pub fn all(&self) -> &[(Arc<Table>, PartitionBound<Value>)] {
-        &self.all
-    }
-
-    pub fn bound_of(&self, id: ObjectId) -> Option<&PartitionBound<Value>> {
-        self.positions.get(&id).map(|&position| &self.all[position].1)
-    }
-
-    pub fn default_partition(&self) -> Option<&Arc<Table>> {
-        self.all.last().filter(|(_, bound)| *bound == PartitionBound::Default).map(|(table, _)| table)
-    }
-
-    /// Returns the partition that holds a key.
-    pub fn find(&self, key: &[Value]) -> Option<&Arc<Table>> {
-        self.position(key).map(|position| &self.all[position].0).or_else(|| self.default_partition())
-    }
-
-    fn position(&self, key: &[Value]) -> Option<usize> {
-        use PartitionBound::{Default, Hash, List, Range};
-        let (mut bounds, has_null) =
-            (self.all.iter().map(|(_, bound)| bound), key.iter().any(Value::is_null));
-        match self.all.first()?.1 {
-            List(_) if has_null => {
-                bounds.position(|bound| matches!(bound, List(values) if values.contains(&None)))
-            }
-            List(_) => self
-                .listed
-                .binary_search_by(|(value, _)| compare(value, &key[0]))
-                .ok()
-                .map(|at| self.listed[at].1),
-            Hash { .. } => {
-                let hash = partition_hash(key);
-                bounds.position(|bound| matches!(*bound, Hash { modulus, remainder } if hash % u64::from(modulus) == u64::from(remainder)))
-            }
-            Range { .. } if !has_null => {
-                let is_above = |limit: &[RangeDatum<Value>]| {
-                    first_difference(limit.iter().zip(key).map(|(datum, value)| datum.compare(value))).is_gt()
-                };
-                let found = self.all.binary_search_by(|(_, bound)| match bound {
-                    Range { to, .. } if !is_above(to) => Ordering::Less,
-                    Range { from, .. } if !is_above(from) => Ordering::Equal,
-                    _ => Ordering::Greater,
-                });
-                found.ok()
-            }
-            Range { .. } | Default => None,
-        }
-    }
-}
-
-/// The parsed bounds, by partitioned table. Each change of a catalog replaces its cache.
-pub(super) type Cache = Arc<Mutex<BTreeMap<ObjectId, Arc<Partitions>>>>;
 
 impl Table {
     /// Whether its rows are in partitions.
@@ -267,23 +188,5 @@ impl Catalog {
     pub fn references_through_ancestors(&self, table: &Table) -> Vec<(Arc<Table>, ForeignKey)> {
         let ancestors = self.ancestors(table).into_iter().filter(|ancestor| ancestor.is_partitioned());
         ancestors.flat_map(|ancestor| self.references_to(ancestor.id)).collect()
-    }
-
-    /// Returns the direct partitions of a table.
-    pub fn partitions(&self, table: &Table) -> Result<Arc<Partitions>> {
-        let cache = || self.partition_cache.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(cached) = cache().get(&table.id) {
-            return Ok(cached.clone());
-        }
-        let mut all = Vec::new();
-        for child in self.children(table.id) {
-            if let Some(bound) = &child.bound {
-                all.push((
-                    child.clone(),
-                    bound.try_map(|at, text| from_text(text, table.partition_type(at)))?,
-                ));
-            }
-        }
-        Ok(cache().entry(table.id).or_insert_with(|| Arc::new(Partitions::new(all))).clone())
     }
 }

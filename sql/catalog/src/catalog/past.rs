@@ -1,9 +1,10 @@
 //! The catalog of a historical read: past definitions under present privileges.
 
 use super::{
-    AccessData, AccessRecord, AclItem, BOOTSTRAP_ROLE, Catalog, Column, Object, ObjectAccess, ObjectId,
-    Privileges, Table, View,
+    AccessData, AccessRecord, AclItem, BOOTSTRAP_ROLE, Catalog, Column, OBJECT_ID_END, Object, ObjectAccess,
+    ObjectId, Privileges, Table, View,
 };
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_types::types::{Attribute, Type};
 
@@ -42,8 +43,13 @@ impl Catalog {
     #[must_use]
     pub fn with_access_of(mut self, present: &Arc<Self>) -> Self {
         let is_access = |record: &&Object| matches!(record, Object::Access(_));
-        let mut replacements: Vec<Object> = present.records().filter(is_access).cloned().collect();
-        for object in self.records().filter(|object| !is_access(object) && !object.is_temporary()) {
+        // An object needs no replacement if its record and its privileges are unchanged.
+        let changed = self.changed_ids(present);
+        let subjects: BTreeSet<ObjectId> = changed.iter().map(|id| id % OBJECT_ID_END).collect();
+        let mut replacements: Vec<Object> =
+            changed.iter().filter_map(|id| present.object(*id)).filter(is_access).cloned().collect();
+        let objects = subjects.into_iter().filter_map(|id| self.object(id));
+        for object in objects.filter(|object| !is_access(object) && !object.is_temporary()) {
             let id = object.id();
             let record =
                 |access| AccessRecord::object(AccessRecord::id_for_object(id), AccessData::Object(access));
@@ -67,7 +73,8 @@ impl Catalog {
             });
         }
 
-        let past: Vec<ObjectId> = self.records().filter(is_access).map(Object::id).collect();
+        let past: Vec<ObjectId> =
+            changed.iter().filter_map(|id| self.object(*id)).filter(is_access).map(Object::id).collect();
         past.into_iter().for_each(|id| self.remove(id));
         replacements.into_iter().for_each(|record| self.put(record));
         self.present = Some(present.clone());

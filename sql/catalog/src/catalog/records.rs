@@ -75,6 +75,24 @@ impl Object {
         }
     }
 
+    pub fn as_table(&self) -> Option<&Arc<Table>> {
+        if let Self::Table(table) = self { Some(table) } else { None }
+    }
+
+    /// Whether both are the same record in memory, and therefore equal.
+    pub(super) fn is_same_record(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Schema(one), Self::Schema(other)) => Arc::ptr_eq(one, other),
+            (Self::Table(one), Self::Table(other)) => Arc::ptr_eq(one, other),
+            (Self::View(one), Self::View(other)) => Arc::ptr_eq(one, other),
+            (Self::Sequence(one), Self::Sequence(other)) => Arc::ptr_eq(one, other),
+            (Self::Type(one), Self::Type(other)) => Arc::ptr_eq(one, other),
+            (Self::Function(one), Self::Function(other)) => Arc::ptr_eq(one, other),
+            (Self::Access(one), Self::Access(other)) => Arc::ptr_eq(one, other),
+            _ => false,
+        }
+    }
+
     pub fn is_graph(&self) -> bool {
         matches!(self, Self::View(view) if view.graph.is_some())
     }

@@ -206,9 +206,10 @@ impl Catalog {
         // A temporary function is found only by its schema, so it cannot replace one that a SECURITY DEFINER function calls.
         let is_searched = |schema: &ObjectId| *schema != TEMPORARY || name.schema.is_some();
         for schema in self.schemas_of(name, path).into_iter().filter(is_searched) {
-            let overloads = self
-                .names
-                .range((schema, format!("{}\0", name.name))..(schema, format!("{}\u{1}", name.name)));
+            let prefix = format!("{}\0", name.name);
+            let from = self.names.seek(|(place, known)| (*place, &**known) < (schema, &*prefix));
+            let overloads =
+                from.take_while(|((place, known), _)| *place == schema && known.starts_with(&prefix));
             for routine in overloads.filter_map(|(_, id)| self.routine(*id)) {
                 if found.iter().all(|earlier| earlier.unique_name() != routine.unique_name()) {
                     found.push(routine);

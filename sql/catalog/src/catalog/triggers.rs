@@ -153,8 +153,9 @@ impl Catalog {
         })
     }
 
-    /// All triggers, each with its relation.
-    pub fn triggers(&self) -> impl Iterator<Item = (&Object, &Trigger)> {
-        self.objects().flat_map(|object| object.triggers().iter().map(move |trigger| (object, trigger)))
+    /// The trigger with this OID, and its relation.
+    pub fn trigger(&self, id: ObjectId) -> Option<(&Object, &Trigger)> {
+        let object = self.owner_of_part(id)?;
+        Some((object, object.triggers().iter().find(|trigger| trigger.id == id)?))
     }
 }

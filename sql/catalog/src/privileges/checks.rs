@@ -53,7 +53,10 @@ impl Authority {
     /// A search path without the schemas on which the current user lacks `USAGE`.
     pub fn usable_path(&self, path: Arc<[String]>, catalog: &Catalog) -> Arc<[String]> {
         let rights = self.rights(catalog);
-        let is_usable = |name: &String| !rights.unusable_schemas(catalog).contains(name);
+        let is_usable = |name: &String| {
+            name == "pg_temp"
+                || catalog.schema(name).is_none_or(|id| rights.on(id, catalog).contains(Privileges::USAGE))
+        };
         if path.iter().all(is_usable) {
             path
         } else {

@@ -7,7 +7,7 @@ use crate::catalog::{
     Table, merge_acl,
 };
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// The key-value rights that some roles of the cluster have on all keyspaces.
 pub(super) struct GlobalRights(BTreeSet<String>);
@@ -54,7 +54,6 @@ pub struct Rights {
     /// Granted below cluster version 6.
     from_cluster: Acl,
     from_key_value: Acl,
-    unusable_schemas: OnceLock<Vec<String>>,
 }
 
 impl Rights {
@@ -103,7 +102,6 @@ impl Rights {
             bypasses_row_security: owns_everything || role.bypasses_row_security,
             inherited,
             everywhere,
-            unusable_schemas: OnceLock::new(),
             from_cluster,
             from_key_value: key_value::acl_of(grants_of(&cluster_roles, cluster)),
         }
@@ -200,17 +198,6 @@ impl Rights {
             _ => {}
         }
         held & kind.privileges()
-    }
-
-    /// The names of the schemas on which it lacks `USAGE`. Every statement needs them.
-    pub(super) fn unusable_schemas(&self, catalog: &Catalog) -> &[String] {
-        self.unusable_schemas.get_or_init(|| {
-            let unusable = catalog
-                .schemas()
-                .into_iter()
-                .filter(|(id, _)| !self.on(*id, catalog).contains(Privileges::USAGE));
-            unusable.map(|(_, name)| name).collect()
-        })
     }
 
     /// Its privileges and grant options on one column, or else on any, without those on the whole relation.

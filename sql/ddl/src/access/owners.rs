@@ -56,12 +56,8 @@ impl Schema<'_> {
     /// The objects that are still in it belong to other roles.
     async fn drop_owned_schema(&mut self, schema: &Object, cascade: bool) -> Result<()> {
         let id = schema.id();
-        let contents: Vec<_> = self
-            .catalog
-            .objects()
-            .filter(|object| object.schema() == id && object.id() != id)
-            .cloned()
-            .collect();
+        let contents: Vec<_> =
+            self.catalog.in_schema(id).filter(|object| object.id() != id).cloned().collect();
         for object in &contents {
             self.note_cascade(&schema.description(), &object.description(), cascade)?;
         }
@@ -131,8 +127,7 @@ impl Editor<'_> {
             }
         }
 
-        let is_linked = |object: &&Object| matches!(object, Object::Sequence(sequence) if sequence.owner.is_some_and(|(table, _)| table == id));
-        for id in self.catalog.objects().filter(is_linked).map(Object::id).chain([id]).collect::<Vec<_>>() {
+        for id in self.catalog.sequences_of(id).map(|sequence| sequence.id).chain([id]).collect::<Vec<_>>() {
             let mut access = self.access(id);
             access.set_owner(owner);
             self.put_access(id, access);

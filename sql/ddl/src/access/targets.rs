@@ -128,12 +128,7 @@ fn named(name: &QualifiedName, kind: GrantKind, environment: &Environment) -> Re
                 }
                 _ => AclKind::of(object) == Some(kind_of(kind)),
             };
-            return Ok(catalog
-                .objects()
-                .filter(|object| object.schema() == schema)
-                .filter(is_meant)
-                .map(Object::id)
-                .collect());
+            return Ok(catalog.in_schema(schema).filter(is_meant).map(Object::id).collect());
         }
     }])
 }

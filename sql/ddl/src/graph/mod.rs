@@ -128,7 +128,7 @@ pub(super) fn check_readers(
     after: &Catalog,
     environment_of: &impl Fn(Arc<Catalog>) -> Environment,
 ) -> Result<()> {
-    for graph in after.objects().filter(|object| object.is_graph()) {
+    for graph in after.changed_objects(&before.catalog).into_iter().filter(|object| object.is_graph()) {
         if !matches!((before.catalog.object(graph.id()), graph), (Some(Object::View(old)), Object::View(new)) if old.graph != new.graph)
         {
             continue;

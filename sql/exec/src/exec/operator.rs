@@ -12,7 +12,7 @@ use super::scan::ScanState;
 use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
 use super::spill::{Held, Kept, Shared};
-use super::system_scan::SystemScan;
+use super::system_scan::{Breadth, SystemScan};
 use super::traverse::Traverse;
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of_node};
@@ -222,20 +222,29 @@ impl<'p> Operator<'p> {
         }
     }
 
-    /// Lets the scan of a system table skip the rows that have none of these OIDs in a column.
-    pub(super) fn restrict_to_oids(&mut self, column: usize, ids: &mut dyn Iterator<Item = i64>) {
+    /// The scan of a system table that a column comes from, and the column there. It must not have begun, and may skip the rows that the
+    /// caller discards because of that column.
+    pub(super) fn system_scan(&mut self, column: usize) -> Option<(&mut SystemScan<'p>, usize)> {
         match &mut self.state {
-            State::System(scan) => scan.join_keys = Some((column, ids.collect())),
-            State::Filter(input, condition) if !condition.is_volatile() => {
-                input.restrict_to_oids(column, ids)
+            State::System(scan) => Some((scan, column)),
+            State::Filter(input, condition) if !condition.is_volatile() => input.system_scan(column),
+            State::Project(project) if project.exprs.iter().all(Expr::is_movable) => {
+                let column = project.exprs[column].as_column()?;
+                project.input.system_scan(column)
             }
-            State::Project(project)
-                if project.exprs.iter().all(Expr::is_movable)
-                    && let Some(index) = project.exprs[column].as_column() =>
-            {
-                project.input.restrict_to_oids(index, ids)
-            }
-            _ => {}
+            State::Singly(input, _) => input.system_scan(column),
+            State::Join(join) => join.system_scan(column),
+            _ => None,
+        }
+    }
+
+    pub(super) fn breadth(&self) -> Breadth {
+        match &self.state {
+            State::System(scan) => scan.breadth(),
+            State::Filter(input, _) | State::Singly(input, _) => input.breadth(),
+            State::Project(project) => project.input.breadth(),
+            State::Join(join) => join.breadth(),
+            _ => Breadth::Unknown,
         }
     }
 
@@ -420,6 +429,7 @@ impl<'p> Operator<'p> {
                     None => Err(SqlError::internal("a CTE was not executed")),
                 };
             }
+            Plan::Partitioned(scan) => return Ok(self.begin_input(scan.of_all(exec.environment)?).state),
             Plan::Change(change) => run_part(change, exec).await?.rows,
             Plan::Scan(_)
             | Plan::System(_)

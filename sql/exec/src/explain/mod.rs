@@ -258,6 +258,7 @@ fn describe(plan: &Plan, names: Names<'_>) -> Node {
             };
             node.with_list("Group Key", grouping.groups.iter().map(|group| names.show(group)))
         }
+        Plan::Partitioned(scan) => Node::new("Seq Scan").naming("on", "Relation Name", &scan.table.name),
         Plan::System(table) => Node::new("Catalog Scan").naming("on", "Relation Name", table.name),
         Plan::Sequence(sequence) => Node::new("Sequence Scan").naming("on", "Relation Name", &sequence.name),
         Plan::Rows { calls, .. } => {

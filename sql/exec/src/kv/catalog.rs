@@ -1,6 +1,7 @@
 //! Reads and writes the records of the catalog.
 
 use super::KvTransaction;
+use super::catalog_log::changes_since;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -99,39 +100,72 @@ pub fn bump_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>>
     })
 }
 
-/// Reads all records. Type definitions are shared with `earlier`, another version of the catalog.
+/// Returns the catalog that a transaction sees. If the [log](super::catalog_log) leads there from `earlier`, only the changed records are read,
+/// and the result shares all others with `earlier`.
 ///
 /// # Errors
 /// `XX001` for a damaged record, or the read failed.
 pub fn load<'f>(store: &'f mut dyn KvTransaction, earlier: &'f Catalog) -> BoxFuture<'f, Result<Catalog>> {
     Box::pin(async move {
-        let mut catalog = earlier.emptied(read_version(store).await?);
-        let mut start = Some(Bytes::from_static(OBJECTS));
-        while let Some(next) = start {
-            let range = Range {
-                keyspace: Arc::from(CATALOG),
-                start: next,
-                end: Some(Bytes::from_static(b"object0")),
-                limit: 1000,
-                how: Reading::Snapshot,
-            };
-            let page = store.scan(range).await?;
-            for (_, record) in page.entries {
-                catalog.put(Object::decode(&record).map_err(corrupt)?);
-            }
-            start = page.next;
-        }
-        adopt_orphans(&mut catalog);
+        let version = read_version(store).await?;
+        let (tag, changed) = changes_since(store, earlier, version).await?;
+        let mut catalog = match changed {
+            Some(changed) => read_changed(store, earlier.clone(), Vec::from_iter(changed)).await?,
+            None => read_all(store, earlier.emptied(version)).await?,
+        };
+        (catalog.version, catalog.tagged) = (version, tag.map(|tag| (version, tag)));
         Ok(catalog)
     })
 }
 
+async fn read_all(store: &mut dyn KvTransaction, mut catalog: Catalog) -> Result<Catalog> {
+    let mut start = Some(Bytes::from_static(OBJECTS));
+    while let Some(next) = start {
+        let range = Range {
+            keyspace: Arc::from(CATALOG),
+            start: next,
+            end: Some(Bytes::from_static(b"object0")),
+            limit: 1000,
+            how: Reading::Snapshot,
+        };
+        let page = store.scan(range).await?;
+        for (_, record) in page.entries {
+            catalog.put(Object::decode(&record).map_err(corrupt)?);
+        }
+        start = page.next;
+    }
+    let schemas = catalog.records().map(Object::schema).collect();
+    adopt_orphans(&mut catalog, schemas);
+    Ok(catalog)
+}
+
+async fn read_changed(
+    store: &mut dyn KvTransaction,
+    mut catalog: Catalog,
+    changed: Vec<ObjectId>,
+) -> Result<Catalog> {
+    /// Records of one request. Those with statistics are large.
+    const AT_ONCE: usize = 128;
+    for ids in changed.chunks(AT_ONCE) {
+        let keys: Vec<Bytes> = ids.iter().copied().map(key_of).collect();
+        let records = store.get_all(&Arc::from(CATALOG), keys, Reading::Snapshot).await?;
+        for (&id, record) in ids.iter().zip(records) {
+            match record {
+                Some(record) => catalog.put(Object::decode(&record).map_err(corrupt)?),
+                None => catalog.remove(id),
+            }
+        }
+    }
+    let schemas = changed.iter().filter_map(|id| catalog.object(*id)).map(Object::schema).collect();
+    adopt_orphans(&mut catalog, schemas);
+    Ok(catalog)
+}
+
 /// `DROP OWNED` of cluster version 6 could drop a schema without its contents. These get a schema in the built-in database, where a
 /// superuser can recover or drop them.
-fn adopt_orphans(catalog: &mut Catalog) {
-    let schemas = catalog.records().map(Object::schema);
-    let lost: BTreeSet<_> = schemas.filter(|id| *id >= FIRST_ID && catalog.object(*id).is_none()).collect();
-    for id in lost {
+fn adopt_orphans(catalog: &mut Catalog, mut schemas: BTreeSet<ObjectId>) {
+    schemas.retain(|id| *id >= FIRST_ID && catalog.object(*id).is_none());
+    for id in schemas {
         let schema = Schema { id, name: format!("lost_and_found_{id}"), database: None, is_dropped: false };
         catalog.put(Object::Schema(Arc::new(schema)));
         if catalog.stored_access(id).is_none() {

@@ -1,6 +1,7 @@
 //! The transactional key-value database beneath SQL. `trandb-sql-service` implements these traits.
 
 pub mod catalog;
+pub mod catalog_log;
 mod database;
 mod epoch;
 mod fault;

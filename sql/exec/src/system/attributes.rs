@@ -1,6 +1,7 @@
 //! `pg_attribute`, `pg_attrdef` and `pg_collation`.
 
 use super::definition::{Definition, computed};
+use super::listing::Listing;
 use super::pg::{ACL, TEXTS};
 use super::relations::{Class, classes, last_column};
 use std::borrow::Cow;
@@ -115,8 +116,8 @@ pub(super) fn attributes<'a>(
     relations.flat_map(|class| columns_of(class, catalog).into_iter().map(move |column| (class, column)))
 }
 
-fn with_defaults(catalog: &Catalog) -> impl Iterator<Item = (Class<'_>, Cow<'_, Column>)> {
-    attributes(classes(catalog).filter(|class| class.object.is_some()), catalog)
+fn with_defaults(listing: Listing<'_>) -> impl Iterator<Item = (Class<'_>, Cow<'_, Column>)> {
+    attributes(classes(listing).filter(|class| class.object.is_some()), listing.catalog())
         .filter(|(_, column)| default_of(column).is_some())
 }
 
@@ -127,8 +128,9 @@ pub(super) fn default_number(relation: u32, column: u32) -> u32 {
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        1249 PG_CATALOG.pg_attribute(environment, catalog)
-        for (class, column) in attributes(classes(catalog), catalog);
+        1249 PG_CATALOG.pg_attribute(environment, catalog, listing)
+        by [attrelid: Object] density 5.0
+        for (class, column) in attributes(classes(listing), catalog);
         attrelid: Oid = class.id,
         attname: Name = column.name,
         atttypid: Oid = if column.is_dropped { 0 } else { column.declared_type_id() },
@@ -159,8 +161,9 @@ pub(super) const TABLES: &[Definition] = &[
         attmissingval: TEXTS,
     },
     computed! {
-        2604 PG_CATALOG.pg_attrdef(environment, catalog)
-        for (class, column) in with_defaults(catalog);
+        2604 PG_CATALOG.pg_attrdef(environment, _, listing)
+        by [oid: Dependent, adrelid: Object] density 0.3
+        for (class, column) in with_defaults(listing);
         oid: Oid = default_number(class.id, column.id),
         adrelid: Oid = class.id,
         adnum: Int2 = column.id,

@@ -1,6 +1,7 @@
 //! The columns of the system tables about functions, operators and triggers. Operators are not listed.
 
-use super::pg::{TEXTS, none, table};
+use super::listing::{Key, Lookup};
+use super::pg::{TEXTS, keyed, none, table};
 use super::{Definition, standard};
 use trandb_sql_types::types::Type::{
     self, Bool, Float4, Int2, Int2Vector, Int4, Name, Oid, OidVector, OneChar, Regproc, Text, Timestamptz,
@@ -97,7 +98,7 @@ pub(super) const TABLES: &[Definition] = &[
         &[("oid", Oid), ("opfmethod", Oid), ("opfname", Name), ("opfnamespace", Oid), ("opfowner", Oid)],
         none,
     ),
-    table(
+    keyed(
         1255,
         "pg_proc",
         &[
@@ -132,7 +133,11 @@ pub(super) const TABLES: &[Definition] = &[
             ("proconfig", TEXTS),
             ("proacl", TEXTS),
         ],
-        super::routines::routines,
+        Lookup {
+            keys: &[("oid", Key::Object), ("proname", Key::Name), ("pronamespace", Key::Schema)],
+            density: 0.1,
+            rows: super::routines::routines,
+        },
     ),
     table(
         3576,
@@ -140,7 +145,7 @@ pub(super) const TABLES: &[Definition] = &[
         &[("oid", Oid), ("trftype", Oid), ("trflang", Oid), ("trffromsql", Regproc), ("trftosql", Regproc)],
         none,
     ),
-    table(
+    keyed(
         2620,
         "pg_trigger",
         &[
@@ -164,7 +169,11 @@ pub(super) const TABLES: &[Definition] = &[
             ("tgoldtable", Name),
             ("tgnewtable", Name),
         ],
-        super::triggers::pg_trigger,
+        Lookup {
+            keys: &[("oid", Key::Object), ("tgrelid", Key::Object), ("tgname", Key::Name)],
+            density: 0.05,
+            rows: super::triggers::pg_trigger,
+        },
     ),
     standard::table(
         13_207,

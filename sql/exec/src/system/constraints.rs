@@ -1,6 +1,7 @@
 //! `pg_constraint`, and the views of `information_schema` about constraints.
 
 use super::definition::{Definition, computed};
+use super::listing::Listing;
 use super::pg::{NUMBERS, OIDS};
 use super::standard::yes;
 use trandb_sql_catalog::catalog::{Catalog, Column, Deferral, ForeignKey, Index, Table};
@@ -84,16 +85,19 @@ impl<'a> ConstraintRow<'a> for Constraint<'a> {
     }
 }
 
-/// Returns the constraints of the tables that the user has a privilege on.
-fn of_tables(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &Table)> {
-    let all = Constraint::all(&environment.catalog)
-        .filter(|constraint| !matches!(constraint.rule, Rule::Trigger(_)));
-    all.filter_map(|constraint| Some((constraint, constraint.table()?)))
-        .filter(|(_, table)| is_accessible(table.id, environment))
+fn constraints(listing: Listing<'_>) -> impl Iterator<Item = Constraint<'_>> {
+    listing.objects().flat_map(Constraint::of)
 }
 
-fn key_columns(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &Table, (usize, u32))> {
-    of_tables(environment).flat_map(|(constraint, table)| {
+/// Returns the constraints of the tables that the user has a privilege on.
+fn of_tables(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &Table)> {
+    let all = constraints(listing).filter(|constraint| !matches!(constraint.rule, Rule::Trigger(_)));
+    all.filter_map(|constraint| Some((constraint, constraint.table()?)))
+        .filter(move |(_, table)| is_accessible(table.id, listing.environment))
+}
+
+fn key_columns(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &Table, (usize, u32))> {
+    of_tables(listing).flat_map(|(constraint, table)| {
         constraint.key_columns().into_iter().enumerate().map(move |column| (constraint, table, column))
     })
 }
@@ -104,8 +108,9 @@ fn position_in_target(constraint: Constraint<'_>, position: usize, catalog: &Cat
 }
 
 /// Returns the columns that constraints rely on: for a foreign key, the referenced ones.
-fn used_columns(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &Table, &Column)> {
-    of_tables(environment).flat_map(|(constraint, table)| {
+fn used_columns(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &Table, &Column)> {
+    let environment = listing.environment;
+    of_tables(listing).flat_map(move |(constraint, table)| {
         let target = constraint
             .foreign_key()
             .and_then(|key| Some((&**environment.catalog.table(key.to)?, key.to_columns.clone())));
@@ -128,20 +133,21 @@ fn stored_check(constraint: Constraint<'_>, environment: &Environment) -> Option
     ))
 }
 
-fn foreign_keys(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &ForeignKey)> {
-    of_tables(environment).filter_map(|(constraint, _)| Some((constraint, constraint.foreign_key()?)))
+fn foreign_keys(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &ForeignKey)> {
+    of_tables(listing).filter_map(|(constraint, _)| Some((constraint, constraint.foreign_key()?)))
 }
 
-fn checks(environment: &Environment) -> impl Iterator<Item = Constraint<'_>> {
-    Constraint::all(&environment.catalog).filter(|constraint| {
-        constraint.expression().is_some() && is_accessible(constraint.owner.id(), environment)
+fn checks(listing: Listing<'_>) -> impl Iterator<Item = Constraint<'_>> {
+    constraints(listing).filter(move |constraint| {
+        constraint.expression().is_some() && is_accessible(constraint.owner.id(), listing.environment)
     })
 }
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        2606 PG_CATALOG.pg_constraint(environment, catalog)
-        for constraint in Constraint::all(catalog);
+        2606 PG_CATALOG.pg_constraint(environment, catalog, listing)
+        by [oid: Object, conname: Name, connamespace: Schema, conrelid: Optional, contypid: Optional, confrelid: Target, conindid: Target] density 0.7
+        for constraint in constraints(listing);
         oid: Oid = constraint.id,
         conname: Name = constraint.name,
         connamespace: Oid = constraint.owner.schema(),
@@ -167,8 +173,9 @@ pub(super) const TABLES: &[Definition] = &[
         conbin: Text = stored_check(constraint, environment),
     },
     computed! {
-        13_004 INFORMATION_SCHEMA.table_constraints(environment, catalog)
-        for (constraint, table) in of_tables(environment);
+        13_004 INFORMATION_SCHEMA.table_constraints(_, catalog, listing)
+        by [constraint_schema: Schema, constraint_name: Name, table_schema: Schema, table_name: Name] density 0.7
+        for (constraint, table) in of_tables(listing);
         constraint_catalog: Name = catalog.database_name(),
         constraint_schema: Name = catalog.schema_name(table.schema),
         constraint_name: Name = constraint.name,
@@ -181,8 +188,9 @@ pub(super) const TABLES: &[Definition] = &[
         enforced: Text = "YES",
     },
     computed! {
-        13_005 INFORMATION_SCHEMA.key_column_usage(environment, catalog)
-        for (constraint, table, (position, column)) in key_columns(environment);
+        13_005 INFORMATION_SCHEMA.key_column_usage(_, catalog, listing)
+        by [constraint_schema: Schema, constraint_name: Name, table_schema: Schema, table_name: Name] density 0.7
+        for (constraint, table, (position, column)) in key_columns(listing);
         constraint_catalog: Name = catalog.database_name(),
         constraint_schema: Name = catalog.schema_name(table.schema),
         constraint_name: Name = constraint.name,
@@ -194,8 +202,9 @@ pub(super) const TABLES: &[Definition] = &[
         position_in_unique_constraint: Int4 = position_in_target(constraint, position, catalog),
     },
     computed! {
-        13_008 INFORMATION_SCHEMA.constraint_column_usage(environment, catalog)
-        for (constraint, table, column) in used_columns(environment);
+        13_008 INFORMATION_SCHEMA.constraint_column_usage(_, catalog, listing)
+        by [constraint_schema: Schema, constraint_name: Name, table_name: TargetName] density 0.7
+        for (constraint, table, column) in used_columns(listing);
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(table.schema),
         table_name: Name = table.name,
@@ -205,8 +214,9 @@ pub(super) const TABLES: &[Definition] = &[
         constraint_name: Name = constraint.name,
     },
     computed! {
-        13_006 INFORMATION_SCHEMA.referential_constraints(environment, catalog)
-        for (constraint, key) in foreign_keys(environment);
+        13_006 INFORMATION_SCHEMA.referential_constraints(_, catalog, listing)
+        by [constraint_schema: Schema, constraint_name: Name] density 0.2
+        for (constraint, key) in foreign_keys(listing);
         constraint_catalog: Name = catalog.database_name(),
         constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
         constraint_name: Name = constraint.name,
@@ -218,16 +228,18 @@ pub(super) const TABLES: &[Definition] = &[
         delete_rule: Text = action_names(key.on_delete).0,
     },
     computed! {
-        13_201 INFORMATION_SCHEMA.check_constraints(environment, catalog)
-        for constraint in checks(environment);
+        13_201 INFORMATION_SCHEMA.check_constraints(environment, catalog, listing)
+        by [constraint_schema: Schema, constraint_name: Name] density 0.1
+        for constraint in checks(listing);
         constraint_catalog: Name = catalog.database_name(),
         constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
         constraint_name: Name = constraint.name,
         check_clause: Text = constraint.definition(false, environment).strip_prefix("CHECK "),
     },
     computed! {
-        13_202 INFORMATION_SCHEMA.domain_constraints(environment, catalog)
-        for constraint in checks(environment).filter(|constraint| constraint.table().is_none());
+        13_202 INFORMATION_SCHEMA.domain_constraints(_, catalog, listing)
+        by [constraint_schema: Schema, constraint_name: Name] density 0.02
+        for constraint in checks(listing).filter(|constraint| constraint.table().is_none());
         constraint_catalog: Name = catalog.database_name(),
         constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
         constraint_name: Name = constraint.name,

@@ -3,6 +3,7 @@
 use super::attributes::{alignment, collation_oid, storage};
 use super::definition::{Definition, computed};
 use super::indexes::operator_class;
+use super::listing::Listing;
 use super::pg::ACL;
 use trandb_sql_catalog::catalog::{Catalog, Domain, Object};
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
@@ -122,9 +123,10 @@ pub(super) fn domain_default(domain: &Domain, environment: &Environment) -> Opti
     ))
 }
 
-fn entries(catalog: &Catalog) -> impl Iterator<Item = Entry<'_>> {
-    let defined = catalog.objects().flat_map(|object| Entry::defined_by(object, catalog));
-    catalog.built_in_types().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
+fn entries(listing: Listing<'_>) -> impl Iterator<Item = Entry<'_>> {
+    let catalog = listing.catalog();
+    let defined = listing.objects().flat_map(|object| Entry::defined_by(object, catalog));
+    listing.built_in_types().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
         let array = entry.array();
         std::iter::once(entry).chain(array)
     })
@@ -132,9 +134,9 @@ fn entries(catalog: &Catalog) -> impl Iterator<Item = Entry<'_>> {
 
 /// Returns the type, the position, the sort order and the text of each label. The order is that of the stored numbers, unless these
 /// are too close for a `real`.
-fn labels(catalog: &Catalog) -> impl Iterator<Item = (u32, u32, f32, &String)> {
+fn labels(listing: Listing<'_>) -> impl Iterator<Item = (u32, u32, f32, &String)> {
     let order = |number: &i64| *number as f32 / 2_f32.powi(32);
-    catalog.user_types().flat_map(move |own| {
+    listing.user_types().flat_map(move |own| {
         let are_distinct = own.labels.keys().map(order).is_sorted_by(|left, right| left < right);
         (1_u32..).zip(&own.labels).map(move |(position, (number, label))| {
             (own.id, position, if are_distinct { order(number) } else { position as f32 }, label)
@@ -142,8 +144,8 @@ fn labels(catalog: &Catalog) -> impl Iterator<Item = (u32, u32, f32, &String)> {
     })
 }
 
-fn ranges(catalog: &Catalog) -> impl Iterator<Item = &'static RangeType> {
-    entries(catalog).filter(|entry| entry.kind() == 'r').filter_map(|entry| entry.ty.range_type())
+fn ranges(listing: Listing<'_>) -> impl Iterator<Item = &'static RangeType> {
+    entries(listing).filter(|entry| entry.kind() == 'r').filter_map(|entry| entry.ty.range_type())
 }
 
 /// Returns the casts other than those through the text format.
@@ -162,8 +164,9 @@ fn casts(catalog: &Catalog) -> impl Iterator<Item = (Type, Type, char)> {
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        1247 PG_CATALOG.pg_type(environment, catalog)
-        for entry in entries(catalog);
+        1247 PG_CATALOG.pg_type(environment, _, listing)
+        by [oid: Object, typname: TypeName, typnamespace: Schema, typrelid: Optional, typarray: Optional] density 1.0
+        for entry in entries(listing);
         oid: Oid = entry.identity.id,
         typname: Name = entry.identity.name,
         typnamespace: Oid = entry.identity.schema,
@@ -195,16 +198,18 @@ pub(super) const TABLES: &[Definition] = &[
         typsend: Text = entry.function("send"),
     },
     computed! {
-        3501 PG_CATALOG.pg_enum(_, catalog)
-        for (ty, position, order, label) in labels(catalog);
+        3501 PG_CATALOG.pg_enum(_, _, listing)
+        by [enumtypid: Object] density 0.1
+        for (ty, position, order, label) in labels(listing);
         oid: Oid = ty + position,
         enumtypid: Oid = ty,
         enumsortorder: Float4 = f64::from(order),
         enumlabel: Name = label,
     },
     computed! {
-        3541 PG_CATALOG.pg_range(_, catalog)
-        for range in ranges(catalog);
+        3541 PG_CATALOG.pg_range(_, _, listing)
+        by [rngtypid: Object] density 0.03
+        for range in ranges(listing);
         rngtypid: Oid = range.identity.id,
         rngsubtype: Oid = range.modifier.type_oid(range.subtype),
         rngmultitypid: Oid = range.multirange.id,

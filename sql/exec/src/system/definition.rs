@@ -1,5 +1,6 @@
 //! Defines a system table by its columns and their values.
 
+use super::listing::Lookup;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::SystemTable;
 use trandb_sql_expr::functions::Environment;
@@ -8,27 +9,55 @@ use trandb_sql_types::value::{Array, Row, Value};
 /// A system table, and the function that computes its rows.
 pub(super) struct Definition {
     pub(super) table: SystemTable,
-    pub(super) rows: fn(&Environment) -> Vec<Row>,
+    pub(super) rows: Rows,
 }
 
-/// Defines a table with one row for each item. A column without a value is NULL.
+pub(super) enum Rows {
+    /// They are computed all at once.
+    Whole(fn(&Environment) -> Vec<Row>),
+    Listed(Lookup),
+}
+
+/// Defines a table with one row for each item. A column without a value is NULL. The first form is for a table with a [`Lookup`].
 macro_rules! computed {
+    (
+        $id:literal $schema:ident.$name:ident($environment:pat, $catalog:pat, $listing:ident)
+        by [$($key:ident: $kind:ident),*] density $density:literal
+        for $item:pat in $items:expr;
+        $($column:ident: $ty:ident $(= $value:expr)?,)*
+    ) => {
+        super::definition::Definition {
+            table: computed!(@table $id $schema $name $($column $ty)*),
+            rows: super::definition::Rows::Listed(super::listing::Lookup {
+                keys: &[$((stringify!($key), super::listing::Key::$kind)),*],
+                density: $density,
+                rows: |$listing| {
+                    let ($environment, $catalog) = ($listing.environment, $listing.catalog());
+                    let items = IntoIterator::into_iter($items);
+                    items.map(|$item| vec![$(computed!(@cell $($value)?)),*]).collect()
+                },
+            }),
+        }
+    };
     (
         $id:literal $schema:ident.$name:ident($environment:pat, $catalog:pat) for $item:pat in $items:expr;
         $($column:ident: $ty:ident $(= $value:expr)?,)*
     ) => {
         super::definition::Definition {
-            table: trandb_sql_catalog::catalog::SystemTable {
-                id: $id,
-                schema: trandb_sql_catalog::catalog::$schema,
-                name: stringify!($name),
-                columns: &[$((stringify!($column), $ty)),*],
-            },
-            rows: |environment| {
+            table: computed!(@table $id $schema $name $($column $ty)*),
+            rows: super::definition::Rows::Whole(|environment| {
                 let ($environment, $catalog) = (environment, &*environment.catalog);
                 let items = IntoIterator::into_iter($items);
                 items.map(|$item| vec![$(computed!(@cell $($value)?)),*]).collect()
-            },
+            }),
+        }
+    };
+    (@table $id:literal $schema:ident $name:ident $($column:ident $ty:ident)*) => {
+        trandb_sql_catalog::catalog::SystemTable {
+            id: $id,
+            schema: trandb_sql_catalog::catalog::$schema,
+            name: stringify!($name),
+            columns: &[$((stringify!($column), $ty)),*],
         }
     };
     (@cell) => { trandb_sql_types::value::Value::Null };

@@ -3,6 +3,7 @@
 use super::attributes::default_number;
 use super::constraints::ConstraintRow;
 use super::definition::{Definition, computed};
+use super::listing::Listing;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::extensions::PLPGSQL;
 use trandb_sql_catalog::catalog::{
@@ -270,17 +271,19 @@ impl Dependencies<'_> {
     }
 }
 
-fn dependencies(environment: &Environment) -> BTreeSet<(Place, Place, Kind)> {
-    let mut found = Dependencies { environment, all: BTreeSet::new(), recorded: Vec::new() };
-    environment.catalog.objects().for_each(|object| found.object(object));
+fn dependencies(listing: Listing<'_>) -> BTreeSet<(Place, Place, Kind)> {
+    let mut found =
+        Dependencies { environment: listing.environment, all: BTreeSet::new(), recorded: Vec::new() };
+    listing.objects().for_each(|object| found.object(object));
     found.extensions();
     found.all
 }
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        2608 PG_CATALOG.pg_depend(environment, _)
-        for (from, to, kind) in dependencies(environment);
+        2608 PG_CATALOG.pg_depend(_, _, listing)
+        by [objid: Dependent, refobjid: Target] density 3.0
+        for (from, to, kind) in dependencies(listing);
         classid: Oid = from.0,
         objid: Oid = from.1,
         objsubid: Int4 = from.2,
@@ -290,8 +293,9 @@ pub(super) const TABLES: &[Definition] = &[
         deptype: OneChar = char::from(kind as u8),
     },
     computed! {
-        2618 PG_CATALOG.pg_rewrite(_, catalog)
-        for view in catalog.objects().filter(|object| object.query().is_some() && !object.is_graph());
+        2618 PG_CATALOG.pg_rewrite(_, _, listing)
+        by [oid: Object, ev_class: Object] density 0.1
+        for view in listing.objects().filter(|object| object.query().is_some() && !object.is_graph());
         oid: Oid = rule_of(view.id()),
         rulename: Name = "_RETURN",
         ev_class: Oid = view.id(),

@@ -3,7 +3,7 @@
 use super::definition::{Definition, computed};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::graph::Element;
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, View};
+use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, View};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_value, column_acl_value, is_accessible};
 use trandb_sql_expr::functions::definitions::classes::class_of;
@@ -64,19 +64,20 @@ fn components(element: Element<Term>) -> Vec<(&'static str, String, i32, (Term, 
 /// Returns the views and functions that depend on a graph, directly or through each other. `pg_dump` does not know graphs, so it must
 /// skip these too.
 pub(super) fn undumpable(catalog: &Catalog) -> Vec<&Object> {
-    let mut found: BTreeSet<ObjectId> =
-        catalog.objects().filter(|object| object.is_graph()).map(Object::id).collect();
-    let (mut all, mut known) = (Vec::new(), 0);
-    while std::mem::replace(&mut known, found.len()) < found.len() {
-        for object in catalog
-            .objects()
-            .filter(|object| object.query().is_some() || matches!(object, Object::Function(_)))
-        {
-            if catalog.requirements(object).iter().any(|id| found.contains(id)) && found.insert(object.id()) {
+    let mut pending: Vec<&Object> = catalog.marked(Mark::Graph).collect();
+    let mut found: BTreeSet<ObjectId> = pending.iter().map(|graph| graph.id()).collect();
+    let mut all = Vec::new();
+    while let Some(needed) = pending.pop() {
+        for object in catalog.users_of(needed) {
+            let is_skipped = object.query().is_some() || matches!(object, Object::Function(_));
+            if is_skipped && catalog.requirements(object).contains(&needed.id()) && found.insert(object.id())
+            {
+                pending.push(object);
                 all.push(object);
             }
         }
     }
+    all.sort_by_key(|object| object.id());
     all
 }
 

@@ -15,7 +15,10 @@ pub(crate) const CHUNKS: u32 = 14_941;
 const TIMESTAMP_DAYS: std::ops::Range<i64> = -2_451_545..106_751_983;
 
 const fn view(id: u32, name: &'static str, columns: &'static [(&'static str, Type)]) -> Definition {
-    Definition { table: SystemTable { id, schema: TIMESCALEDB_INFORMATION, name, columns }, rows: none }
+    Definition {
+        table: SystemTable { id, schema: TIMESCALEDB_INFORMATION, name, columns },
+        rows: super::definition::Rows::Whole(none),
+    }
 }
 
 pub(super) const TABLES: &[Definition] = &[

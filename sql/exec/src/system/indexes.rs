@@ -2,10 +2,11 @@
 
 use super::attributes::collation_oid;
 use super::definition::{Definition, computed};
+use super::listing::Listing;
 use super::rows::{HEAP, vector};
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{
-    Catalog, Column, Deferral, Index, IndexMethod, IndexOptions, PG_CATALOG, ReplicaIdentity, Table,
+    Column, Deferral, Index, IndexMethod, IndexOptions, PG_CATALOG, ReplicaIdentity, Table,
 };
 use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
 use trandb_sql_expr::functions::system::OWNER;
@@ -57,18 +58,18 @@ fn key_classes<'a>(table: &'a Table, index: &'a Index) -> impl Iterator<Item = K
 }
 
 /// Returns the B-tree classes of all types, and the other classes that indexes use.
-fn all_classes(catalog: &Catalog) -> impl Iterator<Item = KeyClass> {
-    let ordered = catalog
+fn all_classes(listing: Listing<'_>) -> impl Iterator<Item = KeyClass> {
+    let ordered = listing
         .built_in_types()
         .filter(|ty| !ty.is_pseudo() && ty.check_ordering().is_ok())
         .chain([Type::AnyArray, Type::AnyEnum, Type::Record]);
-    let used = each_index(catalog).flat_map(|(table, index)| key_classes(table, index));
+    let used = each_index(listing).flat_map(|(table, index)| key_classes(table, index));
     let all = ordered.map(|ty| key_class(ty, &IndexOptions::default(), 0)).chain(used);
     all.map(|class| (class.id, class)).collect::<BTreeMap<_, _>>().into_values()
 }
 
-pub(super) fn each_index(catalog: &Catalog) -> impl Iterator<Item = (&Table, &Index)> {
-    catalog.tables().flat_map(|table| table.all_indexes().map(move |index| (&**table, index)))
+fn each_index(listing: Listing<'_>) -> impl Iterator<Item = (&Table, &Index)> {
+    listing.tables().flat_map(|table| table.all_indexes().map(move |index| (table, index)))
 }
 
 fn column_numbers(table: &Table, index: &Index) -> Value {
@@ -102,8 +103,9 @@ fn methods() -> impl Iterator<Item = (u32, &'static str)> {
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        2610 PG_CATALOG.pg_index(_, catalog)
-        for (table, index) in each_index(catalog);
+        2610 PG_CATALOG.pg_index(_, catalog, listing)
+        by [indexrelid: Object, indrelid: Object] density 0.5
+        for (table, index) in each_index(listing);
         indexrelid: Oid = index.id,
         indrelid: Oid = table.id,
         indnatts: Int2 = index.columns.len() + index.options.include.len(),
@@ -127,8 +129,9 @@ pub(super) const TABLES: &[Definition] = &[
         indpred: Text = index.only_if.and_then(|id| table.column(id)?.generated.as_ref()),
     },
     computed! {
-        12_005 PG_CATALOG.pg_indexes(environment, catalog)
-        for (table, index) in each_index(catalog);
+        12_005 PG_CATALOG.pg_indexes(environment, catalog, listing)
+        by [schemaname: Schema, tablename: Name, indexname: Name] density 0.5
+        for (table, index) in each_index(listing);
         schemaname: Name = catalog.schema_name(table.schema),
         tablename: Name = table.name,
         indexname: Name = index.name,
@@ -144,8 +147,8 @@ pub(super) const TABLES: &[Definition] = &[
         amtype: OneChar = if id == HEAP { 't' } else { 'i' },
     },
     computed! {
-        2616 PG_CATALOG.pg_opclass(_, catalog)
-        for class in all_classes(catalog);
+        2616 PG_CATALOG.pg_opclass(environment, _)
+        for class in all_classes(Listing::all(environment));
         oid: Oid = class.id,
         opcmethod: Oid = class.method.oid(),
         opcname: Name = class.name,

@@ -15,7 +15,10 @@ const JOBS_ID: u32 = 14_950;
 const STATS_ID: u32 = 14_951;
 
 const fn view(id: u32, name: &'static str, columns: &'static [(&'static str, Type)]) -> Definition {
-    Definition { table: SystemTable { id, schema: TIMESCALEDB_INFORMATION, name, columns }, rows: none }
+    Definition {
+        table: SystemTable { id, schema: TIMESCALEDB_INFORMATION, name, columns },
+        rows: super::definition::Rows::Whole(none),
+    }
 }
 
 pub(super) const TABLES: &[Definition] = &[

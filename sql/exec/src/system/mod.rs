@@ -16,6 +16,7 @@ mod graphs;
 pub(crate) mod hypertables;
 mod indexes;
 pub mod jobs;
+mod listing;
 mod partition;
 mod pg;
 mod policies;
@@ -35,8 +36,11 @@ mod views;
 pub(crate) use activity::rows_of;
 pub use activity::signal;
 pub use indexes::operator_class;
+pub(crate) use listing::{Key, Wanted};
 
-use definition::Definition;
+use definition::{Definition, Rows};
+use listing::{Listing, Lookup};
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
 use trandb_sql_expr::functions::environment::Layout;
@@ -92,6 +96,34 @@ pub fn empty_catalog() -> Catalog {
     Catalog::new(&TABLES)
 }
 
+fn definition_of(table: &SystemTable) -> Option<&'static Definition> {
+    static BY_OID: LazyLock<BTreeMap<ObjectId, &Definition>> =
+        LazyLock::new(|| definitions().map(|definition| (definition.table.id, definition)).collect());
+    BY_OID.get(&table.id).copied()
+}
+
+pub(crate) fn lookup_of(table: &SystemTable) -> Option<&'static Lookup> {
+    if let Rows::Listed(lookup) = &definition_of(table)?.rows { Some(lookup) } else { None }
+}
+
+/// The rows of the objects that can have the wanted values. None if these are not in a column by which objects can be looked up.
+pub(crate) fn listed_rows(
+    table: &SystemTable,
+    wanted: &[(usize, Wanted)],
+    environment: &Environment,
+) -> Option<Vec<Row>> {
+    let lookup = lookup_of(table)?;
+    let ids = lookup.select(table, wanted, &environment.catalog)?;
+    Some((lookup.rows)(Listing { environment, ids: Some(&ids) }))
+}
+
+/// The approximate size of a table that has a [`Lookup`].
+pub(crate) fn estimated_rows(table: &SystemTable, environment: &Environment) -> Option<f64> {
+    /// The system tables and built-in types count as so many records.
+    const BUILT_IN: usize = 200;
+    Some(lookup_of(table)?.density * (environment.catalog.record_count() + BUILT_IN) as f64)
+}
+
 /// Describes the catalog to the layers beneath the binder.
 #[derive(Debug)]
 pub struct Describer;
@@ -138,10 +170,15 @@ impl Introspection for Describer {
     }
 
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row> {
-        definitions()
-            .find(|definition| definition.table == *table)
-            .map(|definition| (definition.rows)(environment))
-            .unwrap_or_default()
+        match definition_of(table).map(|definition| &definition.rows) {
+            Some(Rows::Whole(rows)) => rows(environment),
+            Some(Rows::Listed(lookup)) => (lookup.rows)(Listing::all(environment)),
+            None => Vec::new(),
+        }
+    }
+
+    fn estimated_rows(&self, table: &SystemTable, environment: &Environment) -> f64 {
+        estimated_rows(table, environment).unwrap_or_else(|| self.rows(table, environment).len() as f64)
     }
 }
 
@@ -161,6 +198,16 @@ fn id(id: ObjectId) -> Value {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn each_key_is_a_column_of_oids_or_names() {
+        for (table, lookup) in all().filter_map(|table| Some((table, lookup_of(table)?))) {
+            for (key, _) in lookup.keys {
+                let is_it = |(name, ty): &(&str, Type)| name == key && matches!(ty, Type::Oid | Type::Name);
+                assert!(table.columns.iter().any(is_it), "{}.{key}", table.name);
+            }
+        }
+    }
 
     #[test]
     fn tables_and_schemas_have_distinct_oids_and_names() {

@@ -1,6 +1,7 @@
 //! `pg_inherits` and `pg_partitioned_table`.
 
-use super::pg::table;
+use super::listing::{Key, Listing, Lookup};
+use super::pg::keyed;
 use super::{Definition, id, operator_class, optional, text};
 use trandb_sql_catalog::catalog::{Column, Table};
 use trandb_sql_expr::functions::Environment;
@@ -10,13 +11,17 @@ use trandb_sql_types::value::{Row, Value, from_text};
 const DEFAULT_COLLATION: u32 = 100;
 
 pub(super) const TABLES: &[Definition] = &[
-    table(
+    keyed(
         2611,
         "pg_inherits",
         &[("inhrelid", Oid), ("inhparent", Oid), ("inhseqno", Int4), ("inhdetachpending", Bool)],
-        inherits,
+        Lookup {
+            keys: &[("inhrelid", Key::Object), ("inhparent", Key::Target)],
+            density: 0.1,
+            rows: inherits,
+        },
     ),
-    table(
+    keyed(
         3350,
         "pg_partitioned_table",
         &[
@@ -29,16 +34,20 @@ pub(super) const TABLES: &[Definition] = &[
             ("partcollation", OidVector),
             ("partexprs", Text),
         ],
-        |environment| {
-            environment.catalog.tables().filter_map(|table| partitioned(table, environment)).collect()
+        Lookup {
+            keys: &[("partrelid", Key::Object)],
+            density: 0.02,
+            rows: |listing| {
+                listing.tables().filter_map(|table| partitioned(table, listing.environment)).collect()
+            },
         },
     ),
 ];
 
-fn inherits(environment: &Environment) -> Vec<Row> {
+fn inherits(listing: Listing<'_>) -> Vec<Row> {
     let row = |child, parent, number| vec![id(child), id(parent), Value::Int(number), Value::Bool(false)];
     let mut rows = Vec::new();
-    for table in environment.catalog.tables() {
+    for table in listing.tables() {
         rows.extend(table.parents.iter().zip(1..).map(|(parent, number)| row(table.id, *parent, number)));
         rows.extend(table.all_indexes().filter_map(|index| Some(row(index.id, index.parent?, 1))));
     }

@@ -1,6 +1,7 @@
 //! The tables of `pg_catalog` about comments, extensions, settings, time zones and text search.
 
-use super::definition::{Definition, computed};
+use super::definition::{Definition, Rows, computed};
+use super::listing::Lookup;
 use trandb_sql_catalog::catalog::extensions::AVAILABLE;
 use trandb_sql_catalog::catalog::{PG_CATALOG, SystemTable};
 use trandb_sql_expr::functions::Environment;
@@ -30,7 +31,17 @@ pub(super) const fn table(
     columns: &'static [(&'static str, Type)],
     rows: fn(&Environment) -> Vec<Row>,
 ) -> Definition {
-    Definition { table: SystemTable { id, schema: PG_CATALOG, name, columns }, rows }
+    Definition { table: SystemTable { id, schema: PG_CATALOG, name, columns }, rows: Rows::Whole(rows) }
+}
+
+/// The same for a table in which objects can be looked up.
+pub(super) const fn keyed(
+    id: u32,
+    name: &'static str,
+    columns: &'static [(&'static str, Type)],
+    lookup: Lookup,
+) -> Definition {
+    Definition { table: SystemTable { id, schema: PG_CATALOG, name, columns }, rows: Rows::Listed(lookup) }
 }
 
 pub(super) fn none(_: &Environment) -> Vec<Row> {
@@ -47,8 +58,9 @@ fn offset(seconds: i32) -> Value {
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        2609 PG_CATALOG.pg_description(_, catalog)
-        for comment in comments(catalog);
+        2609 PG_CATALOG.pg_description(_, catalog, listing)
+        by [objoid: Object] density 0.1
+        for comment in comments(listing.objects(), catalog);
         objoid: Oid = comment.object,
         classoid: Oid = comment.class,
         objsubid: Int4 = comment.column,

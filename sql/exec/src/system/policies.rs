@@ -1,12 +1,12 @@
 //! `pg_policy` and `pg_policies`.
 
-use super::pg::table;
+use super::listing::{Key, Listing, Lookup};
+use super::pg::keyed;
 use super::roles::array;
 use super::rows::flag;
 use super::{Definition, id, optional, text};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{PUBLIC_ROLE, Policy, PolicyCommand, Table};
-use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::types::Type::{self, Bool, Name, Oid, OneChar, Text};
 use trandb_sql_types::value::Row;
 
@@ -22,9 +22,9 @@ fn command(policy: &Policy) -> (&'static str, &'static str) {
 }
 
 /// Each row ends with the two conditions, which are printed if `is_shown`.
-fn rows(environment: &Environment, is_shown: bool, head: impl Fn(&Table, &Policy) -> Row) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for table in environment.catalog.tables() {
+fn rows(listing: Listing<'_>, is_shown: bool, head: impl Fn(&Table, &Policy) -> Row) -> Vec<Row> {
+    let (environment, mut rows) = (listing.environment, Vec::new());
+    for table in listing.tables() {
         let condition = |query: &String| {
             if is_shown { environment.shown_expression(query, Some(table), false) } else { query.clone() }
         };
@@ -37,8 +37,9 @@ fn rows(environment: &Environment, is_shown: bool, head: impl Fn(&Table, &Policy
     rows
 }
 
-fn by_oid(environment: &Environment) -> Vec<Row> {
-    rows(environment, false, |table, policy| {
+fn by_oid(listing: Listing<'_>) -> Vec<Row> {
+    let environment = listing.environment;
+    rows(listing, false, |table, policy| {
         let roles = array(policy.roles.iter().map(|role| id(environment.directory().current_id(*role))));
         vec![
             id(policy.id),
@@ -51,11 +52,12 @@ fn by_oid(environment: &Environment) -> Vec<Row> {
     })
 }
 
-fn by_name(environment: &Environment) -> Vec<Row> {
+fn by_name(listing: Listing<'_>) -> Vec<Row> {
+    let environment = listing.environment;
     let name = |role: &u32| {
         if *role == PUBLIC_ROLE { "public".to_owned() } else { environment.directory().name(*role) }
     };
-    rows(environment, true, |table, policy| {
+    rows(listing, true, |table, policy| {
         vec![
             text(environment.catalog.schema_name(table.schema)),
             text(&table.name),
@@ -68,7 +70,7 @@ fn by_name(environment: &Environment) -> Vec<Row> {
 }
 
 pub(super) const TABLES: &[Definition] = &[
-    table(
+    keyed(
         3256,
         "pg_policy",
         &[
@@ -81,9 +83,9 @@ pub(super) const TABLES: &[Definition] = &[
             ("polqual", Text),
             ("polwithcheck", Text),
         ],
-        by_oid,
+        Lookup { keys: &[("oid", Key::Object), ("polrelid", Key::Object)], density: 0.02, rows: by_oid },
     ),
-    table(
+    keyed(
         12_703,
         "pg_policies",
         &[
@@ -96,6 +98,10 @@ pub(super) const TABLES: &[Definition] = &[
             ("qual", Text),
             ("with_check", Text),
         ],
-        by_name,
+        Lookup {
+            keys: &[("schemaname", Key::Schema), ("tablename", Key::Name)],
+            density: 0.02,
+            rows: by_name,
+        },
     ),
 ];

@@ -1,9 +1,9 @@
 //! `pg_class`, `pg_namespace`, and the views that list relations.
 
 use super::definition::{Definition, computed};
+use super::listing::Listing;
 use super::pg::{ACL, TEXTS};
 use super::rows::HEAP;
-use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{
     Catalog, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY, TIMESCALEDB_INFORMATION, Table,
     TableStatistics, TypeKind, View,
@@ -74,8 +74,8 @@ pub(super) fn last_column(table: &Table) -> u32 {
     table.columns.iter().filter(|column| !column.is_hidden).map(|column| column.id).max().unwrap_or(0)
 }
 
-pub(super) fn classes(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
-    let system = catalog.system_tables().map(|table| {
+pub(super) fn classes(listing: Listing<'_>) -> impl Iterator<Item = Class<'_>> {
+    let system = listing.system_tables().map(|table| {
         let kind = if table.schema == PG_CATALOG { 'r' } else { 'v' };
         Class {
             id: table.id,
@@ -86,28 +86,20 @@ pub(super) fn classes(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
             ..Class::default()
         }
     });
-    system.chain(catalog.objects().flat_map(of_object))
+    system.chain(listing.objects().flat_map(of_object))
 }
 
-pub(super) fn views(catalog: &Catalog) -> impl Iterator<Item = &View> {
-    catalog
+pub(super) fn views(listing: Listing<'_>) -> impl Iterator<Item = &View> {
+    listing
         .objects()
         .filter(|object| !object.is_graph())
         .filter_map(|object| if let Object::View(view) = object { Some(&**view) } else { None })
 }
 
-pub(super) fn sequences(catalog: &Catalog) -> impl Iterator<Item = &Sequence> {
-    catalog
+pub(super) fn sequences(listing: Listing<'_>) -> impl Iterator<Item = &Sequence> {
+    listing
         .objects()
         .filter_map(|object| if let Object::Sequence(sequence) = object { Some(&**sequence) } else { None })
-}
-
-/// Pairs each relation with whether it has triggers. PostgreSQL checks a foreign key by triggers on both tables.
-fn with_triggers(catalog: &Catalog) -> impl Iterator<Item = (Class<'_>, bool)> {
-    let keys =
-        catalog.tables().flat_map(|table| table.foreign_keys.iter().flat_map(|key| [table.id, key.to]));
-    let triggered: BTreeSet<u32> = keys.chain(catalog.triggers().map(|(object, _)| object.id())).collect();
-    classes(catalog).map(move |class| (class, triggered.contains(&class.id)))
 }
 
 impl<'a> Class<'a> {
@@ -117,6 +109,12 @@ impl<'a> Class<'a> {
 
     fn is(self, test: impl FnOnce(&Table) -> bool) -> bool {
         self.table.is_some_and(test)
+    }
+
+    /// PostgreSQL checks a foreign key by triggers on both tables.
+    fn has_triggers(self, catalog: &Catalog) -> bool {
+        self.index.is_none() && self.object.is_some_and(|object| !object.triggers().is_empty())
+            || self.is(|table| !table.foreign_keys.is_empty() || catalog.is_referenced(table.id))
     }
 
     fn row_type(self) -> u32 {
@@ -172,8 +170,9 @@ impl<'a> Class<'a> {
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        1259 PG_CATALOG.pg_class(environment, catalog)
-        for (class, has_triggers) in with_triggers(catalog);
+        1259 PG_CATALOG.pg_class(environment, catalog, listing)
+        by [oid: Object, relname: Name, relnamespace: Schema] density 1.0
+        for class in classes(listing);
         oid: Oid = class.id,
         relname: Name = class.name,
         relnamespace: Oid = class.schema,
@@ -194,7 +193,7 @@ pub(super) const TABLES: &[Definition] = &[
         relnatts: Int2 = class.columns,
         relchecks: Int2 = class.table.map_or(0, |table| table.checks.len()),
         relhasrules: Bool = matches!(class.kind, 'v' | 'm'),
-        relhastriggers: Bool = has_triggers,
+        relhastriggers: Bool = class.has_triggers(catalog),
         relhassubclass: Bool = class.kind != 'i' && catalog.has_children(class.record_id()),
         relrowsecurity: Bool = class.is(|table| table.security.is_enabled),
         relforcerowsecurity: Bool = class.is(|table| table.security.is_forced),
@@ -210,8 +209,9 @@ pub(super) const TABLES: &[Definition] = &[
         relpartbound: Text = class.table.and_then(|table| bound_text(table, environment)),
     },
     computed! {
-        2615 PG_CATALOG.pg_namespace(environment, catalog)
-        for (id, name) in catalog.schemas();
+        2615 PG_CATALOG.pg_namespace(environment, _, listing)
+        by [oid: Namespace, nspname: Namespace] density 0.02
+        for (id, name) in listing.schemas();
         oid: Oid = id,
         nspname: Name = name,
         nspowner: Oid = owner_oid(id, environment),
@@ -230,8 +230,9 @@ pub(super) const TABLES: &[Definition] = &[
         initprivs: ACL = acl,
     },
     computed! {
-        2224 PG_CATALOG.pg_sequence(_, catalog)
-        for sequence in sequences(catalog);
+        2224 PG_CATALOG.pg_sequence(_, _, listing)
+        by [seqrelid: Object] density 0.2
+        for sequence in sequences(listing);
         seqrelid: Oid = sequence.id,
         seqtypid: Oid = sequence.type_id,
         seqstart: Int8 = sequence.start,
@@ -242,8 +243,9 @@ pub(super) const TABLES: &[Definition] = &[
         seqcycle: Bool = sequence.cycles,
     },
     computed! {
-        12_030 PG_CATALOG.pg_sequences(environment, catalog)
-        for sequence in sequences(catalog);
+        12_030 PG_CATALOG.pg_sequences(environment, catalog, listing)
+        by [schemaname: Schema, sequencename: Name] density 0.2
+        for sequence in sequences(listing);
         schemaname: Name = catalog.schema_name(sequence.schema),
         sequencename: Name = sequence.name,
         sequenceowner: Name = owner_name_of(sequence.id, environment),
@@ -257,20 +259,22 @@ pub(super) const TABLES: &[Definition] = &[
         last_value: Int8,
     },
     computed! {
-        12_003 PG_CATALOG.pg_tables(environment, catalog)
-        for (class, has_triggers) in with_triggers(catalog).filter(|(class, _)| class.is(|table| table.holds.is_none()));
+        12_003 PG_CATALOG.pg_tables(environment, catalog, listing)
+        by [schemaname: Schema, tablename: Name] density 0.3
+        for class in classes(listing).filter(|class| class.is(|table| table.holds.is_none()));
         schemaname: Name = catalog.schema_name(class.schema),
         tablename: Name = class.name,
         tableowner: Name = owner_name_of(class.id, environment),
         tablespace: Name,
         hasindexes: Bool = class.is(|table| table.all_indexes().next().is_some()),
         hasrules: Bool = false,
-        hastriggers: Bool = has_triggers,
+        hastriggers: Bool = class.has_triggers(catalog),
         rowsecurity: Bool = class.is(|table| table.security.is_enabled),
     },
     computed! {
-        12_006 PG_CATALOG.pg_matviews(environment, catalog)
-        for (table, held) in catalog.tables().filter_map(|table| Some((table, table.holds.as_ref()?)));
+        12_006 PG_CATALOG.pg_matviews(environment, catalog, listing)
+        by [schemaname: Schema, matviewname: Name] density 0.02
+        for (table, held) in listing.tables().filter_map(|table| Some((table, table.holds.as_ref()?)));
         schemaname: Name = catalog.schema_name(table.schema),
         matviewname: Name = table.name,
         matviewowner: Name = owner_name_of(table.id, environment),
@@ -280,8 +284,9 @@ pub(super) const TABLES: &[Definition] = &[
         definition: Text = environment.shown_query(&held.query) + ";",
     },
     computed! {
-        12_004 PG_CATALOG.pg_views(environment, catalog)
-        for view in views(catalog);
+        12_004 PG_CATALOG.pg_views(environment, catalog, listing)
+        by [schemaname: Schema, viewname: Name] density 0.1
+        for view in views(listing);
         schemaname: Name = catalog.schema_name(view.schema),
         viewname: Name = view.name,
         viewowner: Name = owner_name_of(view.id, environment),

@@ -106,7 +106,8 @@ fn row(routine: &Routine, environment: &Environment) -> Row {
     ]
 }
 
-pub(super) fn routines(environment: &Environment) -> Vec<Row> {
+pub(super) fn routines(listing: super::listing::Listing<'_>) -> Vec<Row> {
+    let environment = listing.environment;
     let catalog = &environment.catalog;
     let built_in = BuiltInTrigger::ALL.map(|BuiltInTrigger { id, name }| {
         let (name, body, parallel) = (name.to_owned(), name.to_owned(), "safe".to_owned());
@@ -120,7 +121,7 @@ pub(super) fn routines(environment: &Environment) -> Vec<Row> {
             ..Routine::default()
         })
     });
-    catalog
+    listing
         .objects()
         .filter_map(|object| catalog.routine(object.id()))
         .chain(&built_in)

@@ -25,7 +25,7 @@ fn columns(
 ) -> impl Iterator<Item = (Class<'_>, String, Option<SpatialModifier>)> {
     let catalog = &*environment.catalog;
     let rights = environment.authority.rights(catalog);
-    let readable = classes(catalog).filter(move |class| {
+    let readable = classes(super::listing::Listing::all(environment)).filter(move |class| {
         class.object.is_some()
             && "rpmv".contains(class.kind)
             && rights.on(class.id, catalog).contains(Privileges::SELECT)

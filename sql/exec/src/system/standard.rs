@@ -2,7 +2,8 @@
 
 use super::attributes::attributes;
 use super::data_types::domain_default;
-use super::definition::{Definition, computed};
+use super::definition::{Definition, Rows, computed};
+use super::listing::Listing;
 use super::relations::{Class, classes, sequences, views};
 use trandb_sql_catalog::catalog::routines::Parameter;
 use trandb_sql_catalog::catalog::{
@@ -26,7 +27,10 @@ pub(super) const fn table(
     columns: &'static [(&'static str, Type)],
     rows: fn(&Environment) -> Vec<Row>,
 ) -> Definition {
-    Definition { table: SystemTable { id, schema: INFORMATION_SCHEMA, name, columns }, rows }
+    Definition {
+        table: SystemTable { id, schema: INFORMATION_SCHEMA, name, columns },
+        rows: Rows::Whole(rows),
+    }
 }
 
 pub(super) fn yes(value: bool) -> &'static str {
@@ -112,8 +116,9 @@ impl<'a> Described<'a> {
 }
 
 /// Returns the tables and views that the user has a privilege on.
-fn relations(environment: &Environment) -> impl Iterator<Item = Class<'_>> {
-    classes(&environment.catalog).filter(|class| {
+fn relations(listing: Listing<'_>) -> impl Iterator<Item = Class<'_>> {
+    let environment = listing.environment;
+    classes(listing).filter(move |class| {
         class.object.is_none() || "rpvm".contains(class.kind) && is_accessible(class.id, environment)
     })
 }
@@ -134,14 +139,17 @@ fn is_writable(class: Class<'_>, column: Option<u32>, environment: &Environment)
 }
 
 fn columns(
-    environment: &Environment,
+    listing: Listing<'_>,
 ) -> impl Iterator<Item = (Class<'_>, Described<'_>, Option<&Sequence>, Cow<'_, Column>)> {
-    let catalog = &environment.catalog;
-    let all = attributes(relations(environment).filter(|class| class.object.is_some()), catalog);
+    let catalog = listing.catalog();
+    let all = attributes(relations(listing).filter(|class| class.object.is_some()), catalog);
     all.filter(|(_, column)| !column.is_dropped).map(|(class, column)| {
         let identity = column
             .identity
-            .and_then(|_| sequences(catalog).find(|sequence| sequence.owner == Some((class.id, column.id))));
+            .and_then(|_| {
+                catalog.sequences_of(class.id).find(|sequence| sequence.owner == Some((class.id, column.id)))
+            })
+            .map(|sequence| &**sequence);
         (class, Described::new(column.type_id, column.modifier(), catalog), identity, column)
     })
 }
@@ -155,27 +163,29 @@ fn is_nullable(column: &Column, catalog: &Catalog) -> bool {
     !column.not_null && !catalog.domain_of(column.modifier()).is_some_and(|(_, domain)| domain.not_null)
 }
 
-fn domains(catalog: &Catalog) -> impl Iterator<Item = (&UserType, &Domain, Described<'_>)> {
-    catalog.user_types().filter_map(|own| {
-        own.domain().map(|domain| {
-            (&**own, domain, Described::new(domain.base.type_id, domain.base.modifier, catalog))
-        })
+fn domains(listing: Listing<'_>) -> impl Iterator<Item = (&UserType, &Domain, Described<'_>)> {
+    let catalog = listing.catalog();
+    listing.user_types().filter_map(|own| {
+        own.domain()
+            .map(|domain| (own, domain, Described::new(domain.base.type_id, domain.base.modifier, catalog)))
     })
 }
 
 /// Returns the sequences other than those of identity columns.
-fn plain_sequences(environment: &Environment) -> impl Iterator<Item = (&Sequence, Described<'_>)> {
+fn plain_sequences(listing: Listing<'_>) -> impl Iterator<Item = (&Sequence, Described<'_>)> {
+    let environment = listing.environment;
     let catalog = &environment.catalog;
     let identity = |(table, column)| catalog.table(table)?.column(column)?.identity;
-    let plain = sequences(catalog).filter(move |sequence| {
+    let plain = sequences(listing).filter(move |sequence| {
         sequence.owner.and_then(identity).is_none() && is_accessible(sequence.id, environment)
     });
     plain.map(|sequence| (sequence, Described::new(sequence.type_id, Modifier::NONE, catalog)))
 }
 
-fn routines(environment: &Environment) -> impl Iterator<Item = (&Routine, Described<'_>)> {
+fn routines(listing: Listing<'_>) -> impl Iterator<Item = (&Routine, Described<'_>)> {
+    let environment = listing.environment;
     let catalog = &environment.catalog;
-    let all = catalog
+    let all = listing
         .objects()
         .filter_map(|object| catalog.routine(object.id()))
         .filter(|routine| is_accessible(routine.id, environment));
@@ -183,7 +193,7 @@ fn routines(environment: &Environment) -> impl Iterator<Item = (&Routine, Descri
 }
 
 fn parameters(environment: &Environment) -> impl Iterator<Item = (&Routine, u32, Described<'_>, Parameter)> {
-    routines(environment).flat_map(move |(routine, _)| {
+    routines(Listing::all(environment)).flat_map(move |(routine, _)| {
         (1..).zip(routine.all_parameters()).map(move |(position, parameter)| {
             (routine, position, Described::new(parameter.ty, Modifier::NONE, &environment.catalog), parameter)
         })
@@ -200,15 +210,17 @@ fn mode(parameter: &Parameter) -> &'static str {
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
-        13_003 INFORMATION_SCHEMA.schemata(environment, catalog)
-        for (id, name) in catalog.schemas();
+        13_003 INFORMATION_SCHEMA.schemata(environment, catalog, listing)
+        by [schema_name: Namespace] density 0.02
+        for (id, name) in listing.schemas();
         catalog_name: Name = catalog.database_name(),
         schema_name: Name = name,
         schema_owner: Name = owner_name_of(id, environment),
     },
     computed! {
-        13_200 INFORMATION_SCHEMA.tables(environment, catalog)
-        for class in relations(environment).filter(|class| class.kind != 'm');
+        13_200 INFORMATION_SCHEMA.tables(environment, catalog, listing)
+        by [table_schema: Schema, table_name: Name] density 0.7
+        for class in relations(listing).filter(|class| class.kind != 'm');
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(class.schema),
         table_name: Name = class.name,
@@ -217,8 +229,9 @@ pub(super) const TABLES: &[Definition] = &[
         is_typed: Text = yes(class.table.is_some_and(|table| table.of_type.is_some())),
     },
     computed! {
-        13_002 INFORMATION_SCHEMA.columns(environment, catalog)
-        for (class, ty, identity, column) in columns(environment);
+        13_002 INFORMATION_SCHEMA.columns(environment, catalog, listing)
+        by [table_schema: Schema, table_name: Name] density 3.0
+        for (class, ty, identity, column) in columns(listing);
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(class.schema),
         table_name: Name = class.name,
@@ -266,8 +279,9 @@ pub(super) const TABLES: &[Definition] = &[
         is_updatable: Text = yes(is_writable(class, Some(column.id), environment)),
     },
     computed! {
-        13_007 INFORMATION_SCHEMA.views(environment, catalog)
-        for view in views(catalog).filter(|view| is_accessible(view.id, environment));
+        13_007 INFORMATION_SCHEMA.views(environment, catalog, listing)
+        by [table_schema: Schema, table_name: Name] density 0.1
+        for view in views(listing).filter(|view| is_accessible(view.id, environment));
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(view.schema),
         table_name: Name = view.name,
@@ -280,8 +294,9 @@ pub(super) const TABLES: &[Definition] = &[
         is_trigger_insertable_into: Text = yes(view.has_instead_trigger(TriggerEvent::Insert)),
     },
     computed! {
-        13_203 INFORMATION_SCHEMA.sequences(environment, catalog)
-        for (sequence, ty) in plain_sequences(environment);
+        13_203 INFORMATION_SCHEMA.sequences(_, catalog, listing)
+        by [sequence_schema: Schema, sequence_name: Name] density 0.2
+        for (sequence, ty) in plain_sequences(listing);
         sequence_catalog: Name = catalog.database_name(),
         sequence_schema: Name = catalog.schema_name(sequence.schema),
         sequence_name: Name = sequence.name,
@@ -296,8 +311,9 @@ pub(super) const TABLES: &[Definition] = &[
         cycle_option: Text = yes(sequence.cycles),
     },
     computed! {
-        13_204 INFORMATION_SCHEMA.domains(environment, catalog)
-        for (own, domain, ty) in domains(catalog);
+        13_204 INFORMATION_SCHEMA.domains(environment, catalog, listing)
+        by [domain_schema: Schema, domain_name: Name] density 0.02
+        for (own, domain, ty) in domains(listing);
         domain_catalog: Name = catalog.database_name(),
         domain_schema: Name = catalog.schema_name(own.schema),
         domain_name: Name = own.name,
@@ -320,8 +336,9 @@ pub(super) const TABLES: &[Definition] = &[
         udt_name: Name = ty.base.catalog_name(),
     },
     computed! {
-        13_205 INFORMATION_SCHEMA.routines(environment, catalog)
-        for (routine, ty) in routines(environment);
+        13_205 INFORMATION_SCHEMA.routines(_, catalog, listing)
+        by [routine_schema: Schema, routine_name: Name, specific_schema: Schema] density 0.1
+        for (routine, ty) in routines(listing);
         specific_catalog: Name = catalog.database_name(),
         specific_schema: Name = catalog.schema_name(routine.schema),
         specific_name: Name = format!("{}_{}", routine.name, routine.id),

@@ -1,10 +1,10 @@
 //! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only columns that the user may read in all rows.
 
-use super::pg::{TEXTS, table};
+use super::listing::{Key, Listing, Lookup};
+use super::pg::{TEXTS, keyed};
 use super::{Definition, text};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ColumnStatistics, Table};
-use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::types::Type::{Bool, Float4, Int4, Name, Text};
 use trandb_sql_types::value::{Array, Value};
@@ -37,10 +37,11 @@ fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -
     ])
 }
 
-fn rows(environment: &Environment) -> Vec<Vec<Value>> {
+fn rows(listing: Listing<'_>) -> Vec<Vec<Value>> {
+    let environment = listing.environment;
     let catalog = &environment.catalog;
     let rights = &environment.rights();
-    let known = catalog.tables().filter_map(|table| Some((table, table.statistics.as_ref()?)));
+    let known = listing.tables().filter_map(|table| Some((table, table.statistics.as_ref()?)));
     known
         .flat_map(|(table, found)| {
             let readable = found
@@ -52,7 +53,7 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
         .collect()
 }
 
-pub(super) const TABLES: &[Definition] = &[table(
+pub(super) const TABLES: &[Definition] = &[keyed(
     12_020,
     "pg_stats",
     &[
@@ -68,5 +69,5 @@ pub(super) const TABLES: &[Definition] = &[table(
         ("histogram_bounds", Text),
         ("correlation", Float4),
     ],
-    rows,
+    Lookup { keys: &[("schemaname", Key::Schema), ("tablename", Key::Name)], density: 1.0, rows: rows },
 )];

@@ -1,5 +1,6 @@
 //! The rows of `pg_trigger`, and of the views of `information_schema` about triggers.
 
+use super::listing::Listing;
 use super::rows::{flag, vector};
 use super::{id, optional, text};
 use trandb_sql_catalog::catalog::{Deferral, Object, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
@@ -23,7 +24,8 @@ fn type_bits(trigger: &Trigger) -> u32 {
     u32::from(trigger.is_per_row) + timing + trigger.events.iter().map(event).sum::<u32>()
 }
 
-pub(super) fn pg_trigger(environment: &Environment) -> Vec<Row> {
+pub(super) fn pg_trigger(listing: Listing<'_>) -> Vec<Row> {
+    let environment = listing.environment;
     let row = |(relation, trigger): (&Object, &Trigger)| {
         let arguments: Vec<u8> =
             trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0])).collect();
@@ -54,7 +56,7 @@ pub(super) fn pg_trigger(environment: &Environment) -> Vec<Row> {
             optional(trigger.new_table.as_ref()),
         ]
     };
-    environment.catalog.triggers().map(row).collect()
+    listing.triggers().map(row).collect()
 }
 
 /// The database, schema and name of a trigger, and those of its relation.
@@ -67,7 +69,7 @@ fn names(relation: &Object, trigger: &Trigger, environment: &Environment) -> Row
 /// One row for each event but `TRUNCATE`.
 pub(super) fn triggers(environment: &Environment) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (relation, trigger) in environment.catalog.triggers() {
+    for (relation, trigger) in Listing::all(environment).triggers() {
         for event in trigger.events.iter().filter(|event| **event != TriggerEvent::Truncate) {
             let fires_no_later = |other: &&Trigger| {
                 (other.timing, other.is_per_row) == (trigger.timing, trigger.is_per_row)
@@ -95,7 +97,7 @@ pub(super) fn triggers(environment: &Environment) -> Vec<Row> {
 }
 
 pub(super) fn triggered_update_columns(environment: &Environment) -> Vec<Row> {
-    let rows = environment.catalog.triggers().flat_map(|(relation, trigger)| {
+    let rows = Listing::all(environment).triggers().flat_map(|(relation, trigger)| {
         column_names(relation, trigger)
             .into_iter()
             .map(|column| [names(relation, trigger, environment), vec![text(column)]].concat())

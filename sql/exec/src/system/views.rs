@@ -1,22 +1,22 @@
 //! The statistics views about tables and indexes. Figures that are not counted are NULL.
 
-use super::pg::table;
+use super::listing::{Key, Listing, Lookup};
+use super::pg::keyed;
 use super::rows::int;
 use super::{Definition, id, text};
-use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::types::Type::{self, Int8, Name, Oid, Timestamptz};
 use trandb_sql_types::value::Value;
 
-fn tables(environment: &Environment) -> Vec<Vec<Value>> {
+fn tables(listing: Listing<'_>) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
-    for table in environment.catalog.tables() {
+    for table in listing.tables() {
         let (count, at) = match &table.statistics {
             Some(known) => (int(known.rows as i64), Value::Timestamp(known.at)),
             None => (Value::Null, Value::Null),
         };
         rows.push(vec![
             id(table.id),
-            text(environment.catalog.schema_name(table.schema)),
+            text(listing.catalog().schema_name(table.schema)),
             text(&table.name),
             count,
             at,
@@ -26,9 +26,9 @@ fn tables(environment: &Environment) -> Vec<Vec<Value>> {
 }
 
 /// There are no disk blocks to count.
-fn table_io(environment: &Environment) -> Vec<Vec<Value>> {
+fn table_io(listing: Listing<'_>) -> Vec<Vec<Value>> {
     let row = |row: Vec<Value>| row.into_iter().take(3).chain(vec![Value::Null; 4]).collect();
-    tables(environment).into_iter().map(row).collect()
+    tables(listing).into_iter().map(row).collect()
 }
 
 const TABLE_IO: &[(&str, Type)] = &[
@@ -41,10 +41,10 @@ const TABLE_IO: &[(&str, Type)] = &[
     ("idx_blks_hit", Int8),
 ];
 
-fn indexes(environment: &Environment) -> Vec<Vec<Value>> {
+fn indexes(listing: Listing<'_>) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
-    for table in environment.catalog.tables() {
-        let schema = environment.catalog.schema_name(table.schema);
+    for table in listing.tables() {
+        let schema = listing.catalog().schema_name(table.schema);
         for index in table.all_indexes() {
             rows.push(vec![
                 id(table.id),
@@ -60,7 +60,7 @@ fn indexes(environment: &Environment) -> Vec<Vec<Value>> {
 }
 
 pub(super) const TABLES: &[Definition] = &[
-    table(
+    keyed(
         12_031,
         "pg_stat_user_tables",
         &[
@@ -70,9 +70,13 @@ pub(super) const TABLES: &[Definition] = &[
             ("n_live_tup", Int8),
             ("last_analyze", Timestamptz),
         ],
-        tables,
+        Lookup {
+            keys: &[("relid", Key::Object), ("schemaname", Key::Schema), ("relname", Key::Name)],
+            density: 0.3,
+            rows: tables,
+        },
     ),
-    table(
+    keyed(
         12_032,
         "pg_stat_user_indexes",
         &[
@@ -83,8 +87,36 @@ pub(super) const TABLES: &[Definition] = &[
             ("indexrelname", Name),
             ("idx_scan", Int8),
         ],
-        indexes,
+        Lookup {
+            keys: &[
+                ("relid", Key::Object),
+                ("schemaname", Key::Schema),
+                ("relname", Key::Name),
+                ("indexrelid", Key::Object),
+                ("indexrelname", Key::Name),
+            ],
+            density: 0.5,
+            rows: indexes,
+        },
     ),
-    table(12_035, "pg_statio_all_tables", TABLE_IO, table_io),
-    table(12_036, "pg_statio_user_tables", TABLE_IO, table_io),
+    keyed(
+        12_035,
+        "pg_statio_all_tables",
+        TABLE_IO,
+        Lookup {
+            keys: &[("relid", Key::Object), ("schemaname", Key::Schema), ("relname", Key::Name)],
+            density: 0.3,
+            rows: table_io,
+        },
+    ),
+    keyed(
+        12_036,
+        "pg_statio_user_tables",
+        TABLE_IO,
+        Lookup {
+            keys: &[("relid", Key::Object), ("schemaname", Key::Schema), ("relname", Key::Name)],
+            density: 0.3,
+            rows: table_io,
+        },
+    ),
 ];

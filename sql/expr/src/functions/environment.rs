@@ -50,6 +50,8 @@ pub trait Introspection: std::fmt::Debug + Sync {
 
     /// Computes the rows of a system table.
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
+    /// Returns their approximate number.
+    fn estimated_rows(&self, table: &SystemTable, environment: &Environment) -> f64;
 
     /// Checks a value against the constraints of a domain.
     ///

@@ -3,7 +3,7 @@
 use super::Environment;
 use super::text::quote_name;
 use trandb_sql_catalog::catalog::{
-    Catalog, Index, Name, OBJECT_ID_END, Object, ObjectId, PG_CATALOG, TEMPORARY, Table, TypeKind,
+    Catalog, Index, Name, Object, ObjectId, PG_CATALOG, TEMPORARY, Table, TypeKind,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
@@ -245,22 +245,9 @@ pub fn name_in(schema: ObjectId, name: &str, catalog: &Catalog, path: &[String])
     if is_seen { quote_name(name) } else { format!("{}.{}", quote_name(&schema), quote_name(name)) }
 }
 
-/// Returns all objects, first those that probably contain the index or constraint with this OID: most are created with their table.
-pub(super) fn likely_owners(part: ObjectId, catalog: &Catalog) -> impl Iterator<Item = &Object> {
-    const NEAR: ObjectId = 32;
-    let id = part % OBJECT_ID_END;
-    (id.saturating_sub(NEAR)..id)
-        .rev()
-        .filter_map(|id| catalog.object(id))
-        .filter(|object| !catalog.schema_name(object.schema()).is_empty())
-        .chain(catalog.objects())
-}
-
 pub(super) fn find_index(id: ObjectId, catalog: &Catalog) -> Option<(&Table, &Index)> {
-    likely_owners(id, catalog).find_map(|object| match object {
-        Object::Table(table) => Some((&**table, table.all_indexes().find(|index| index.id == id)?)),
-        _ => None,
-    })
+    let table = catalog.owner_of_part(id)?.as_table()?;
+    Some((&**table, table.all_indexes().find(|index| index.id == id)?))
 }
 
 /// The name of a table, a view, a sequence or an index.
@@ -277,8 +264,8 @@ pub fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option
     };
     let of_type = || {
         let own = catalog
-            .user_types()
-            .find(|own| matches!(own.kind, TypeKind::Composite { relation, .. } if relation == id))?;
+            .user_type(catalog.owner_of_part(id)?.id())
+            .filter(|own| matches!(own.kind, TypeKind::Composite { relation, .. } if relation == id))?;
         Some((own.schema, own.name.clone()))
     };
     let (schema, name) = named.or_else(of_type)?;

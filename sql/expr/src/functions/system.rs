@@ -132,8 +132,9 @@ fn size(args: &[Value], environment: &Environment, of_itself: bool, of_indexes: 
     }
     let is_asked = |id: u32| i64::from(id) == int_at(args, 0);
     let mut bytes = 0;
-    for table in environment.catalog.tables() {
-        let Some(known) = &table.statistics else { continue };
+    if let Some(table) = environment.catalog.definer_of(int_at(args, 0) as u32).and_then(Object::as_table)
+        && let Some(known) = &table.statistics
+    {
         let counts = |index: &&Index| of_itself && is_asked(index.id) || of_indexes && is_asked(table.id);
         for column in &known.columns {
             let entries = table
@@ -179,7 +180,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     f("current_schemas", &[Bool], NAMES, |args, environment| schemas(environment, args[0].is_true())),
     f("pg_my_temp_schema", &[], Oid, |_, environment| {
-        Ok(Value::Int(if environment.catalog.objects().any(Object::is_temporary) {
+        Ok(Value::Int(if environment.catalog.in_schema(TEMPORARY).next().is_some() {
             TEMPORARY.into()
         } else {
             0
@@ -248,14 +249,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         let table = number_of(text_at(args, 0), Regclass, Some(environment))?;
         let Some(Object::Table(table)) = object(table, environment) else { return Ok(Value::Null) };
         let column = table.column_named(text_at(args, 1));
-        let owned = environment.catalog.objects().find_map(|object| match object {
-            Object::Sequence(sequence)
-                if column.is_some_and(|column| sequence.owner == Some((table.id, column.id))) =>
-            {
-                Some(sequence)
-            }
-            _ => None,
-        });
+        let is_its = |owner| column.is_some_and(|column| owner == Some((table.id, column.id)));
+        let owned = environment.catalog.sequences_of(table.id).find(|sequence| is_its(sequence.owner));
         let name = |sequence: &Arc<trandb_sql_catalog::catalog::Sequence>| {
             format!(
                 "{}.{}",

@@ -42,7 +42,7 @@ pub fn action(trigger: &Trigger, environment: &Environment) -> String {
 /// The statement that creates a trigger. Unless `is_pretty`, the table's name has its schema.
 pub(crate) fn trigger_definition(id: i64, is_pretty: bool, environment: &Environment) -> Option<String> {
     let Environment { catalog, path, .. } = environment;
-    let (relation, trigger) = catalog.triggers().find(|(_, trigger)| i64::from(trigger.id) == id)?;
+    let (relation, trigger) = catalog.trigger(id.try_into().ok()?)?;
     let columns: Vec<String> = column_names(relation, trigger).into_iter().map(quote_name).collect();
     let event = |event: &TriggerEvent| match event {
         TriggerEvent::Update if !columns.is_empty() => format!("UPDATE OF {}", columns.join(", ")),

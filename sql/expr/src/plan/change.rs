@@ -104,6 +104,7 @@ impl Change {
     pub fn is_read_by(&self, plan: &Plan) -> bool {
         let (exprs, inputs) = match plan {
             Plan::Scan(scan) if self.may_write(&scan.table) => return true,
+            Plan::Partitioned(_) => return self.target == TargetKind::Tree || self.table.is_partition(),
             Plan::Change(other) if std::ptr::eq(&**other, self) => return false,
             Plan::Change(other) => (other.exprs(), vec![(other.source(), 0)]),
             _ => plan.parts(),

@@ -10,6 +10,7 @@ mod expr;
 mod expr_walk;
 mod join;
 mod nested;
+mod partitioned;
 mod recheck;
 mod rows;
 mod scan;
@@ -24,6 +25,7 @@ pub use change::*;
 pub use expr::{Expr, Kind, SortKey, Subplan, SubplanKind, Test};
 pub use join::{Join, JoinKind, Lookup};
 pub use nested::RoutineCall;
+pub use partitioned::PartitionedScan;
 pub use recheck::Recheck;
 pub use rows::{RowsCall, RowsSource};
 
@@ -57,6 +59,8 @@ pub enum Plan {
     Values(Vec<Vec<Expr>>),
     /// Rows of a table, with all its columns at their places.
     Scan(Scan),
+    /// Rows of all partitions of a table.
+    Partitioned(Box<PartitionedScan>),
     /// Rows of a table about tables.
     System(&'static SystemTable),
     /// A sequence's state.
@@ -200,6 +204,7 @@ impl Plan {
             Self::Nothing => 0,
             Self::Values(rows) => rows.first().map_or(0, Vec::len),
             Self::Scan(scan) => scan.width(),
+            Self::Partitioned(scan) => scan.width(),
             // The last one is `tableoid`.
             Self::System(table) => table.columns.len() + 1,
             Self::Sequence(_) => 3,

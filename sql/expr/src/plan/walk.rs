@@ -28,9 +28,12 @@ impl Plan {
     /// Its own expressions, and the plans below it.
     pub fn parts(&self) -> (Vec<&Expr>, Vec<Part<'_>>) {
         match self {
-            Self::Nothing | Self::System(_) | Self::Sequence(_) | Self::Named { .. } | Self::Change(_) => {
-                (Vec::new(), Vec::new())
-            }
+            Self::Nothing
+            | Self::System(_)
+            | Self::Sequence(_)
+            | Self::Partitioned(_)
+            | Self::Named { .. }
+            | Self::Change(_) => (Vec::new(), Vec::new()),
             Self::Values(rows) => (rows.iter().flatten().collect(), Vec::new()),
             Self::Scan(scan) => (scan.access.exprs().into_iter().chain(&scan.filter).collect(), Vec::new()),
             Self::Rows { calls, .. } => (calls.iter().flat_map(|(call, _)| &call.args).collect(), Vec::new()),
@@ -74,6 +77,7 @@ impl Plan {
     pub fn may_read(&self, table: ObjectId) -> bool {
         let (exprs, plans) = self.parts();
         matches!(self, Self::Scan(scan) if scan.table.id == table)
+            || matches!(self, Self::Partitioned(_))
             || matches!(self, Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()))
             || exprs.into_iter().any(Expr::needs_database)
             || plans.into_iter().any(|(plan, _)| plan.may_read(table))
@@ -151,7 +155,7 @@ impl Plan {
             }
             Self::Scan(scan) if scan.reads_one_key() => 1,
             // What is run for each of several rows reads several keys.
-            Self::Scan(_) | Self::Recursive { .. } | Self::Traverse(_) => 2,
+            Self::Scan(_) | Self::Partitioned(_) | Self::Recursive { .. } | Self::Traverse(_) => 2,
             Self::Join(join) if join.is_lateral || join.lookup.is_some() => 2,
             _ => 0,
         };
@@ -200,6 +204,7 @@ impl Plan {
             Self::Nothing
             | Self::System(_)
             | Self::Sequence(_)
+            | Self::Partitioned(_)
             | Self::Named { .. }
             | Self::Change(_)
             | Self::Append { .. }
@@ -243,6 +248,7 @@ impl Plan {
             Self::Nothing
             | Self::System(_)
             | Self::Sequence(_)
+            | Self::Partitioned(_)
             | Self::Named { .. }
             | Self::Change(_)
             | Self::Values(_)
@@ -275,6 +281,7 @@ impl Plan {
             Self::Nothing
             | Self::System(_)
             | Self::Sequence(_)
+            | Self::Partitioned(_)
             | Self::Named { .. }
             | Self::Change(_)
             | Self::Values(_)

@@ -10,7 +10,7 @@ use super::stored::Stored;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{
-    Catalog, Column, Dependency, Dependent, FIRST_ID, Object, ObjectId, Table,
+    Catalog, Column, Dependency, Dependent, FIRST_ID, Mark, Object, ObjectId, Table,
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::types::Type;
@@ -99,7 +99,7 @@ pub fn derive_dependencies(object: &Object, environment: &Environment) -> Vec<De
 /// Returns the catalog with the dependencies that records of cluster version 1 lack. Such a record is stored with them when it next changes.
 pub fn migrate_dependencies(environment: &Environment) -> Catalog {
     let mut catalog = Catalog::clone(&environment.catalog);
-    for object in environment.catalog.objects().filter(|object| object.dependencies().is_none()) {
+    for object in environment.catalog.marked(Mark::Legacy) {
         catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, environment))));
     }
     catalog

@@ -1,12 +1,13 @@
 //! Reads of a table with its descendants, and the expressions of partition keys and partition constraints.
 
+use super::relation::scan_table;
 use super::system_columns::target_fields;
 use super::{Binder, Query, of_row};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, PartitionBound, Partitions, RangeDatum, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::partition::HASH_REMAINDER;
-use trandb_sql_expr::plan::{Expr, Kind, Plan, TargetKind};
+use trandb_sql_expr::plan::{Expr, Kind, PartitionedScan, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
@@ -73,7 +74,7 @@ fn compared(key: &Expr, op: Comparison, value: &Value) -> Expr {
 fn within(key: &[Expr], bound: &PartitionBound<Value>, siblings: &Partitions) -> Expr {
     match bound {
         PartitionBound::Default => {
-            let others = siblings.all().iter().filter(|(_, other)| other != bound);
+            let others = siblings.all().filter(|(_, other)| *other != bound);
             not(boolean(Kind::Or(others.map(|(_, other)| within(key, other, siblings)).collect())))
         }
         PartitionBound::List(values) => {
@@ -126,48 +127,52 @@ impl Binder<'_> {
 
     /// Returns the rows of a table and its descendants: the table's columns, `tableoid`, the row's key in its own table, and its version.
     pub(super) fn scan_tree(&self, table: &Arc<Table>) -> Result<Plan> {
-        let members = self.environment.catalog.members(table.id);
-        self.scan_members(table, &members)
+        let catalog = &self.environment.catalog;
+        if table.is_partitioned() && catalog.child_ids(table.id).nth(1).is_some() {
+            return Ok(Plan::Partitioned(Box::new(PartitionedScan::new(table.clone(), scan_members))));
+        }
+        scan_members(table, &catalog.members(table.id), self.environment)
     }
+}
 
-    /// The tree of appends is balanced, so that thousands of partitions need no deep recursion.
-    fn scan_members(&self, table: &Arc<Table>, members: &[&Arc<Table>]) -> Result<Plan> {
-        if members.len() > 1 {
-            let (first, second) = members.split_at(members.len() / 2);
-            let (first, second) = (self.scan_members(table, first)?, self.scan_members(table, second)?);
-            return Ok(Plan::Append { first: Box::new(first), second: Box::new(second) });
-        }
-        let member = members.first().copied().unwrap_or(table);
-        let places = table.places_in(member).into_iter().zip(&table.columns);
-        // Other sessions cannot alter a temporary child together with its parent.
-        if places.clone().any(|(place, column)| {
-            column.is_visible() && place.is_none_or(|place| member.columns[place].type_id != column.type_id)
-        }) {
-            let message = format!(
-                "the columns of table \"{}\" do not match those of its parent \"{}\"",
-                member.name, table.name
-            );
-            return Err(SqlError::new(state::DATATYPE_MISMATCH, message));
-        }
-        let mut exprs: Vec<Expr> = places
-            .map(|(place, column)| {
-                place.map_or_else(|| Expr::value(Value::Null, column.ty()), |place| column_of(member, place))
-            })
-            .collect();
-        exprs.push(Expr::value(Value::Int(member.id.into()), Type::Oid));
-        exprs.push(Expr::new(
-            Kind::Row(
-                member
-                    .rows
-                    .columns
-                    .iter()
-                    .filter_map(|part| member.place(part.column))
-                    .map(|place| column_of(member, place))
-                    .collect(),
-            ),
-            Type::Record,
-        ));
-        exprs.push(Expr::column(member.columns.len(), Type::Int8, Modifier::NONE));
-        Ok(Plan::Project { input: Box::new(self.scan(member.clone())?), exprs })
+/// The tree of appends is balanced, so that thousands of partitions need no deep recursion.
+fn scan_members(table: &Arc<Table>, members: &[&Arc<Table>], environment: &Environment) -> Result<Plan> {
+    if members.len() > 1 {
+        let (first, second) = members.split_at(members.len() / 2);
+        let (first, second) =
+            (scan_members(table, first, environment)?, scan_members(table, second, environment)?);
+        return Ok(Plan::Append { first: Box::new(first), second: Box::new(second) });
     }
+    let member = members.first().copied().unwrap_or(table);
+    let places = table.places_in(member).into_iter().zip(&table.columns);
+    // Other sessions cannot alter a temporary child together with its parent.
+    if places.clone().any(|(place, column)| {
+        column.is_visible() && place.is_none_or(|place| member.columns[place].type_id != column.type_id)
+    }) {
+        let message = format!(
+            "the columns of table \"{}\" do not match those of its parent \"{}\"",
+            member.name, table.name
+        );
+        return Err(SqlError::new(state::DATATYPE_MISMATCH, message));
+    }
+    let mut exprs: Vec<Expr> = places
+        .map(|(place, column)| {
+            place.map_or_else(|| Expr::value(Value::Null, column.ty()), |place| column_of(member, place))
+        })
+        .collect();
+    exprs.push(Expr::value(Value::Int(member.id.into()), Type::Oid));
+    exprs.push(Expr::new(
+        Kind::Row(
+            member
+                .rows
+                .columns
+                .iter()
+                .filter_map(|part| member.place(part.column))
+                .map(|place| column_of(member, place))
+                .collect(),
+        ),
+        Type::Record,
+    ));
+    exprs.push(Expr::column(member.columns.len(), Type::Int8, Modifier::NONE));
+    Ok(Plan::Project { input: Box::new(scan_table(member.clone(), environment)?), exprs })
 }

@@ -8,10 +8,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{PG_CATALOG, Relation, Table, View};
 use trandb_sql_expr::functions::CastKind;
+use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Plan, Scan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Alias, LockingClause, TableSample};
 use trandb_sql_types::types::{Modifier, Type};
+
+/// All rows of a table, without those of its descendants.
+pub(super) fn scan_table(table: Arc<Table>, environment: &Environment) -> Result<Plan> {
+    let computed = super::computed(&table, environment)?.into();
+    Ok(Plan::Scan(Scan { has_version: true, ..Scan::new(table, computed) }))
+}
 
 impl Binder<'_> {
     pub(super) fn table(
@@ -65,9 +72,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn scan(&self, table: Arc<Table>) -> Result<Plan> {
-        let computed = super::computed(&table, self.environment)?.into();
-
-        Ok(Plan::Scan(Scan { has_version: true, ..Scan::new(table, computed) }))
+        scan_table(table, self.environment)
     }
 
     /// All rows of a relation.

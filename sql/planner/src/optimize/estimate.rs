@@ -122,7 +122,10 @@ impl<'a> Estimator<'a> {
     }
 
     fn catalog_rows(&self, table: &SystemTable) -> f64 {
-        let count = || self.environment.system_rows(table).len().max(1) as f64;
+        let environment = self.environment;
+        let count = || {
+            environment.introspection.map_or(1.0, |layer| layer.estimated_rows(table, environment).max(1.0))
+        };
         *self.catalog_rows.borrow_mut().entry(table.id).or_insert_with(count)
     }
 
@@ -183,7 +186,7 @@ impl<'a> Estimator<'a> {
             Plan::Rows { calls, .. } => {
                 source(calls.first().and_then(|(call, _)| function_rows(&call.args)).unwrap_or(OTHER_ROWS))
             }
-            Plan::Named { .. } | Plan::Recursive { .. } => source(OTHER_ROWS),
+            Plan::Named { .. } | Plan::Recursive { .. } | Plan::Partitioned(_) => source(OTHER_ROWS),
             Plan::Traverse(traversal) => traversal.estimate(self.estimate(&traversal.input)),
             Plan::Change(change) => self.estimate(change.source()),
             Plan::Scan(scan) => scan.estimate.unwrap_or_else(|| {

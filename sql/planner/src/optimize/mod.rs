@@ -6,6 +6,7 @@
 mod access;
 pub mod advice;
 mod barrier;
+mod catalog_keys;
 mod estimate;
 mod guards;
 mod join_graph;
@@ -19,6 +20,7 @@ mod spatial;
 mod unused_values;
 
 pub use advice::suggested_index;
+pub use catalog_keys::{CatalogKey, catalog_column, catalog_key};
 pub use estimate::Estimator;
 pub use partial_keys::guard_partial_keys;
 pub(crate) use predicate::implies;
@@ -141,6 +143,8 @@ fn optimize(plan: &mut Plan, context: Context<'_>) {
         }
         if disabled & 1 << position == 0 {
             (rule.apply)(plan, context);
+        } else if rule.name == "prune_partitions" {
+            rules::expand_partitions(plan, false, context.estimator.environment);
         }
     }
     unused_values::mark_in_query(plan);

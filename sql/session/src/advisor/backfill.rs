@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::advisor::SECOND;
 use trandb_sql_catalog::catalog::auto_index::{Decision, State};
-use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table};
+use trandb_sql_catalog::catalog::{Catalog, Index, Mark, Object, ObjectId, Table};
 use trandb_sql_ddl::{ROWS_AT_ONCE, fill_next};
 use trandb_sql_types::error::Result;
 
@@ -26,7 +26,10 @@ impl Backfills {
     /// Also forgets the builds whose index is gone.
     fn resume(&self, index: &Index, catalog: &Catalog) -> Bytes {
         let mut positions = self.positions();
-        positions.retain(|keyspace, _| catalog.all_keyspaces().any(|known| known == &**keyspace));
+        let tables = || catalog.marked_records(Mark::AutomaticIndex).filter_map(Object::as_table);
+        positions.retain(|keyspace, _| {
+            tables().flat_map(|table| table.keyspaces()).any(|known| known == &**keyspace)
+        });
         positions.get(&index.keyspace).cloned().unwrap_or_default()
     }
 }

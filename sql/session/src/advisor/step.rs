@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::advisor::{Action, Mode, SECOND, Situation};
 use trandb_sql_catalog::catalog::auto_index::{Decision, Reason, State};
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
+use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode, Once};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, lock_key, write_object};
+use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::Result;
 
 /// The time between two steps.
@@ -34,7 +35,7 @@ impl Session {
     /// The microseconds between steps. None if there is nothing to do, as in a database that was never set to `on`.
     pub(crate) fn advisor_interval(&self, catalog: &Catalog) -> Option<i64> {
         self.shared.of_node.statements.workload.tick(self.shared.database.now());
-        let has_indexes = || catalog.tables().any(|table| table.automatic_indexes().next().is_some());
+        let has_indexes = || catalog.marked(Mark::AutomaticIndex).next().is_some();
         (self.shared.database.has_data_models() && (Mode::of(catalog) == Mode::On || has_indexes()))
             .then_some(INTERVAL)
     }
@@ -75,8 +76,12 @@ impl Session {
     }
 
     async fn incomplete_indexes(&self, catalog: &Catalog) -> Result<BTreeMap<ObjectId, Reason>> {
-        let (indexes, mut incomplete) =
-            (Vec::from_iter(catalog.tables().flat_map(|table| table.automatic_indexes())), BTreeMap::new());
+        let (indexes, mut incomplete) = (
+            Vec::from_iter(
+                catalog.marked_tables(Mark::AutomaticIndex).flat_map(|table| table.automatic_indexes()),
+            ),
+            BTreeMap::new(),
+        );
         for index in indexes {
             let mut store = self
                 .shared
@@ -133,6 +138,7 @@ impl Session {
                 };
                 let mut new = old.clone();
                 edit(Arc::make_mut(&mut new));
+                log_change(&mut *store, &*database, &catalog, vec![old.id]).await?;
                 write_table(&mut *store, old, &new).await.map(|()| Some(new))
             }
             .await;

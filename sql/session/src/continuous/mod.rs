@@ -7,7 +7,7 @@ use super::natives::{Call, Native, Returns, optional, required};
 use super::{Answer, Session};
 use refresh::{Refresh, aggregate};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::catalog::{Catalog, Mark, ObjectId};
 use trandb_sql_exec::exec::continuous::{ALL_TIME, Times, has_records};
 use trandb_sql_expr::functions::time::bucket::time_of;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
@@ -116,14 +116,14 @@ impl Session {
 
     /// The time between two runs of [`Self::continuous_step`], if it has any work.
     pub(super) fn continuous_interval(&self, catalog: &Catalog) -> Option<i64> {
-        catalog.tables().any(|table| table.continuous.is_some()).then_some(MERGE_MICROS)
+        catalog.marked(Mark::Continuous).next().map(|_| MERGE_MICROS)
     }
 
     /// Merges the logs of all aggregates, so that they stay short without refreshes.
     pub(super) async fn continuous_step(&mut self) -> Result<()> {
         let catalog = self.catalog(false).await?;
         let mut outcome = Ok(());
-        for table in Vec::from_iter(catalog.tables()) {
+        for table in Vec::from_iter(catalog.marked_tables(Mark::Continuous)) {
             if let Some(continuous) = &table.continuous {
                 outcome = outcome.and(self.merge_log(table.id, &continuous.log).await);
             }

@@ -80,7 +80,7 @@ impl Session {
     /// Passes on the keyspaces of some of its database's tables.
     pub fn with_keyspaces<T>(&self, inspect: impl FnOnce(&mut dyn Iterator<Item = &str>) -> T) -> T {
         let catalog = self.cached_catalog();
-        let tables = catalog.tables().take(SAMPLED_TABLES_MAX);
+        let tables = catalog.permanent_tables().take(SAMPLED_TABLES_MAX);
         inspect(&mut tables.map(|table| &*table.rows.keyspace))
     }
 
@@ -139,7 +139,7 @@ impl Session {
         plans.generic.each_node(&mut |node| {
             is_local |= matches!(node, Plan::System(_));
             uses_data = uses_data
-                || matches!(node, Plan::Scan(_) | Plan::Change(_) | Plan::Traverse(_))
+                || matches!(node, Plan::Scan(_) | Plan::Partitioned(_) | Plan::Change(_) | Plan::Traverse(_))
                 || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
                 || node.parts().0.into_iter().any(calls_routine);
         });

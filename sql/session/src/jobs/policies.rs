@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::continuous::BucketWidth;
 use trandb_sql_catalog::catalog::jobs::{Action, Job, JobKind, Period, Timing};
-use trandb_sql_catalog::catalog::{ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::catalog::{Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_ddl::Schema;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
@@ -28,7 +28,10 @@ impl Session {
     pub(super) async fn lock_job_table(&mut self, id: ObjectId) -> Result<Arc<Table>> {
         let find = |session: &mut Self| {
             let catalog = session.transaction().catalog.clone();
-            let table = catalog.tables().find(|table| table.id == id && table.time_dimension().is_some());
+            let table = catalog
+                .own_object(id)
+                .and_then(Object::as_table)
+                .filter(|table| table.time_dimension().is_some());
             let table = table.ok_or_else(|| {
                 SqlError::new(
                     state::WRONG_OBJECT_TYPE,

@@ -2,7 +2,7 @@
 
 use super::Planned;
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::catalog::{Catalog, Mark, ObjectId};
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::parse::ast::LockMode;
@@ -37,7 +37,7 @@ impl Summary {
             reads_tables: main.is_some() || reads_tables(plan),
             has_nested_changes: !nested.is_empty(),
             locks_rows: plan.locks_rows(),
-            may_pause: !targets.is_empty() && catalog.tables().any(|table| table.paused_until.is_some()),
+            may_pause: !targets.is_empty() && catalog.marked(Mark::Paused).next().is_some(),
             shows_names: planned.fields().iter().any(|field| field.ty.contains(&Type::is_catalog_name)),
             targets,
             unlocked_tables: OnceLock::new(),
@@ -49,7 +49,7 @@ impl Summary {
 /// Whether a plan or one of its subqueries scans a table.
 fn reads_tables(plan: &Plan) -> bool {
     let (exprs, inputs) = plan.parts();
-    matches!(plan, Plan::Scan(_) | Plan::Change(_))
+    matches!(plan, Plan::Scan(_) | Plan::Partitioned(_) | Plan::Change(_))
         || inputs.into_iter().any(|(input, _)| reads_tables(input))
         || exprs.into_iter().any(|expr| expr.any(&mut |part| part.subplan().is_some_and(reads_tables)))
 }

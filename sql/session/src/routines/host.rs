@@ -4,7 +4,7 @@ use crate::catalog_changes::concurrent_change;
 use crate::{Open, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table, Volatility};
+use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table, Volatility};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::{Host, Invocation};
 use trandb_sql_exec::kv::KvTransaction;
@@ -152,7 +152,9 @@ impl Session {
 
         let open = self.transaction();
         match before
-            .tables()
+            .changed_objects(&open.catalog)
+            .into_iter()
+            .filter_map(Object::as_table)
             .find(|table| (used.is_empty() || used.contains(&table.id)) && is_outdated(table, &open.catalog))
         {
             None => Ok(()),

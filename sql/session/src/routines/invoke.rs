@@ -140,7 +140,8 @@ impl Session {
         let checks_body =
             checks_body && !["off", "false"].iter().any(|off| setting.eq_ignore_ascii_case(off));
         let catalog = self.transaction().catalog.clone();
-        let routines = catalog.objects().filter_map(|object| catalog.routine(object.id()));
+        let routines =
+            catalog.changed_objects(before).into_iter().filter_map(|object| catalog.routine(object.id()));
         for routine in
             routines.filter(|routine| routine.name == name && before.routine(routine.id) != Some(routine))
         {

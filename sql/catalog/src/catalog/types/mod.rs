@@ -9,10 +9,12 @@ mod uses;
 
 pub use record::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
 
-use super::{Catalog, FIRST_ID, Name, Object, ObjectId, PG_CATALOG};
+use super::indexes::Link;
+use super::{Catalog, FIRST_ID, Mark, Name, Object, ObjectId, PG_CATALOG, Table};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_collections::SharedMap;
 use trandb_sql_types::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
 
 /// The OID of a row type is that of its relation with this bit.
@@ -30,11 +32,7 @@ pub fn row_type_oid(relation: ObjectId) -> u32 {
 #[derive(Debug, Default, Clone)]
 pub(super) struct Types {
     /// The record that defines each OID.
-    records: BTreeMap<u32, ObjectId>,
-    /// The OIDs of the user-defined types that any version of a record has used.
-    used: BTreeSet<u32>,
-    /// The tables that have had columns of such types.
-    tables: BTreeSet<ObjectId>,
+    records: SharedMap<u32, ObjectId>,
     cache: Arc<Mutex<Cache>>,
 }
 
@@ -63,11 +61,6 @@ impl Catalog {
     /// The record that defines the type or array type with this OID.
     pub fn user_type(&self, oid: u32) -> Option<&Arc<UserType>> {
         if let Object::Type(own) = self.object(*self.types.records.get(&oid)?)? { Some(own) } else { None }
-    }
-
-    /// The records of the current database's types.
-    pub fn user_types(&self) -> impl Iterator<Item = &Arc<UserType>> {
-        self.objects().filter_map(|object| if let Object::Type(own) = object { Some(own) } else { None })
     }
 
     /// The type with this OID; for a domain, its base type.
@@ -154,7 +147,8 @@ impl Catalog {
 
     /// Whether a range or multirange type in any schema has this name. It is faster than a lookup.
     pub fn has_range_named(&self, name: &str) -> bool {
-        let mut records = self.types.records.keys().filter_map(|oid| self.user_type(*oid));
+        let mut records =
+            self.marked_records(Mark::Multirange).filter_map(|record| self.user_type(record.id()));
         Type::named(name).and_then(Type::range_type).is_some()
             || records.any(|own| {
                 own.multirange().is_some_and(|multirange| own.name == name || multirange.name == name)
@@ -163,7 +157,14 @@ impl Catalog {
 
     /// An enum with this name in any schema. Stored definitions of earlier releases may lack the schema, or have an outdated one.
     pub fn type_in_any_schema(&self, name: &str) -> Option<u32> {
-        let mut found = self.schemas().into_iter().filter_map(|(schema, _)| self.type_in(schema, name));
+        let names = [Some(name), name.strip_prefix('_'), name.strip_suffix("[]")].into_iter().flatten();
+        let owners = names
+            .flat_map(|name| self.with_name(name, None))
+            .filter_map(|object| self.user_type(object.id()));
+        let schemas: BTreeSet<ObjectId> = owners
+            .flat_map(|own| [own.schema, own.multirange().map_or(own.schema, |other| other.schema)])
+            .collect();
+        let mut found = schemas.into_iter().filter_map(|schema| self.type_in(schema, name));
         found.find(|oid| self.user_type(*oid).is_some())
     }
 
@@ -177,52 +178,60 @@ impl Catalog {
         if let Some(object) = self.named(schema, name) {
             return object.defined_types().first_chunk().copied();
         }
-        let mut multiranges = self.types.records.keys().filter_map(|oid| self.user_type(*oid)?.multirange());
+        let records = self.marked_records(Mark::Multirange);
+        let mut multiranges = records.filter_map(|record| self.user_type(record.id())?.multirange());
         multiranges.find(|own| own.schema == schema && own.name == name).map(|own| [own.id, own.array_id])
     }
 
     /// Updates the types after an object was added, and points columns at the current definitions.
     pub(super) fn define_types(&mut self, id: ObjectId) {
         self.types.cache = Arc::default();
-        let Some(object) = self.objects.get(&id) else { return };
-        if let Object::Type(own) = object {
-            self.types.records.extend(own.oids().map(|oid| (oid, id)));
+        if let Some(Object::Type(own)) = self.objects.get(&id) {
+            for oid in own.oids() {
+                self.types.records.insert(oid, id);
+            }
         }
 
-        let used: Vec<u32> = match object {
-            Object::Table(table) => table.columns.iter().map(|column| column.type_id).collect(),
-            other => other.type_members().iter().map(|(.., member)| member.type_id).collect(),
-        };
-        for oid in used.into_iter().filter(|oid| *oid >= FIRST_ID) {
-            self.types.used.insert(oid);
-            self.types.tables.extend(matches!(object, Object::Table(_)).then_some(id));
+        let built_on = self.types_built_on(id);
+        if built_on.len() > 1 {
+            // The parsed bounds of partitions may contain values of the type.
+            self.partition_cache = Default::default();
         }
+        built_on.into_iter().for_each(|table| self.resolve_columns(table));
+    }
 
-        if object.defined_types().iter().any(|oid| self.types.used.contains(oid)) {
-            self.types.tables.clone().into_iter().for_each(|table| self.resolve_columns(table));
-        } else if self.types.tables.contains(&id) {
-            self.resolve_columns(id);
+    /// An object, and all whose columns, attributes, base types or subtypes contain its type.
+    pub(super) fn types_built_on(&self, id: ObjectId) -> BTreeSet<ObjectId> {
+        let (mut all, mut pending) = (BTreeSet::from([id]), vec![id]);
+        while let Some(id) = pending.pop() {
+            for oid in self.object(id).map(Object::defined_types).unwrap_or_default() {
+                pending.extend(self.indexes.linked(Link::HasType(oid)).filter(|user| all.insert(*user)));
+            }
         }
+        all
     }
 
     /// Updates the types after an object was removed.
     pub(super) fn forget_types(&mut self, object: &Object) {
         self.types.cache = Arc::default();
-        self.types.tables.remove(&object.id());
         for oid in object.defined_types() {
             self.types.records.remove(&oid);
         }
     }
 
     fn resolve_columns(&mut self, id: ObjectId) {
-        let columns = self.table(id).into_iter().flat_map(|table| &table.columns);
-        let types: Vec<_> =
-            columns.map(|column| self.type_of(column.type_id).filter(|ty| ty.is_user_defined())).collect();
-        if let Some(Object::Table(table)) = self.objects.get_mut(&id) {
-            for (column, ty) in Arc::make_mut(table).columns.iter_mut().zip(types) {
-                column.user_type = ty.or(column.user_type);
-            }
+        let has_user_types =
+            |table: &&Arc<Table>| table.columns.iter().any(|column| column.type_id >= FIRST_ID);
+        let Some(mut table) = self.table(id).filter(has_user_types).map(|table| Table::clone(table)) else {
+            return;
+        };
+        for column in &mut table.columns {
+            column.user_type =
+                self.type_of(column.type_id).filter(|ty| ty.is_user_defined()).or(column.user_type);
         }
+        let new = Object::Table(Arc::new(table));
+        let old = self.objects.insert(id, new.clone());
+        self.indexes.update([old.as_ref(), Some(&new)]);
     }
 }
 

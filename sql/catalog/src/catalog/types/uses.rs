@@ -42,7 +42,8 @@ impl Catalog {
             let closure = self.type_definer(column.declared_type_id()).and_then(|own| self.type_closure(own));
             !column.is_dropped && closure.is_some_and(|closure| closure.contains(&id))
         };
-        let columns = self.tables().flat_map(|table| table.columns.iter().map(move |column| (table, column)));
+        let tables = self.types_built_on(id).into_iter().filter_map(|id| self.own_object(id)?.as_table());
+        let columns = tables.flat_map(|table| table.columns.iter().map(move |column| (table, column)));
         columns.filter(|(_, column)| contains(column)).collect()
     }
 
@@ -56,14 +57,18 @@ impl Catalog {
     /// Checks the type that an object defines, after a statement has created or changed the object.
     pub fn check_type_change(&self, before: &Self, id: ObjectId) -> Result<()> {
         let Some(object) = self.object(id) else { return Ok(()) };
-        let is_used = object.defined_types().iter().any(|oid| self.types.used.contains(oid));
+        let built_on = self.types_built_on(id);
         if !self.member_definers(object).is_empty() {
             // The types that are built on it have grown with it.
-            self.objects()
-                .filter(|other| is_used || other.id() == id)
+            built_on
+                .iter()
+                .filter_map(|id| self.own_object(*id))
                 .try_for_each(|other| self.check_nesting(other))?;
         }
-        before.object(id).filter(|_| is_used).map_or(Ok(()), |old| self.check_stored_values(old, object))
+        before
+            .object(id)
+            .filter(|_| built_on.len() > 1)
+            .map_or(Ok(()), |old| self.check_stored_values(old, object))
     }
 
     fn check_nesting(&self, object: &Object) -> Result<()> {

@@ -3,7 +3,7 @@
 use super::list_chunks;
 use crate::exec::Exec;
 use crate::system::hypertables::{CHUNKS, HYPERTABLES, chunk_row, hypertable_row};
-use trandb_sql_catalog::catalog::{SystemTable, Table, TimeSpan};
+use trandb_sql_catalog::catalog::{Mark, SystemTable, Table, TimeSpan};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::Result;
@@ -24,7 +24,7 @@ pub(crate) async fn view_rows(view: &SystemTable, exec: &mut Exec<'_>) -> Result
         return Ok(None);
     }
     let (environment, mut rows) = (exec.environment, Vec::new());
-    for table in Vec::from_iter(environment.catalog.tables().filter(|table| table.hypertable.is_some())) {
+    for table in Vec::from_iter(environment.catalog.marked_tables(Mark::Hypertable)) {
         let may_read = require_all_rows(table, environment).is_ok();
         let chunks = if may_read { Some(list_chunks(table, TimeSpan::ALL, exec).await?) } else { None };
         if view.id == HYPERTABLES {

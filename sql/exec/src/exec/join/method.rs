@@ -90,7 +90,10 @@ impl<'p> JoinState<'p> {
             _ => {}
         }
         match self.unread.take() {
-            Some(right) => self.gather_right(right, exec).await,
+            Some(mut right) => {
+                self.restrict_right(&mut right, exec).await?;
+                self.gather_right(right, exec).await
+            }
             None => Ok(()),
         }
     }

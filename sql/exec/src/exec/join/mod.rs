@@ -1,5 +1,6 @@
 //! Joins: each left row with its right ones, which are looked up for it, found by equal values, or tried one after the other.
 
+mod catalog;
 mod method;
 mod spill;
 
@@ -171,13 +172,12 @@ impl<'p> JoinState<'p> {
         }
         let right = self.indexed(rows, bytes, exec)?;
         self.look_up_rights(&right.table.rows, exec).await?;
+        if !self.join.kind.preserves_left() {
+            self.restrict_left(&right.table);
+        }
         if let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_left()) {
             for (number, (key, _)) in self.join.keys.iter().enumerate() {
                 if let Kind::Column { level: 0, index } = key.kind {
-                    if key.ty.is_object_number() {
-                        let keys = right.table.keys.iter().skip(number).step_by(self.join.keys.len());
-                        left.restrict_to_oids(index, &mut keys.filter_map(Value::as_int));
-                    }
                     left.add_runtime_filter(index, &|| {
                         RuntimeFilter::of(right.table.keys.iter().skip(number).step_by(self.join.keys.len()))
                     });

@@ -68,8 +68,7 @@ impl<'a> Inquiry<'a> {
             AclKind::Type => catalog.type_of(id).is_some(),
             _ => false,
         };
-        let table_of_index =
-            || catalog.tables().find(|table| table.all_indexes().any(|index| index.id == id));
+        let table_of_index = || crate::functions::names::find_index(id, catalog).map(|(table, _)| table);
         let (has_all, held) = match catalog.acl_kind(id) {
             Some(kind) if !rights.owns_everything => {
                 return Some((
@@ -129,8 +128,8 @@ pub(super) fn on_schema(args: &[Value], environment: &Environment) -> Result<Val
 pub(super) fn on_type(args: &[Value], environment: &Environment) -> Result<Value> {
     let inquiry = Inquiry::new(args, 2, environment)?;
     let id = inquiry.id(Type::Regtype)?;
-    let is_array = |object: &&trandb_sql_catalog::catalog::Object| matches!(object, trandb_sql_catalog::catalog::Object::Type(ty) if ty.array_id == id);
-    let id = environment.catalog.objects().find(is_array).map_or(id, |element| element.id());
+    let id =
+        environment.catalog.user_type(id).filter(|own| own.array_id == id).map_or(id, |element| element.id);
     inquiry.answer(inquiry.held(id, AclKind::Type), Privileges::USAGE)
 }
 

@@ -4,7 +4,7 @@ use super::classes::{
     CLASS, CONSTRAINT, DATABASE, EXTENSION, POLICY, ROLE, SCHEMA, TRIGGER, class_of, relation_of,
 };
 use super::constraints::Constraint;
-use crate::functions::names::{likely_owners, own_id};
+use crate::functions::names::own_id;
 use crate::functions::system::{DATABASE_ID, optional};
 use crate::functions::{Environment, int_at};
 use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Object, PUBLIC};
@@ -53,11 +53,10 @@ fn of_object(object: &Object, catalog: &Catalog) -> Vec<Comment> {
     stored.chain(triggers).collect()
 }
 
-/// Returns the comments in the current database.
-pub fn comments(catalog: &Catalog) -> Vec<Comment> {
+/// Returns the comments on some objects of the current database, on its schema `public`, and on its extensions.
+pub fn comments<'a>(objects: impl Iterator<Item = &'a Object>, catalog: &Catalog) -> Vec<Comment> {
     let public = catalog.own_database_key();
-    let objects =
-        catalog.objects().filter(|object| object.id() != public && !matches!(object, Object::Access(_)));
+    let objects = objects.filter(|object| object.id() != public && !matches!(object, Object::Access(_)));
     let mut all: Vec<Comment> = objects.flat_map(|object| of_object(object, catalog)).collect();
 
     // `pg_dump` knows this default.
@@ -107,13 +106,13 @@ fn find(all: Vec<Comment>, args: &[Value], catalog: &Catalog) -> Result<Value> {
 pub(super) fn description(args: &[Value], environment: &Environment) -> Result<Value> {
     let catalog = &environment.catalog;
     let Some(id) = own_id(int_at(args, 0), &environment.catalog) else { return Ok(Value::Null) };
-    let contains = |object: &&Object| {
-        matches!(object, Object::Table(table) if table.all_indexes().any(|index| index.id == id))
-            || Constraint::of(object).iter().any(|constraint| constraint.id == id)
+    let found = match catalog.object(id).or_else(|| catalog.owner_of_part(id)) {
+        Some(Object::Schema(_) | Object::Access(_)) | None => {
+            comments(catalog.own_object(id).into_iter(), catalog)
+        }
+        Some(object) => of_object(object, catalog),
     };
-    let object = catalog.object(id).filter(|object| !matches!(object, Object::Schema(_) | Object::Access(_)));
-    let object = object.or_else(|| likely_owners(id, catalog).take_while(|_| id >= FIRST_ID).find(contains));
-    find(object.map_or_else(|| comments(catalog), |object| of_object(object, catalog)), args, catalog)
+    find(found, args, catalog)
 }
 
 pub(super) fn shared_description(args: &[Value], environment: &Environment) -> Result<Value> {

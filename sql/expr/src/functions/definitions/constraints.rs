@@ -2,7 +2,7 @@
 
 use super::indexes::{column_clause, when};
 use crate::functions::Environment;
-use crate::functions::names::{likely_owners, relation_name};
+use crate::functions::names::relation_name;
 use crate::functions::system::constraint_of;
 use trandb_sql_catalog::catalog::{
     Catalog, Check, Deferral, Domain, DomainCheck, ForeignKey, Index, Object, ObjectId, OnChange, Table,
@@ -44,12 +44,8 @@ pub fn action_names(action: OnChange) -> (&'static str, char) {
 }
 
 impl<'a> Constraint<'a> {
-    pub fn all(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
-        catalog.objects().flat_map(Self::of)
-    }
-
     pub(super) fn find(id: ObjectId, catalog: &'a Catalog) -> Option<Self> {
-        likely_owners(id, catalog).flat_map(Self::of).find(|constraint| constraint.id == id)
+        Self::of(catalog.owner_of_part(id)?).into_iter().find(|constraint| constraint.id == id)
     }
 
     pub fn of(owner: &'a Object) -> Vec<Self> {

@@ -36,11 +36,10 @@ pub(super) fn describe(args: &[Value], environment: &Environment) -> Result<Valu
             Some(table) => part("constraint", constraint.name, table.id),
             None => Some(format!("constraint {}", constraint.name)),
         }),
-        TRIGGER => catalog
-            .triggers()
-            .find(|(_, trigger)| trigger.id == id)
-            .and_then(|(owner, trigger)| part("trigger", &trigger.name, owner.id())),
-        POLICY => catalog.tables().find_map(|table| {
+        TRIGGER => {
+            catalog.trigger(id).and_then(|(owner, trigger)| part("trigger", &trigger.name, owner.id()))
+        }
+        POLICY => catalog.owner_of_part(id).and_then(|owner| owner.as_table()).and_then(|table| {
             part("policy", &table.security.policies.iter().find(|policy| policy.id == id)?.name, table.id)
         }),
         EXTENSION => catalog

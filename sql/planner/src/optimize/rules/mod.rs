@@ -19,6 +19,7 @@ mod residual_filters;
 mod semi_joins;
 mod simplify;
 
+pub(super) use prune_partitions::expand_partitions;
 pub(crate) use simplify::simplify;
 
 use super::Context;

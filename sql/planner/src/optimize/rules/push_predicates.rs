@@ -28,7 +28,7 @@ fn extract(predicates: &mut Vec<Expr>, rewrite: impl Fn(&Expr) -> Option<Expr>) 
 }
 
 /// Adds predicates to a plan. All of them are [pushable](is_pushable).
-fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
+pub(super) fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
     predicates.retain(|predicate| !predicate.as_const().is_some_and(|value| value.is_true()));
     if predicates.iter().any(|predicate| predicate.as_const().is_some()) {
         push(plan, Vec::new(), environment);
