@@ -10,6 +10,7 @@ mod explain;
 mod first_table_lock;
 mod forwarding;
 mod functions;
+pub(crate) mod large_schemas;
 mod large_values;
 mod migrations;
 mod pushdown;

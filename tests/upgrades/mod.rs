@@ -2,6 +2,7 @@
 
 mod archives;
 mod earlier;
+mod large_schemas;
 mod releases;
 mod rolling_upgrade;
 mod standby;

@@ -6,6 +6,7 @@ mod function_ids;
 mod generated;
 mod handlers;
 mod harness;
+mod large_schemas;
 mod large_values;
 mod layers;
 mod memory;

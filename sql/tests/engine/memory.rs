@@ -62,6 +62,8 @@ pub(crate) struct Memory {
     pub(crate) fragments: Arc<AtomicU64>,
     /// The reads and the writes of large values so far.
     pub(crate) large_accesses: Arc<[AtomicU64; 2]>,
+    /// The pages of the catalog that were scanned.
+    pub(crate) catalog_scans: Arc<AtomicU64>,
     /// The cluster has version 1.
     is_old: bool,
     /// The cluster has version 5.
@@ -79,6 +81,7 @@ impl Default for Memory {
             drawn: Arc::default(),
             fragments: Arc::default(),
             large_accesses: Arc::default(),
+            catalog_scans: Arc::default(),
             is_old: false,
             lacks_extended_catalog: false,
             lacks_data_models: false,
@@ -266,6 +269,9 @@ impl KvTransaction for Txn {
     }
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        self.memory
+            .catalog_scans
+            .fetch_add((*range.keyspace == *trandb_sql::store::CATALOG).into(), Ordering::Relaxed);
         // Small pages, so that what goes on after one is tested as well.
         ready(Ok(self.page(&range, range.limit.min(7))))
     }
