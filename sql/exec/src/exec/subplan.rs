@@ -185,10 +185,6 @@ impl Exec<'_> {
                 return Ok(Value::Null);
             }
         }
-        // With one column, the other rows make no difference.
-        if is_equality && wanted.len() == 1 {
-            return Ok(Value::Null);
-        }
         let one = |values: &[Value]| match values {
             [value] => value.clone(),
             several => Value::Record(several.into()),
