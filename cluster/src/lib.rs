@@ -32,6 +32,7 @@ pub mod ids;
 pub mod invitations;
 pub mod jobs;
 pub mod key;
+mod key_map;
 pub mod keyspace;
 pub mod known_logs;
 pub mod layout;

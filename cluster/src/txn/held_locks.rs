@@ -8,6 +8,7 @@ use super::{LockMode, LockSpans, TxnId};
 use crate::error::Error;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
+use crate::key_map::KeyMap;
 use crate::partition_map::PartitionMap;
 use crate::reshape::moved;
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,7 @@ pub fn by_precedence(mut claims: Vec<Claim>) -> Vec<HeldLock> {
     claims.into_iter().map(|(lock, _)| lock).collect()
 }
 
-type Modes = BTreeMap<EncodedKey, (LockMode, Grant)>;
+type Modes = KeyMap<(LockMode, Grant)>;
 
 /// What a node tells a new leader, and where it keeps leases alive.
 #[derive(Debug, Default)]
@@ -115,11 +116,13 @@ impl HeldLocks {
                 partitions.extract_if(.., |partition, _| map.is_retired(*partition)).collect();
             for (partition, modes) in retired {
                 self.terms.insert(partition, RETIRED);
-                for (key, (mode, Grant { term, serial })) in modes {
+                for (key, (mode, Grant { term, serial })) in modes.into_entries() {
                     // These grants keep their order, and precede all of the successor's.
                     let grant = Grant { term: 0, serial: term << 40 | serial };
                     let modes = partitions.entry(map.partition_of(&key).unwrap_or_default()).or_default();
-                    modes.entry(key).or_insert((mode, grant));
+                    if !modes.contains_key(&key) {
+                        modes.insert(key, (mode, grant));
+                    }
                 }
             }
         }

@@ -14,9 +14,9 @@ use super::{LockSpans, Tickets, TxnId};
 use crate::error::Error;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
+use crate::key_map::KeyMap;
 use serde::{Deserialize, Serialize};
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// How long a lock is held without a word from its holder's coordinator, in milliseconds.
 pub const LOCK_LEASE_MS: u64 = 3_000;
@@ -130,10 +130,10 @@ impl Holders {
 /// The locks of one partition.
 #[derive(Debug, Default)]
 pub struct Locks {
-    holders: BTreeMap<EncodedKey, Holders>,
+    holders: KeyMap<Holders>,
     queues: BTreeMap<EncodedKey, Vec<Waiter>>,
     /// By transaction, the end of its lease and the keys that it holds or waits for.
-    keys: BTreeMap<TxnId, (u64, BTreeSet<EncodedKey>)>,
+    keys: BTreeMap<TxnId, (u64, KeyMap<()>)>,
     spans: BTreeMap<TxnId, LockSpans>,
     waiting: usize,
     /// Waiters that have joined a queue so far.
@@ -155,8 +155,8 @@ impl Locks {
     ) -> Result<Vec<LockEvent>, Error> {
         for (holder, held) in self.spans_blocking(key, txn, mode) {
             // If another transaction holds the key, the span's transaction has never locked it.
-            if self.holders.entry(key.clone()).or_default().admit(holder, held) {
-                self.keys.entry(holder).or_default().1.insert(key.clone());
+            if self.holders.get_or_default(key).admit(holder, held) {
+                self.keys.entry(holder).or_default().1.get_or_default(key);
             }
         }
         if self.take_key(key, txn, mode, now_ms) {
@@ -217,7 +217,7 @@ impl Locks {
         }
 
         let (old, mut events) = (std::mem::take(old), Vec::new());
-        for key in keys.iter().cloned().collect::<Vec<_>>() {
+        for key in keys.keys().cloned().collect::<Vec<_>>() {
             let (covered, Some(held)) = (spans.mode_of(&key), self.mode_of(&key, txn)) else { continue };
             let is_undone = covered < old.mode_of(&key);
             if (is_undone || covered >= Some(held)) && !self.queues.contains_key(&key) {
@@ -231,7 +231,7 @@ impl Locks {
     }
 
     fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
-        let is_held = self.holders.entry(key.clone()).or_default().admit(txn, mode);
+        let is_held = self.holders.get_or_default(key).admit(txn, mode);
         if is_held {
             self.remember(key, txn, now_ms);
         }
@@ -241,12 +241,12 @@ impl Locks {
     fn remember(&mut self, key: &EncodedKey, txn: TxnId, now_ms: u64) {
         let (alive_ms, keys) = self.keys.entry(txn).or_default();
         *alive_ms = (*alive_ms).max(now_ms + LOCK_LEASE_MS);
-        keys.insert(key.clone());
+        keys.get_or_default(key);
     }
 
     /// Whether any transaction waits for a key that this one holds or waits for.
     pub fn has_waiters(&self, txn: TxnId) -> bool {
-        self.keys.get(&txn).is_some_and(|(_, keys)| keys.iter().any(|key| self.queues.contains_key(key)))
+        self.keys.get(&txn).is_some_and(|(_, keys)| keys.keys().any(|key| self.queues.contains_key(key)))
     }
 
     /// Whether a transaction has a place in the queue of a key.
@@ -266,13 +266,13 @@ impl Locks {
         let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
         self.spans.remove(&txn);
         let mut events = Vec::new();
-        for key in keys {
-            if self.queues.contains_key(&key) {
-                events.extend(self.lower(&key, txn, None));
-            } else if let Entry::Occupied(mut holders) = self.holders.entry(key) {
-                holders.get_mut().0.retain(|&(holder, _)| holder != txn);
-                if holders.get().0.is_empty() {
-                    holders.remove();
+        for key in keys.keys() {
+            if self.queues.contains_key(key) {
+                events.extend(self.lower(key, txn, None));
+            } else if let Some(holders) = self.holders.get_mut(key) {
+                holders.0.retain(|&(holder, _)| holder != txn);
+                if holders.0.is_empty() {
+                    self.holders.remove(key);
                 }
             }
         }
@@ -286,7 +286,7 @@ impl Locks {
         let mut released = Vec::new();
         for (&txn, (_, keys)) in self.keys.iter().filter(|(txn, _)| txn.node == node) {
             released
-                .extend(keys.iter().filter(|key| Some(key.keyspace()) != kept).map(|key| (txn, key.clone())));
+                .extend(keys.keys().filter(|key| Some(key.keyspace()) != kept).map(|key| (txn, key.clone())));
         }
 
         // Waiters go first, so that no key is granted to the same node.
@@ -364,7 +364,7 @@ impl Locks {
             for waiter in queue.iter_mut().filter(|waiter| waiter.due_ms() <= now_ms) {
                 let txn = waiter.txn;
                 if waiter.timeout_ms.take().is_some() {
-                    let holder = self.holders[key].blocking(txn, waiter.mode).next();
+                    let holder = self.holders.get(key).and_then(|all| all.blocking(txn, waiter.mode).next());
                     let holder = holder.expect("a holder blocks each waiter");
                     timeouts.push(LockEvent::TimedOut { key: key.clone(), txn, holder });
                 }

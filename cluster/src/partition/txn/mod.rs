@@ -40,11 +40,12 @@ pub(super) use staged::part_of;
 use crate::digest::Digest;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
+use crate::key_map::KeyMap;
 use crate::timestamp::Timestamp;
 use crate::txn::{Blocker, Effects, ReadKey, ReadRange, Reference, TxnId};
 use staged::{Stages, Use};
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
 
 /// What one prepared transaction holds here.
@@ -81,11 +82,11 @@ pub(super) struct Holdings {
     held: BTreeMap<TxnId, Held>,
     unresolved: BTreeMap<TxnId, Unresolved>,
     /// For each key, the transaction that writes it, and whether that write removes the key.
-    intents: BTreeMap<EncodedKey, (TxnId, bool)>,
-    /// The transactions that refer to a key.
-    referrers: BTreeMap<EncodedKey, BTreeSet<TxnId>>,
-    /// Who has read a key.
-    guards: BTreeMap<EncodedKey, BTreeSet<TxnId>>,
+    intents: KeyMap<(TxnId, bool)>,
+    /// The transactions that refer to a key, in ascending order.
+    referrers: KeyMap<Vec<TxnId>>,
+    /// The same for those that have read it.
+    guards: KeyMap<Vec<TxnId>>,
     /// Who has read ranges, and which.
     ranges: BTreeMap<TxnId, Vec<ReadRange>>,
     /// Each of their transactions is also in `held`.
@@ -178,7 +179,7 @@ impl Holdings {
         self.digest.add(held_digest(txn, held));
     }
 
-    fn guards_for(&mut self, read: &ReadKey) -> &mut BTreeMap<EncodedKey, BTreeSet<TxnId>> {
+    fn guards_for(&mut self, read: &ReadKey) -> &mut KeyMap<Vec<TxnId>> {
         if read.reference == Some(Reference::Added) { &mut self.referrers } else { &mut self.guards }
     }
 
@@ -188,7 +189,10 @@ impl Holdings {
             self.intents.insert(write.key.clone(), (txn, write.removes()));
         }
         for read in &effects.reads {
-            self.guards_for(read).entry(read.key.clone()).or_default().insert(txn);
+            let readers = self.guards_for(read).get_or_default(&read.key);
+            if let Err(position) = readers.binary_search(&txn) {
+                readers.insert(position, txn);
+            }
         }
         if !effects.ranges.is_empty() && !are_ranges_released {
             self.ranges.entry(txn).or_default().extend(effects.ranges.iter().cloned());
@@ -219,7 +223,7 @@ impl Holdings {
         }
         for read in &effects.reads {
             if let Some(readers) = self.guards_for(read).get_mut(&read.key) {
-                readers.remove(&txn);
+                readers.retain(|reader| *reader != txn);
                 if readers.is_empty() {
                     self.guards_for(read).remove(&read.key);
                 }
@@ -293,7 +297,7 @@ impl Holdings {
         {
             return None;
         }
-        let mut within = self.intents.range((Bound::Included(start), end));
+        let mut within = self.intents.range(start, end);
         let of_key =
             within.find(|(_, (txn, _))| Some(*txn) != own).map(|(key, &(txn, _))| (key.clone(), txn));
         of_key.or_else(|| self.stages.writers_in(start, end).into_iter().find(|(_, txn)| Some(*txn) != own))
@@ -306,7 +310,7 @@ impl Holdings {
         end: Bound<&'a EncodedKey>,
     ) -> impl Iterator<Item = TxnId> + 'a {
         let staged = self.stages.writers_in(start, end).into_iter().map(|(_, txn)| txn);
-        self.intents.range((Bound::Included(start), end)).map(|(_, &(txn, _))| txn).chain(staged)
+        self.intents.range(start, end).map(|(_, &(txn, _))| txn).chain(staged)
     }
 
     pub(super) fn blocker(&self, txn: TxnId) -> Blocker {

@@ -57,6 +57,11 @@ impl Coordinator {
         }
     }
 
+    /// Forgets all locked values. It replaces [`Self::remember_locked`] for a request with more keys than are remembered.
+    pub fn forget_locked(&mut self) {
+        self.known.forget_locked();
+    }
+
     /// Remembers a key's value at the statement's snapshot.
     pub fn remember_seen(&mut self, key: &EncodedKey, value: Option<Versioned>) {
         if self.known.seen.len() == KNOWN_VALUES_MAX {

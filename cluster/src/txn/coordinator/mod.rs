@@ -30,6 +30,7 @@ use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
+use crate::key_map::KeyMap;
 use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX, WRITE_BYTES_MAX};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
@@ -40,7 +41,6 @@ use savepoints::Savepoint;
 use serde::{Deserialize, Serialize};
 use spill::Spilled;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
 /// The conditions that one key must meet at the commit.
@@ -103,13 +103,13 @@ pub struct Coordinator {
     known: Known,
     /// Its last lock request timed out, so it may still have a place in a queue.
     pub is_waiting: bool,
-    checks: BTreeMap<EncodedKey, Check>,
+    checks: KeyMap<Check>,
     ranges: Vec<ReadRange>,
     /// At the level `snapshot`, the keys that were read at the snapshot. They are validated only if they are written.
     observed: Observed,
     /// It has locked a key or read one after its snapshot. A rollback to a savepoint does not reset this.
     has_read_past_snapshot: bool,
-    writes: BTreeMap<EncodedKey, Option<Bytes>>,
+    writes: KeyMap<Option<Bytes>>,
     /// How long what it writes stays, where that is not for ever.
     lifetimes: BTreeMap<EncodedKey, Lifetime>,
     savepoints: Vec<Savepoint>,
@@ -153,11 +153,11 @@ impl Coordinator {
             is_check_time_due: false,
             known: Known::default(),
             is_waiting: false,
-            checks: BTreeMap::new(),
+            checks: KeyMap::default(),
             ranges: Vec::new(),
             observed: Observed::default(),
             has_read_past_snapshot: false,
-            writes: BTreeMap::new(),
+            writes: KeyMap::default(),
             lifetimes: BTreeMap::new(),
             savepoints: Vec::new(),
             serial: 0,
@@ -287,8 +287,7 @@ impl Coordinator {
         start: &EncodedKey,
         end: &EncodedKey,
     ) -> impl DoubleEndedIterator<Item = (&EncodedKey, &Option<Bytes>)> {
-        let end = end.max(start);
-        self.writes.range((Bound::Included(start), Bound::Excluded(end)))
+        self.writes.range(start, Bound::Excluded(end))
     }
 
     fn checks_reads(&self) -> bool {
@@ -311,11 +310,10 @@ impl Coordinator {
 
     fn check_mut(&mut self, key: &EncodedKey) -> Result<&mut Check, Error> {
         self.save(key)?;
-        let entry = self.checks.entry(key.clone());
-        if matches!(entry, Entry::Vacant(_)) {
+        if !self.checks.contains_key(key) {
             self.read_bytes = added(self.read_bytes, check_bytes(key), self.bounds)?;
         }
-        Ok(entry.or_default())
+        Ok(self.checks.get_or_default(key))
     }
 
     fn uncheck(&mut self, key: &EncodedKey) -> Option<Check> {
@@ -524,22 +522,18 @@ impl Coordinator {
         Self::check_size(&key, value.as_ref())?;
         self.save(&key)?;
         self.known.forget(&key);
-        let place = self.writes.entry(key);
-        let before = match &place {
-            Entry::Occupied(written) => write_bytes(written.key(), written.get().as_ref()),
-            Entry::Vacant(_) => 0,
-        };
-        let bytes = self.write_bytes - before + write_bytes(place.key(), value.as_ref());
+        let before = self.writes.get(&key).map_or(0, |written| write_bytes(&key, written.as_ref()));
+        let bytes = self.write_bytes - before + write_bytes(&key, value.as_ref());
         if bytes > self.bounds.bytes {
             let limit = self.bounds.bytes >> 20;
             return Err(Error::too_large(format!("a transaction writes at most {limit} MiB")));
         }
         self.write_bytes = bytes;
         match lifetime {
-            Some(lifetime) => drop(self.lifetimes.insert(place.key().clone(), lifetime)),
-            None => drop(self.lifetimes.remove(place.key())),
+            Some(lifetime) => drop(self.lifetimes.insert(key.clone(), lifetime)),
+            None => drop(self.lifetimes.remove(&key)),
         }
-        place.insert_entry(value);
+        self.writes.insert(key, value);
         Ok(())
     }
 

@@ -77,7 +77,7 @@ impl Coordinator {
             return self.has_written();
         }
         if !self.checks_reads() {
-            let has_reads = self.checks.values().any(|check| check.read.is_some());
+            let has_reads = self.checks.iter().any(|(_, check)| check.read.is_some());
             return has_reads || !self.ranges.is_empty() || self.has_spilled();
         }
         self.has_read_past_snapshot
@@ -93,7 +93,7 @@ impl Coordinator {
             return Some(Plan::Nothing);
         }
         let mut effects: BTreeMap<PartitionId, Effects> = BTreeMap::new();
-        for (key, check) in &self.checks {
+        for (key, check) in self.checks.iter() {
             for read in self.reads_of(key, check, self.writes.contains_key(key)) {
                 effects.entry(partition_of(key)?).or_default().reads.push(read);
             }
@@ -103,7 +103,7 @@ impl Coordinator {
                 effects.entry(partition).or_default().ranges.push(range.clone());
             }
         }
-        for (key, value) in &self.writes {
+        for (key, value) in self.writes.iter() {
             let write =
                 self.put_of(key, &self.check_of(key), value.clone(), self.lifetimes.get(key).copied());
             effects.entry(partition_of(key)?).or_default().writes.push(write);

@@ -194,7 +194,7 @@ impl Coordinator {
                 savepoint.keys.insert(key, saved);
             }
         }
-        for (key, value) in std::mem::take(&mut self.writes) {
+        for (key, value) in std::mem::take(&mut self.writes).into_entries() {
             if spill.takes(&key) {
                 spilled.bytes += write_bytes(&key, value.as_ref());
                 spilled.has_writes = true;
@@ -202,7 +202,7 @@ impl Coordinator {
                 self.writes.insert(key, value);
             }
         }
-        for (key, check) in std::mem::take(&mut self.checks) {
+        for (key, check) in std::mem::take(&mut self.checks).into_entries() {
             if spill.takes(&key) && spill.takes_check(Some(&check)) {
                 spilled.bytes += check_bytes(&key);
             } else {
