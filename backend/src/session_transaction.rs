@@ -8,6 +8,7 @@ use std::time::Duration;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{Isolation, Keep, LockMode, TxnOp, TxnResponse};
+use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, Timestamp, TxnId};
 
 /// How a session's transaction begins.
@@ -98,6 +99,13 @@ pub enum SessionOp<'a> {
     },
     /// Locks ahead, without waiting, distinct keys of several keyspaces.
     LockTogether(&'a [KeyLocks<'a>]),
+    /// Locks keys of several keyspaces in order, up to the first one that is busy. Returns the values of those before it.
+    LockInOrder {
+        /// The keys.
+        locks: &'a [KeyLocks<'a>],
+        /// It also ends before the first key whose lock does not stay.
+        ends_at_unwanted: bool,
+    },
     /// Locks ahead the first so many keys that are free. Returns [`SessionReply::Busy`].
     LockFirstFree(KeyLocks<'a>, usize),
     /// Locks ahead the rows that the statement's snapshot shows and that pass a filter.
@@ -113,6 +121,20 @@ pub enum SessionOp<'a> {
     },
     /// Buffers writes in order, up to the first whose condition fails. Returns [`SessionReply::Written`].
     Write(&'a [SessionWrite]),
+    /// [`SqlOp::ForbidReferences`](trandb_cluster::txn::SqlOp::ForbidReferences) for many keys.
+    ForbidReferences {
+        /// The keyspace.
+        keyspace: &'a str,
+        /// The keys.
+        keys: &'a [Bytes],
+    },
+    /// The session has read ranges from their leaders. The commit checks that they have not changed.
+    CheckRanges {
+        /// The ranges.
+        ranges: &'a [ScanRequest],
+        /// The time of the reads.
+        at: Timestamp,
+    },
     /// Returns [`SessionReply::Snapshot`].
     Snapshot,
     /// Any operation of a client's transaction.

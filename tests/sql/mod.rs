@@ -3,6 +3,7 @@
 mod activity;
 mod advisory_locks;
 mod background_jobs;
+mod batches;
 mod contention;
 mod cursors;
 mod disconnects;

@@ -267,7 +267,10 @@ impl Database {
         }
         let rules = self.rules();
         let user = self.user(&rules, context);
-        let only_reads = matches!(op, SessionOp::Get { .. } | SessionOp::Snapshot | SessionOp::Other(_));
+        let only_reads = matches!(
+            op,
+            SessionOp::Get { .. } | SessionOp::CheckRanges { .. } | SessionOp::Snapshot | SessionOp::Other(_)
+        );
         let allowed = rules
             .check(user, &Need::SignedIn)
             .and_then(|()| if only_reads { Ok(()) } else { rules.check_writable() });
@@ -308,15 +311,24 @@ impl Database {
                 bytes: key.len() + bytes,
             })
         };
+        let locked = |all: &[KeyLocks<'_>]| -> Result<Vec<Asked>, Error> {
+            let mut asked = Vec::new();
+            for &KeyLocks { keyspace, keys, mode, .. } in all {
+                let action = if mode > LockMode::KeyShare { "get for update" } else { "get" };
+                for key in keys {
+                    asked.push(one(keyspace, key, action, 0)?);
+                }
+            }
+            Ok(asked)
+        };
         match *op {
-            SessionOp::Get { keyspace, keys, .. } => {
+            SessionOp::Get { keyspace, keys, .. } | SessionOp::ForbidReferences { keyspace, keys } => {
                 keys.iter().map(|key| one(keyspace, key, "get", 0)).collect()
             }
             SessionOp::Lock { locks, .. } | SessionOp::LockRows { locks, tries_latest: true, .. } => {
-                let KeyLocks { keyspace, keys, mode, .. } = locks;
-                let action = if mode > LockMode::KeyShare { "get for update" } else { "get" };
-                keys.iter().map(|key| one(keyspace, key, action, 0)).collect()
+                locked(&[locks])
             }
+            SessionOp::LockInOrder { locks, .. } => locked(locks),
             SessionOp::Write(writes) => {
                 let asked = writes.iter().map(|write| match &write.value {
                     Some(value) => one(&write.keyspace, &write.key, "put", value.len()),
@@ -328,6 +340,7 @@ impl Database {
             SessionOp::LockTogether(_)
             | SessionOp::LockFirstFree(..)
             | SessionOp::LockRows { .. }
+            | SessionOp::CheckRanges { .. }
             | SessionOp::Snapshot => Ok(Vec::new()),
         }
     }

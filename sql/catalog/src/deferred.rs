@@ -3,13 +3,28 @@
 use crate::catalog::{Deferral, ForeignKey, ObjectId, Table, Trigger, TriggerEvent};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
 
-/// The maximum number of deferred checks in a transaction.
-const WAITING_MAX: usize = 100_000;
+/// The deferred checks that a transaction may have regardless of their memory.
+const WAITING_ALLOWED: usize = 100_000;
+
+/// Tables share a count of writers if their OIDs differ by a multiple of this prime.
+const TABLE_SLOTS: usize = 31;
+
+/// A set of tables that may also contain others.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct TableSet(u32);
+
+impl TableSet {
+    #[inline]
+    pub fn insert(&mut self, table: ObjectId) {
+        self.0 |= 1 << (table as usize % TABLE_SLOTS);
+    }
+}
 
 /// The checks that a transaction runs before its commit, and which constraints are deferred.
 #[derive(Debug, Default)]
@@ -17,6 +32,8 @@ pub struct Deferred {
     state: Mutex<State>,
     /// The number of rows that the transaction has updated or deleted. A statement notices nested changes by it.
     rewrites: AtomicU64,
+    /// See [`Self::writers`].
+    writers: [AtomicU32; TABLE_SLOTS],
 }
 
 /// The state of [`Deferred`] at a savepoint.
@@ -25,6 +42,7 @@ pub struct DeferredMark {
     all: Option<bool>,
     some: BTreeMap<ObjectId, bool>,
     waiting: usize,
+    waiting_bytes: usize,
     triggers: usize,
     fired: usize,
 }
@@ -35,6 +53,7 @@ struct State {
     all: Option<bool>,
     some: BTreeMap<ObjectId, bool>,
     waiting: Vec<Arc<Waiting>>,
+    waiting_bytes: usize,
     /// A trigger stays here after it has fired, because a rollback to a savepoint can make it due again.
     triggers: Vec<DeferredTrigger>,
     /// The positions of those that have fired, in that order.
@@ -175,6 +194,19 @@ impl Deferred {
         self.rewrites.load(Ordering::Relaxed)
     }
 
+    /// A statement that has written to these tables has ended.
+    pub fn count_writer(&self, TableSet(mut slots): TableSet) {
+        while slots != 0 {
+            self.writers[slots.trailing_zeros() as usize].fetch_add(1, Ordering::Relaxed);
+            slots &= slots - 1;
+        }
+    }
+
+    /// A number that changes whenever a statement that has written to the table ends. The enclosing statement notices nested writes by it.
+    pub fn writers(&self, table: ObjectId) -> u32 {
+        self.writers[table as usize % TABLE_SLOTS].load(Ordering::Relaxed)
+    }
+
     /// `SET CONSTRAINTS`: for some constraints, or for all.
     pub fn set(&self, some: Option<&[ObjectId]>, waits: bool) {
         let mut state = self.state();
@@ -194,6 +226,7 @@ impl Deferred {
             all: state.all,
             some: state.some.clone(),
             waiting: state.waiting.len(),
+            waiting_bytes: state.waiting_bytes,
             triggers: state.triggers.len(),
             fired: state.fired.len(),
         }
@@ -204,6 +237,7 @@ impl Deferred {
         let mut state = self.state();
         (state.all, state.some) = (mark.all, mark.some.clone());
         state.waiting.truncate(mark.waiting);
+        state.waiting_bytes = mark.waiting_bytes;
         while state.fired.len() > mark.fired
             && let Some(position) = state.fired.pop()
         {
@@ -222,12 +256,18 @@ impl Deferred {
         self.state().waiting.iter().any(|waiting| waiting.key == key.id)
     }
 
-    pub fn push(&self, waiting: Waiting) -> Result<()> {
+    pub fn push(&self, waiting: Waiting, bytes_max: usize) -> Result<()> {
+        let key_bytes = waiting.row.as_ref().map_or(0, |(_, key)| key.len());
+        let bytes =
+            2 * size_of::<Waiting>() + key_bytes + waiting.wanted.iter().map(Value::weight).sum::<usize>();
+        reserve(bytes)?;
         let mut state = self.state();
-        if state.waiting.len() >= WAITING_MAX {
-            let message = format!("more than {WAITING_MAX} rows have pending constraint checks");
-            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        if state.waiting.len() >= WAITING_ALLOWED && state.waiting_bytes + bytes > bytes_max {
+            let message = format!("more than {} rows have pending constraint checks", state.waiting.len());
+            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message)
+                .detail("The pending checks exceed postgres.statement_bytes_max."));
         }
+        state.waiting_bytes += bytes;
         state.waiting.push(Arc::new(waiting));
         Ok(())
     }

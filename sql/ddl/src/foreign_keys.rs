@@ -1,17 +1,28 @@
 //! What schema changes owe to foreign keys: existing rows must have their parents, and the parent must keep its unique index.
 
 use super::Schema;
+use super::validation::{PAGE_ROWS, reader_of};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
-use trandb_sql_catalog::catalog::{ForeignKey, Index, Table};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::catalog::{ForeignKey, Index, ObjectId, Table};
+use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_exec::exec::dml::{
     columns, deferrable_key, entry_of, index_of, is_key_of, missing, to_partition,
 };
-use trandb_sql_types::budget::reserve;
+use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
+
+/// The memory of the keys that are validated together, and that of one key besides its bytes.
+const BATCH_BYTES_MAX: usize = 16 << 20;
+const KEY_OVERHEAD_BYTES: usize = 96;
+
+/// The keys that are looked up in one request. Fewer are not worth a scan.
+const KEYS_AT_ONCE: usize = 1024;
+
+/// A lookup costs about as much as scanning this many entries.
+const ENTRIES_PER_LOOKUP: usize = 8;
 
 /// A table that stores referenced rows, during a validation.
 struct Parents {
@@ -19,8 +30,8 @@ struct Parents {
     index: Index,
     /// All entries, if the index is not filled yet.
     unindexed: BTreeSet<Bytes>,
-    /// The entries to look up next, with their values.
-    wanted: BTreeMap<Bytes, Row>,
+    /// The entries to look up next.
+    wanted: Vec<Bytes>,
 }
 
 impl Schema<'_> {
@@ -60,7 +71,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Checks that every row of a table has its parent.
+    /// Checks that every row of a table has its parent. The keys are collected in batches, sorted, and merged with the parent's index.
     ///
     /// # Errors
     /// `23503`.
@@ -70,30 +81,68 @@ impl Schema<'_> {
         key: &ForeignKey,
         how: Reading,
     ) -> Result<()> {
-        let mut parents = BTreeMap::new();
-        let mut next = Some(Bytes::new());
-        while let Some(rows) = self.next_rows(table, &mut next, how).await? {
-            for values in rows
-                .iter()
-                .map(|row| columns(table, &key.columns, &row.values))
-                .filter(|values| key.needs_parent(values))
-                .collect::<Vec<_>>()
-            {
-                let routed =
-                    to_partition(key, &values, &self.catalog)?.filter(|_| !values.iter().any(Value::is_null));
-                let routed = routed.ok_or_else(|| missing(table, key, &values, &self.catalog))?;
-                let parents = match parents.entry(routed.to) {
-                    Entry::Occupied(entry) => entry.into_mut(),
-                    Entry::Vacant(entry) => entry.insert(self.parents_in(table, &routed).await?),
-                };
-                let entry = entry_of(&routed, &parents.table, &parents.index, &values);
-                if !parents.unindexed.contains(&entry) {
-                    parents.wanted.insert(entry, values);
-                }
+        let (mut all, mut next) = (BTreeMap::new(), Some(Bytes::new()));
+        while let Some(start) = next.clone() {
+            self.collect_keys(table, key, (&mut next, how), &mut all, false).await?;
+            for parents in all.values_mut() {
+                self.remove_present(parents).await?;
             }
-            for parents in parents.values_mut() {
-                if let Some(values) = self.find_missing(parents).await? {
+            if all.values().any(|parents| !parents.wanted.is_empty()) {
+                // Keys do not hold the values for the message, so the batch is read again.
+                self.collect_keys(table, key, (&mut Some(start), how), &mut all, true).await?;
+                return Err(SqlError::new(
+                    state::SERIALIZATION_FAILURE,
+                    "the table changed during its validation",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the keys of the next batch of rows to the wanted ones. With `reports`, it fails for the first row whose key is wanted instead.
+    async fn collect_keys(
+        &mut self,
+        table: &Table,
+        key: &ForeignKey,
+        (next, how): (&mut Option<Bytes>, Reading),
+        all: &mut BTreeMap<ObjectId, Parents>,
+        reports: bool,
+    ) -> Result<()> {
+        let places: Vec<usize> = key.columns.iter().filter_map(|id| table.place(*id)).collect();
+        let reader = reader_of(table, places.clone())?;
+        let order: Vec<usize> =
+            places.iter().filter_map(|place| reader.places.binary_search(place).ok()).collect();
+        let is_partitioned = self.catalog.table(key.to).is_some_and(|to| to.is_partitioned());
+
+        let (mut row, mut values, mut bytes) = (Row::new(), Row::new(), 0);
+        while (reports || bytes < BATCH_BYTES_MAX)
+            && let Some(entries) = self.next_entries(table, next, how, |id| reader.reads(id)).await?
+        {
+            for (row_key, value) in entries {
+                reader.read_into((&row_key, &value), &value, &mut row)?;
+                values.clear();
+                values.extend(order.iter().map(|&position| row[position].clone()));
+                if !key.needs_parent(&values) {
+                    continue;
+                }
+                let routed = if is_partitioned { to_partition(key, &values, &self.catalog)? } else { None };
+                if values.iter().any(Value::is_null) || is_partitioned && routed.is_none() {
                     return Err(missing(table, key, &values, &self.catalog));
+                }
+
+                let routed = routed.as_ref().unwrap_or(key);
+                let parents = match all.entry(routed.to) {
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(self.parents_in(table, routed).await?),
+                };
+                let entry = entry_of(routed, &parents.table, &parents.index, &values);
+                if reports {
+                    if parents.wanted.binary_search(&entry).is_ok() {
+                        return Err(missing(table, key, &values, &self.catalog));
+                    }
+                } else if parents.wanted.last() != Some(&entry) && !parents.unindexed.contains(&entry) {
+                    bytes += entry.len() + KEY_OVERHEAD_BYTES;
+                    parents.wanted.push(entry);
                 }
             }
         }
@@ -119,17 +168,43 @@ impl Schema<'_> {
                 )?;
             }
         }
-        Ok(Parents { table, index, unindexed, wanted: BTreeMap::new() })
+        Ok(Parents { table, index, unindexed, wanted: Vec::new() })
     }
 
-    /// Looks up the wanted keys, and returns one that has no row.
-    async fn find_missing(&mut self, parents: &mut Parents) -> Result<Option<Row>> {
-        let (entries, keys): (Vec<Bytes>, Vec<Row>) = std::mem::take(&mut parents.wanted).into_iter().unzip();
-        if entries.is_empty() {
-            return Ok(None);
+    /// Sorts the wanted keys, and leaves those that have no row. It scans the index as long as enough of its entries are wanted.
+    async fn remove_present(&mut self, parents: &mut Parents) -> Result<()> {
+        let mut wanted = std::mem::take(&mut parents.wanted);
+        wanted.sort_unstable();
+        wanted.dedup();
+        let end = wanted.last().map(|last| Bytes::from([&last[..], &[0]].concat()));
+
+        let (keyspace, mut rest, mut is_dense) = (&parents.index.keyspace, &wanted[..], true);
+        while is_dense && rest.len() >= KEYS_AT_ONCE {
+            let (keyspace, start, end) = (keyspace.clone(), rest[0].clone(), end.clone());
+            let page = self
+                .store
+                .scan(Range { keyspace, start, end, limit: PAGE_ROWS, how: Reading::Checked })
+                .await?;
+            spend(page.entries.len() * STEP)?;
+            let covered = page.next.map_or(rest.len(), |next| rest.partition_point(|key| *key < next));
+            let mut entries = page.entries.iter().map(|(key, _)| key).peekable();
+            for key in &rest[..covered] {
+                while entries.next_if(|entry| *entry < key).is_some() {}
+                if entries.peek() != Some(&key) {
+                    parents.wanted.push(key.clone());
+                }
+            }
+            (rest, is_dense) = (&rest[covered..], covered * ENTRIES_PER_LOOKUP >= page.entries.len());
         }
-        let found = self.store.get_all(&parents.index.keyspace, entries, Reading::Checked).await?;
-        Ok(keys.into_iter().zip(found).find_map(|(key, found)| found.is_none().then_some(key)))
+
+        for keys in rest.chunks(KEYS_AT_ONCE) {
+            let found = self.store.get_all(keyspace, keys.to_vec(), Reading::Checked).await?;
+            spend(keys.len() * STEP)?;
+            parents.wanted.extend(
+                keys.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(key, _)| key.clone()),
+            );
+        }
+        Ok(())
     }
 
     /// Checks a table's rows against its deferrable unique constraints, whose indexes allow duplicates.

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Column, Table};
 use trandb_sql_catalog::store::{Range, Reading};
-use trandb_sql_catalog::stored::{StoredRow, read_row};
+use trandb_sql_catalog::stored::{RowReader, StoredRow, read_row};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
@@ -15,10 +15,10 @@ use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Row, Value};
 
 /// Rows that are read together.
-const PAGE_ROWS: usize = 1000;
+pub(super) const PAGE_ROWS: usize = 4096;
 
 pub(super) fn contains_nulls(table: &Table, name: &str) -> SqlError {
     column_error(state::NOT_NULL_VIOLATION, table, name, "contains null values")
@@ -42,6 +42,13 @@ pub(super) fn evaluate(expr: &Expr, row: &[Value], environment: &Environment) ->
     eval(expr, row, Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment })
 }
 
+/// A reader of the columns at these places, which it returns in the table's order.
+pub(super) fn reader_of(table: &Table, mut places: Vec<usize>) -> Result<RowReader> {
+    places.sort_unstable();
+    places.dedup();
+    RowReader::new(table, &places)
+}
+
 impl Schema<'_> {
     /// Returns the environment for a table's rows. One statement may reach tables of several owners.
     pub(super) fn environment_for(&self, table: &Table) -> Environment {
@@ -62,28 +69,39 @@ impl Schema<'_> {
         }
     }
 
-    /// Reads the page that begins at `next`, and advances it. None at the end.
+    /// Reads the page that begins at `next`, and advances it. None at the end. It loads the large values of the wanted columns.
+    pub(super) async fn next_entries(
+        &mut self,
+        table: &Table,
+        next: &mut Option<Bytes>,
+        how: Reading,
+        is_wanted: impl Fn(u32) -> bool + Send + Sync,
+    ) -> Result<Option<Vec<(Bytes, Bytes)>>> {
+        let Some(start) = next.take() else { return Ok(None) };
+        let keyspace = table.rows.keyspace.clone();
+        let page = trandb_sql_exec::kv::rows::scan_columns(
+            &mut *self.store,
+            table,
+            Range { keyspace, start, end: None, limit: PAGE_ROWS, how },
+            &is_wanted,
+        )
+        .await?;
+        spend(page.entries.len() * STEP)?;
+        *next = page.next;
+        Ok(Some(page.entries))
+    }
+
+    /// The same, with decoded rows.
     pub(super) async fn next_rows(
         &mut self,
         table: &Table,
         next: &mut Option<Bytes>,
         how: Reading,
     ) -> Result<Option<Vec<StoredRow>>> {
-        let Some(start) = next.take() else { return Ok(None) };
-        let keyspace = table.rows.keyspace.clone();
-        let page = trandb_sql_exec::kv::rows::scan_rows(
-            &mut *self.store,
-            table,
-            Range { keyspace, start, end: None, limit: PAGE_ROWS, how },
-        )
-        .await?;
-        spend(page.entries.len() * STEP)?;
-        *next = page.next;
-        page.entries
-            .into_iter()
-            .map(|(key, value)| read_row(table, key, value))
-            .collect::<Result<_>>()
-            .map(Some)
+        let Some(entries) = self.next_entries(table, next, how, |id| !table.has_dropped(id)).await? else {
+            return Ok(None);
+        };
+        entries.into_iter().map(|(key, value)| read_row(table, key, value)).collect::<Result<_>>().map(Some)
     }
 
     pub(super) async fn is_empty(&mut self, table: &Table) -> Result<bool> {
@@ -136,11 +154,8 @@ impl Schema<'_> {
                     ));
                 }
             }
-            let mut next = (!checks.is_empty() || !before.has_not_nulls_of(table)).then(Bytes::new);
-            while let Some(rows) = self.next_rows(table, &mut next, how).await? {
-                for row in rows {
-                    self.check_row(table, &checks, &row.values, &environment).await?;
-                }
+            if !checks.is_empty() || !before.has_not_nulls_of(table) {
+                self.check_rows(before, table, &checks, how, &environment).await?;
             }
 
             for key in table.foreign_keys.iter().filter(|key| !key.is_not_valid) {
@@ -155,26 +170,57 @@ impl Schema<'_> {
         })
     }
 
-    async fn check_row(
+    /// Checks new `NOT NULL` constraints and these conditions in one scan, which decodes only their columns.
+    async fn check_rows(
         &mut self,
+        before: &Table,
         table: &Table,
         checks: &[(&String, Expr)],
-        row: &[Value],
+        how: Reading,
         environment: &Environment,
     ) -> Result<()> {
-        refuse_null(table, row)?;
-        for (name, check) in checks {
-            if self.compute(check, row, environment).await? == Value::Bool(false) {
-                let message = format!(
-                    "check constraint \"{name}\" of relation \"{}\" is violated by some row",
-                    table.name
-                );
-                return Err(SqlError::new(state::CHECK_VIOLATION, message)
-                    .table(&table.name)
-                    .in_schema(table.schema)
-                    .constraint(*name));
+        let is_required = |place: &usize| {
+            let column = &table.columns[*place];
+            column.not_null
+                && !column.is_dropped
+                && before.column(column.id).is_none_or(|known| !known.not_null)
+        };
+        let required: Vec<usize> = (0..table.columns.len()).filter(is_required).collect();
+        let mut places = required.clone();
+        checks.iter().for_each(|(_, check)| check.columns(0, &mut |place| places.push(place)));
+        let reader = reader_of(table, places)?;
+        let position = |place: usize| reader.places.partition_point(|other| *other < place);
+        let checks: Vec<(&String, Expr, bool)> = checks
+            .iter()
+            .map(|(name, check)| (*name, check.moved(&position), check.needs_database()))
+            .collect();
+        let required: Vec<(usize, usize)> =
+            required.into_iter().map(|place| (place, position(place))).collect();
+
+        let (mut next, mut row) = (Some(Bytes::new()), Row::new());
+        while let Some(entries) = self.next_entries(table, &mut next, how, |id| reader.reads(id)).await? {
+            for (key, value) in entries {
+                reader.read_into((&key, &value), &value, &mut row)?;
+                if let Some((place, _)) = required.iter().find(|(_, position)| row[*position].is_null()) {
+                    return Err(contains_nulls(table, &table.columns[*place].name));
+                }
+                for (name, check, needs_database) in &checks {
+                    let result = match needs_database {
+                        true => self.compute(check, &row, environment).await?,
+                        false => evaluate(check, &row, environment)?,
+                    };
+                    if matches!(result, Value::Bool(false)) {
+                        return Err(violated(table, name));
+                    }
+                }
             }
         }
         Ok(())
     }
+}
+
+fn violated(table: &Table, name: &str) -> SqlError {
+    let message =
+        format!("check constraint \"{name}\" of relation \"{}\" is violated by some row", table.name);
+    SqlError::new(state::CHECK_VIOLATION, message).table(&table.name).in_schema(table.schema).constraint(name)
 }

@@ -71,7 +71,12 @@ pub(crate) fn statements(script: &str) -> Vec<String> {
 
 /// Runs a script with these optimizer rules disabled, and panics where an answer is another one.
 pub(crate) fn check(name: &str, script: &str, answers: &str, disabled: &str) {
-    let mut session = Session::new(Arc::new(shared(64 << 20)), "trandb", 1);
+    check_within(64 << 20, (name, script, answers), disabled);
+}
+
+/// The same with a memory limit for each statement.
+pub(crate) fn check_within(bytes_max: usize, (name, script, answers): (&str, &str, &str), disabled: &str) {
+    let mut session = Session::new(Arc::new(shared(bytes_max)), "trandb", 1);
     run(&mut session, &format!("SET trandb.disabled_rules = '{disabled}'")).expect("names rules");
     session.keep_settings_as_defaults();
     // Before each answer stands the number of its statement.

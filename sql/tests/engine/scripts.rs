@@ -20,8 +20,8 @@ fn check(name: &str) {
     let read =
         |ending: &str| std::fs::read_to_string(folder.join(format!("{name}.{ending}"))).expect("is there");
     let optional = match name {
-        // Queries on the catalog join too many tables to test every combination of their rows.
-        "canonical_forms" | "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
+        // These join too many rows to test every combination of them.
+        "batches" | "canonical_forms" | "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
         // These would scan a table once for each of many rows.
         "gin" | "routines" => ALL_BUT_INDEXES,
         _ => "all",
@@ -51,7 +51,16 @@ scripts! {
     spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
     transactions triggers types views with zones
     composite_joins large_values plpgsql_in_place
-    cached_plans evaluation_order long_lists parameters type_modifiers
+    batches cached_plans evaluation_order long_lists parameters type_modifiers
+}
+
+#[test]
+fn batches_with_little_memory() {
+    let (script, answers) = (include_str!("../scripts/batches.sql"), include_str!("../scripts/batches.out"));
+    let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
+    let check = || crate::harness::check_within(160 << 10, ("batches", script, answers), "");
+    std::thread::scope(|scope| thread.spawn_scoped(scope, check).expect("starts").join())
+        .expect("the answers are right");
 }
 
 #[test]

@@ -71,7 +71,8 @@ pub(super) async fn lock(
     reuses: bool,
 ) -> Result<Option<Vec<Option<Versioned>>>, Error> {
     spill::load(storage, core, &wanted, |wanted| &wanted.0).await?;
-    let (mut values, mut asked, mut positions) = (vec![None; wanted.len()], Vec::new(), Vec::new());
+    let (mut values, mut asked, mut positions) =
+        (vec![None; wanted.len()], Vec::with_capacity(wanted.len()), Vec::with_capacity(wanted.len()));
     for (position, wanted) in wanted.into_iter().enumerate() {
         match reuses.then(|| core.known_lock(&wanted.0, wanted.1)).flatten() {
             Some(found) => values[position] = record(core, &wanted, &found)?.0,
@@ -90,15 +91,15 @@ pub(super) async fn lock(
         return Ok(None);
     }
     core.statement_locked();
-    let mut unwanted = Vec::new();
+    let (mut unwanted, remembers) = (Vec::new(), will_remember(core, asked.len()));
     for ((wanted, position), KeyOutcome { grant, found }) in asked.iter().zip(positions).zip(reply.keys) {
         let (key, Some(found)) = (&wanted.0, found) else { continue };
         let (value, is_kept) = record(core, wanted, &found)?;
         values[position] = value;
-        if is_kept {
+        if is_kept && remembers {
             // This also replaces a value that came with a weaker lock.
             core.remember_locked(key, &found, false);
-        } else if grant.is_some() {
+        } else if !is_kept && grant.is_some() {
             unwanted.push((key.clone(), core.lock_of(key)));
         }
     }
@@ -106,6 +107,55 @@ pub(super) async fn lock(
         Box::pin(storage.lower_locks(core.txn(), unwanted)).await;
     }
     Ok(Some(values))
+}
+
+/// Whether the values of a request with so many keys are remembered. If not, the earlier ones are forgotten too.
+fn will_remember(core: &mut Coordinator, keys: usize) -> bool {
+    if keys > KNOWN_VALUES_MAX {
+        core.forget_locked();
+    }
+    keys <= KNOWN_VALUES_MAX
+}
+
+/// See [`SessionOp::LockInOrder`](trandb_backend::SessionOp::LockInOrder).
+pub(super) async fn lock_in_order(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    wanted: Vec<Wanted>,
+    ends_at_unwanted: bool,
+) -> Result<SessionReply, Error> {
+    core.make_room(wanted.len(), 0, 0)?;
+    spill::load(storage, core, &wanted, |wanted| &wanted.0).await?;
+    let reply = request(storage, core, &wanted, WhenBusy::Stop, None).await?;
+    core.statement_locked();
+
+    let (mut values, remembers) = (Vec::with_capacity(wanted.len()), will_remember(core, wanted.len()));
+    let (mut unwanted, mut has_ended) = (Vec::new(), false);
+    for (wanted, KeyOutcome { grant, found }) in wanted.iter().zip(reply.keys) {
+        let mut is_kept = false;
+        match found.filter(|_| !has_ended) {
+            Some(found) => {
+                let value;
+                (value, is_kept) = record(core, wanted, &found)?;
+                has_ended = ends_at_unwanted && !is_kept;
+                values.extend((!has_ended).then(|| value.map(|found| found.value)));
+                if is_kept && remembers {
+                    core.remember_locked(&wanted.0, &found, false);
+                }
+            }
+            None => has_ended = true,
+        }
+        if !is_kept && grant.is_some() {
+            unwanted.push(&wanted.0);
+        }
+    }
+
+    core.uncount_ops(wanted.len() - values.len());
+    if !unwanted.is_empty() {
+        let lowered = unwanted.into_iter().map(|key| (key.clone(), core.lock_of(key))).collect();
+        Box::pin(storage.lower_locks(core.txn(), lowered)).await;
+    }
+    Ok(SessionReply::Values(values))
 }
 
 /// Whether locking a key ahead would gain nothing, or depend on the transaction's own write.

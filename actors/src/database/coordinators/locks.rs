@@ -109,16 +109,28 @@ impl Database {
             WhenBusy::Skip(count) => keys.get(..*count)?,
             _ => keys,
         };
-        let partition = self.partition_of(&keys.first()?.key)?;
-        if keys.len() > KEYS_MAX
-            || condition.as_ref().is_some_and(|rows| !rows.tries_latest || rows.filter.is_some())
-            || keys[1..].iter().any(|lock| self.partition_of(&lock.key) != Some(partition))
-        {
+        if condition.as_ref().is_some_and(|rows| !rows.tries_latest || rows.filter.is_some()) {
             return None;
         }
-        let outcomes = self.grant_at_once(*txn, partition, keys, *floor).ok()?;
-        let reply = LockReply { keys: outcomes, ..LockReply::default() };
-        (reply.keys.len() == keys.len() && self.record_grants(*txn, keys, &reply).is_ok()).then_some(reply)
+        let partition = {
+            let routes = self.routes.borrow();
+            let mut partitions = keys.iter().map(|lock| routes.table.map().partition_of(&lock.key));
+            partitions.next()?.filter(|first| partitions.all(|other| other == Some(*first)))?
+        };
+
+        // The replica serves others between two parts.
+        let mut reply = LockReply::default();
+        for part in keys.chunks(KEYS_MAX) {
+            let mut outcomes = self.grant_at_once(*txn, partition, part, *floor).ok()?;
+            if outcomes.len() < part.len() {
+                return None;
+            }
+            match reply.keys.is_empty() {
+                true => reply.keys = outcomes,
+                false => reply.keys.append(&mut outcomes),
+            }
+        }
+        self.record_grants(*txn, keys, &reply).is_ok().then_some(reply)
     }
 
     async fn lock_at_leaders(

@@ -239,7 +239,7 @@ pub(super) async fn put(
         found = storage.read(reads).await?.into_iter();
     }
 
-    let count = encoded.len();
+    let (count, mut last) = (encoded.len(), None::<(KeyspaceId, Option<Lifetime>)>);
     for (done, (key, value, condition, lifetime)) in encoded.into_iter().enumerate() {
         if condition != Condition::Any {
             let (at, found) = (core.condition_at(&key), found.next().flatten());
@@ -261,8 +261,9 @@ pub(super) async fn put(
             }
             core.looked_at(&key, at)?;
         }
-        let lifetime = lifetime.or_else(|| storage.lifetime(&key));
-        core.write(key, value, lifetime)?;
+        last = last.filter(|(keyspace, _)| *keyspace == key.keyspace());
+        let (_, default) = *last.get_or_insert_with(|| (key.keyspace(), storage.lifetime(&key)));
+        core.write(key, value, lifetime.or(default))?;
     }
     Ok((count, None))
 }

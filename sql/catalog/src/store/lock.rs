@@ -54,6 +54,13 @@ pub enum Lock {
 pub enum LockAhead<'a> {
     /// Distinct keys of any keyspaces, up to the first one that is busy.
     Keys(&'a [(Arc<str>, Bytes, Lock)]),
+    /// Keys of any keyspaces in this order, up to the first one that is busy. It returns [`LockedAhead::Values`].
+    InOrder {
+        /// The keys.
+        keys: &'a [(Arc<str>, Bytes, Lock)],
+        /// It also ends before the first key that its [`Lock`] does not want.
+        ends_at_unwanted: bool,
+    },
     /// The first rows that are not busy.
     FirstFree {
         /// The keyspace of the rows.
@@ -86,7 +93,9 @@ impl LockAhead<'_> {
     /// Whether one of its keyspaces meets a condition.
     pub fn involves(&self, condition: impl Fn(&Arc<str>) -> bool) -> bool {
         match self {
-            Self::Keys(keys) => keys.iter().any(|(keyspace, ..)| condition(keyspace)),
+            Self::Keys(keys) | Self::InOrder { keys, .. } => {
+                keys.iter().any(|(keyspace, ..)| condition(keyspace))
+            }
             Self::FirstFree { keyspace, .. } | Self::Rows { keyspace, .. } => condition(keyspace),
         }
     }
@@ -101,6 +110,8 @@ pub enum LockedAhead {
     TimedOut,
     /// For the first candidates, whether another transaction has locked them.
     Busy(Vec<bool>),
+    /// The latest values of the first keys.
+    Values(Vec<Option<Bytes>>),
     /// The latest version of the one row.
     Latest {
         /// None if there is no such row.

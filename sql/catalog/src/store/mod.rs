@@ -134,9 +134,9 @@ pub enum Amendment {
     DoubleLimits,
     /// Take back all writes to a keyspace, which may have been dropped.
     Discard(Arc<str>),
-    /// Refuse to commit if another transaction commits a reference to this key that [`Reading::Current`] does not show now. A lock in the mode
+    /// Refuse to commit if another transaction commits a reference to one of these keys that [`Reading::Current`] does not show now. A lock in the mode
     /// [`LockMode::KeyShare`] counts as a reference.
-    ForbidReferences(Arc<str>, Bytes),
+    ForbidReferences(Arc<str>, Vec<Bytes>),
     /// Count a keyspace as scanned now, for [`Self::ForbidWrites`].
     Observe(Arc<str>),
     /// If the transaction has scanned a table, refuse to commit if another one has written to the table since.

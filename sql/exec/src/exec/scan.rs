@@ -346,6 +346,14 @@ impl<'p> ScanState<'p> {
         }
     }
 
+    /// The next stored rows, before the filter. The scan must read only the primary index.
+    pub(super) async fn next_encoded(&mut self, exec: &mut Exec<'_>) -> Result<Option<Entries>> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.begin(exec).await?;
+        }
+        Ok(self.next_entries(exec).await?.map(|(_, entries)| entries))
+    }
+
     /// Removes the rows that another path of a union has found.
     fn remove_returned(&mut self, access: &Access, rows: &mut Vec<StoredRow>, keys_max: usize) {
         let Some(returned) = &mut self.returned else { return };

@@ -132,9 +132,11 @@ impl Exec<'_> {
 
     /// Whether somebody who has gathered so many bytes should put them on disk. Few would only make many small lists.
     pub(super) fn may_keep(&mut self, gathered: usize) -> bool {
-        if gathered < self.memory_max / 8 {
-            return false;
-        }
+        gathered >= self.memory_max / 8 && self.has_scratch()
+    }
+
+    /// Whether there is a disk for temporary data.
+    pub(super) fn has_scratch(&mut self) -> bool {
         if self.scratch.is_none() {
             self.scratch = self.database.scratch();
         }
@@ -146,7 +148,7 @@ impl Exec<'_> {
         PART_BYTES.min(self.memory_max / 16).max(1)
     }
 
-    fn disk(&mut self) -> Result<&mut dyn Scratch> {
+    pub(super) fn disk(&mut self) -> Result<&mut dyn Scratch> {
         match &mut self.scratch {
             Some(scratch) => Ok(&mut **scratch),
             None => Err(SqlError::internal("no temporary storage is available for spilled rows")),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::store::{
@@ -69,7 +70,7 @@ pub trait KvTransaction: Send + Sync {
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
     /// The same in descending order, at the statement's snapshot. [`Page::next`] is the `end` of the next page.
     fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
-    /// The first page of each range, at the statement's snapshot. The ranges may be read concurrently.
+    /// The first page of each range. The ranges may be read concurrently, and a page may exceed its limit by a few entries.
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
         Box::pin(scan_each(self, ranges))
     }
@@ -174,11 +175,24 @@ pub trait KvTransaction: Send + Sync {
     fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 
-/// [`KvTransaction::lock_ahead`] for a store that gains nothing by it. It only spares a statement on one free row its snapshot.
+/// [`KvTransaction::lock_ahead`] for a store that gains nothing by it. It spares a statement on one free row its snapshot, and takes
+/// [ordered locks](LockAhead::InOrder) one by one.
 pub async fn lock_latest<S: KvTransaction + ?Sized>(
     store: &mut S,
     ahead: LockAhead<'_>,
 ) -> Result<LockedAhead> {
+    if let LockAhead::InOrder { keys, ends_at_unwanted } = ahead {
+        let mut values = Vec::with_capacity(keys.len());
+        for (keyspace, key, lock) in keys {
+            let locked = store.try_lock(keyspace, from_ref(key), *lock, Duration::ZERO).await?;
+            match (locked.map(|mut values| values.pop().flatten()), lock) {
+                (Some(None), Lock::Present(_)) | (Some(Some(_)), Lock::Absent) if ends_at_unwanted => break,
+                (Some(value), _) => values.push(value),
+                (None, _) => break,
+            }
+        }
+        return Ok(LockedAhead::Values(values));
+    }
     let LockAhead::Rows { keyspace, keys, mode, filter: None, tries_latest: true, .. } = ahead else {
         return Ok(LockedAhead::Done);
     };

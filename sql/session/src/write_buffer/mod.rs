@@ -199,13 +199,13 @@ impl WriteBuffer {
         self.bytes = 0;
     }
 
-    /// What waits, and its keys.
-    fn take_waiting(&mut self) -> (Vec<Put>, Vec<(Key, Option<Taken>)>) {
+    /// The buffered writes, and for each whose key must be new, the key and its error.
+    fn take_waiting(&mut self) -> (Vec<Put>, Vec<Option<(Key, Taken)>>) {
         let waiting = std::mem::take(&mut self.waiting);
         self.forget_waiting();
         let with_key = |(put, taken): (Put, Option<Taken>)| {
-            let key = (put.keyspace.clone(), put.key.clone());
-            (put, (key, taken))
+            let new = taken.map(|taken| ((put.keyspace.clone(), put.key.clone()), taken));
+            (put, new)
         };
         waiting.into_iter().map(with_key).unzip()
     }
@@ -215,7 +215,7 @@ impl WriteBuffer {
         let (mut puts, mut keys) = self.take_waiting();
         if self.locked_new < LOCKED_NEW_MAX {
             let free = self.lock_new(&mut puts).await?;
-            keys[..free].iter_mut().for_each(|(_, taken)| *taken = None);
+            keys[..free].fill_with(|| None);
             puts.truncate(free);
         }
         let done = self.inner.write_all(puts).await?;
@@ -245,11 +245,11 @@ impl WriteBuffer {
         checked
     }
 
-    fn note_written(&mut self, mut keys: Vec<(Key, Option<Taken>)>, done: usize) -> Result<()> {
-        if let Some(taken) = keys.get_mut(done).and_then(|(_, taken)| taken.take()) {
+    fn note_written(&mut self, keys: Vec<Option<(Key, Taken)>>, done: usize) -> Result<()> {
+        if let Some(Some((_, taken))) = keys.get(done) {
             return Err(taken());
         }
-        let new = keys.into_iter().filter_map(|(key, taken)| Some((key, taken?)));
+        let new = keys.into_iter().flatten();
         self.new.extend(new.take(NEW_MAX.saturating_sub(self.new.len())));
         Ok(())
     }
@@ -316,6 +316,11 @@ impl WriteBuffer {
                     }
                     _ => Ok(LockedAhead::Done),
                 }
+            }
+            LockAhead::InOrder { keys, .. } => {
+                keys.iter().try_for_each(|(keyspace, ..)| self.check_access(keyspace))?;
+                self.flush().await?;
+                self.inner.lock_ahead(ahead).await
             }
             LockAhead::FirstFree { keyspace, keys, .. } => {
                 self.flush_keys(keyspace, keys).await?;

@@ -1,19 +1,24 @@
 //! Foreign key actions: the effect of deleting or changing a referenced key on the rows that refer to it.
+//!
+//! The actions run one by one in the order of the queue, which fixes the order of triggers and errors. Their requests are made for a
+//! whole window of the queue (`children.rs`).
 
-use super::lock::lock;
+use super::children::{Place, Searches, Wanted};
 use super::member::Members;
 use super::parents::{entry_of, index_of};
-use super::references::{ParentChange, ROWS_AT_ONCE, Reference, columns, referencing_tables};
+use super::references::{ParentChange, ROWS_AT_ONCE, Reference, columns};
 use super::triggers::Firing;
 use super::violations::still_needed;
 use super::writer::{Locked, Writer};
-use crate::exec::{Exec, rows_with};
+use crate::exec::Exec;
+use crate::exec::queue::Queued;
+use bytes::Bytes;
 use std::collections::btree_map::{BTreeMap, Entry};
+use std::slice::from_ref;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Column, ObjectId, OnChange, Table, TriggerEvent};
+use trandb_sql_catalog::catalog::{Column, ObjectId, OnChange, TriggerEvent};
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::store::{Amendment, Lock, LockMode, Reading};
-use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::functions::cast;
 use trandb_sql_expr::plan::TargetKind;
 use trandb_sql_planner::bind::{default_value, write_rules};
@@ -26,6 +31,9 @@ const STEPS_MAX: usize = 10_000_000;
 /// The writer of each foreign key's action: true for that of `ON UPDATE`.
 type Writers = BTreeMap<(ObjectId, bool), Writer<'static>>;
 
+/// A change, and the place of its old key in the searches. None if another row has that key now.
+type Step<'w> = (&'w ParentChange, Option<Place>);
+
 impl ParentChange {
     fn action(&self) -> OnChange {
         if self.new.is_some() { self.reference.key.on_update } else { self.reference.key.on_delete }
@@ -37,6 +45,22 @@ impl ParentChange {
         } else {
             TriggerEvent::Update
         }
+    }
+
+    /// The search for the children of the old key, for this action.
+    fn wanted(&self, action: OnChange) -> Wanted<'_> {
+        let mode = match self.event() {
+            _ if !action.changes() => LockMode::KeyShare,
+            TriggerEvent::Delete => LockMode::Exclusive,
+            _ => LockMode::Update,
+        };
+        Wanted { from: &self.reference.from, key: &self.reference.key, values: &self.old, mode }
+    }
+
+    /// The keyspace of the referenced index, and the old key there.
+    fn entry(&self) -> Option<(&Arc<str>, Bytes)> {
+        let Reference { to, key, .. } = &*self.reference;
+        index_of(key, to).map(|index| (&index.keyspace, entry_of(key, to, index, &self.old)))
     }
 
     /// The columns that the action sets: each one's position in the key, and in the referencing table.
@@ -65,112 +89,109 @@ impl ParentChange {
 /// # Errors
 /// `23503`, and those of the changed rows.
 pub(super) async fn run_actions(exec: &mut Exec<'_>) -> Result<()> {
-    let mut writers = Writers::new();
-    for _ in 0..STEPS_MAX {
-        for (keyspace, keys) in std::mem::take(&mut exec.pending().foreign_keys().rekeyed) {
-            for keys in keys.chunks(ROWS_AT_ONCE) {
-                exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
+    let (mut writers, mut steps) = (Writers::new(), 0);
+    while steps <= STEPS_MAX {
+        for (keyspace, mut queue) in std::mem::take(&mut exec.pending().foreign_keys().rekeyed) {
+            while let Some(keys) = queue.next(exec).await? {
+                for keys in keys.chunks(ROWS_AT_ONCE) {
+                    exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
+                }
             }
         }
-        let Some(change) = exec.pending().foreign_keys().parents.pop_front() else { return Ok(()) };
-        exec.pause(1).await?;
-        if change.old.iter().any(Value::is_null) {
-            continue;
+        if exec.pending().foreign_keys().parents.is_empty() {
+            return Ok(());
         }
-        if !change.action().changes() {
-            Box::pin(restrict(&change, change.action(), exec)).await?;
-            continue;
-        }
-        Box::pin(change_as_owner(&change, &mut writers, exec)).await?;
+        steps += Box::pin(run_window(&mut writers, exec)).await?;
     }
     let message = format!("a statement can run at most {STEPS_MAX} foreign key actions");
     Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message))
 }
 
-/// Makes the commit fail if another transaction adds a child of the old key unnoticed. With `may_be_replaced`, returns false instead
-/// if another row has that key now.
-async fn retire_key(change: &ParentChange, may_be_replaced: bool, exec: &mut Exec<'_>) -> Result<bool> {
-    let Reference { to, key, .. } = &*change.reference;
-    let Some(index) = index_of(key, to) else { return Ok(true) };
-    let entry = entry_of(key, to, index, &change.old);
-    if may_be_replaced && exec.store.get(&index.keyspace, entry.clone(), Reading::Current).await?.is_some() {
-        return Ok(false);
+/// Runs the oldest actions, and returns their number. The window is large, because a table without an index is read once for each.
+async fn run_window(writers: &mut Writers, exec: &mut Exec<'_>) -> Result<usize> {
+    let mut queue = std::mem::take(&mut exec.pending().foreign_keys().parents);
+    let (mut changes, mut bytes) = (Vec::new(), 0);
+    while bytes <= exec.batch_bytes_max()
+        && let Some(mut more) = queue.next(exec).await?
+    {
+        bytes += more.iter().map(ParentChange::bytes).sum::<usize>();
+        changes.append(&mut more);
     }
-    exec.store.amend(Amendment::ForbidReferences(index.keyspace.clone(), entry)).await?;
-    Ok(true)
-}
+    exec.pending().foreign_keys().parents = queue;
+    let count = changes.len();
+    changes.retain(|change| !change.old.iter().any(Value::is_null));
 
-/// The rows of one table that refer to a key.
-struct Children<'a> {
-    table: &'a Arc<Table>,
-    columns: Vec<u32>,
-    found: std::vec::IntoIter<StoredRow>,
-    /// A child that went while its lock was awaited may be back under another key.
-    needs_scan: bool,
-}
-
-impl<'a> Children<'a> {
-    fn of(change: &'a ParentChange, catalog: &'a Catalog) -> Vec<Self> {
-        let tables = referencing_tables(&change.reference.from, &change.reference.key, catalog);
-        tables
-            .into_iter()
-            .map(|(table, columns)| Self { table, columns, found: Vec::new().into_iter(), needs_scan: true })
-            .collect()
+    let mut are_retired = Vec::with_capacity(changes.len());
+    for changes in changes.chunks(ROWS_AT_ONCE) {
+        are_retired.extend(retire_keys(changes, None, exec).await?);
+        exec.pause(changes.len()).await?;
     }
+    let retired = changes.iter().zip(&are_retired).filter(|(_, is_retired)| **is_retired);
+    let (mut searches, places) =
+        Searches::new(retired.map(|(change, _)| change.wanted(change.action())).collect(), exec);
+    let mut places = places.into_iter();
+    let steps: Vec<Step<'_>> = (changes.iter().zip(are_retired))
+        .map(|(change, is_retired)| (change, if is_retired { places.next() } else { None }))
+        .collect();
 
-    async fn lock_next(
-        &mut self,
-        key: &[Value],
-        mode: LockMode,
-        exec: &mut Exec<'_>,
-    ) -> Result<Option<StoredRow>> {
-        loop {
-            let Some(row) = self.found.next() else {
-                if !std::mem::take(&mut self.needs_scan) {
-                    return Ok(None);
-                }
-                self.found = rows_with(exec, self.table, &self.columns, key).await?.into_iter();
-                continue;
-            };
-            let seen = columns(self.table, &self.columns, &row.values);
-            match lock(self.table, &row, mode, exec).await? {
-                Some(row) if equal(&columns(self.table, &self.columns, &row.values), &seen) => {
-                    return Ok(Some(row));
-                }
-                _ => self.needs_scan = true,
-            }
+    let owner_of = |(change, _): &Step<'_>| change.action().changes().then_some(change.reference.from.id);
+    let runs: Vec<_> = steps
+        .chunk_by(|one, next| owner_of(one) == owner_of(next))
+        .map(|run| (owner_of(&run[0]), run))
+        .collect();
+    for (table, run) in runs {
+        match table {
+            Some(table) => Box::pin(run_as_owner(table, run, &mut searches, writers, exec)).await?,
+            None => run_steps(run, &mut searches, writers, exec).await?,
         }
     }
+    Ok(count)
 }
 
-/// Fails if the old key has children, unless the check can be deferred.
-async fn restrict(change: &ParentChange, action: OnChange, exec: &mut Exec<'_>) -> Result<()> {
-    if !retire_key(change, action != OnChange::Restrict, exec).await? {
-        return Ok(());
-    }
-    let Reference { from, key, .. } = &*change.reference;
-    for mut children in Children::of(change, &exec.environment.catalog) {
-        if children.lock_next(&change.old, LockMode::KeyShare, exec).await?.is_none() {
-            continue;
+/// Makes the commit fail if another transaction adds a child of an old key unnoticed. Returns false instead for a key that another
+/// row has now, if its action accepts that. `action` replaces those of the changes.
+async fn retire_keys(
+    changes: &[ParentChange],
+    action: Option<OnChange>,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<bool>> {
+    let mut groups: BTreeMap<(&Arc<str>, bool), (Vec<usize>, Vec<Bytes>)> = BTreeMap::new();
+    for (position, change) in changes.iter().enumerate() {
+        if let Some((keyspace, entry)) = change.entry() {
+            let may_be_replaced = action.unwrap_or(change.action()) == OnChange::NoAction;
+            groups.entry((keyspace, may_be_replaced)).or_default().extend([(position, entry)]);
         }
-        if action == OnChange::Restrict || !exec.environment.deferred.waits(key) {
-            return Err(still_needed(from, key, &change.old, &exec.environment.catalog));
-        }
-        return exec.environment.deferred.push(Waiting {
-            table: from.id,
-            key: key.id,
-            wanted: change.old.clone(),
-            row: None,
-        });
     }
-    Ok(())
+
+    let mut are_retired = vec![true; changes.len()];
+    for ((keyspace, may_be_replaced), (positions, mut entries)) in groups {
+        if may_be_replaced {
+            let values = exec.store.get_all(keyspace, entries.clone(), Reading::Current).await?;
+            positions.iter().zip(&values).for_each(|(at, value)| are_retired[*at] = value.is_none());
+            entries = entries
+                .into_iter()
+                .zip(values)
+                .filter_map(|(key, value)| value.is_none().then_some(key))
+                .collect();
+        }
+        if !entries.is_empty() {
+            exec.store.amend(Amendment::ForbidReferences(keyspace.clone(), entries)).await?;
+        }
+    }
+    Ok(are_retired)
 }
 
-/// Runs an action as the owner of the referencing table, whose checks, defaults and `BEFORE` triggers it evaluates.
-async fn change_as_owner(change: &ParentChange, writers: &mut Writers, exec: &mut Exec<'_>) -> Result<()> {
-    let owner = exec.environment.authority.as_owner_of(change.reference.from.id, &exec.environment.catalog);
+/// Runs actions as the owner of the referencing table, whose checks, defaults and `BEFORE` triggers they evaluate.
+async fn run_as_owner(
+    table: ObjectId,
+    steps: &[Step<'_>],
+    searches: &mut Searches<'_>,
+    writers: &mut Writers,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let owner = exec.environment.authority.as_owner_of(table, &exec.environment.catalog);
     if owner.user() == exec.environment.authority.user() {
-        return change_children(change, writers, exec).await;
+        return run_steps(steps, searches, writers, exec).await;
     }
     let caller = exec.store.0.act_as(Some(owner));
     let environment = exec.store.0.environment_like(exec.environment);
@@ -184,53 +205,110 @@ async fn change_as_owner(change: &ParentChange, writers: &mut Writers, exec: &mu
         exec.is_cancelled.clone(),
         exec.memory_max,
     );
-    (inner.written, inner.memory, inner.stayed) = (exec.written.take(), exec.memory, exec.stayed);
-    let result = change_children(change, writers, &mut inner).await;
+    (inner.written, inner.scratch) = (exec.written.take(), exec.scratch.take());
+    (inner.memory, inner.stayed, inner.worked) = (exec.memory, exec.stayed, exec.worked);
+    let result = run_steps(steps, searches, writers, &mut inner).await;
 
-    (exec.written, exec.memory, exec.stayed) = (inner.written.take(), inner.memory, inner.stayed);
+    (exec.written, exec.scratch) = (inner.written.take(), inner.scratch.take());
+    (exec.memory, exec.stayed, exec.worked) = (inner.memory, inner.stayed, inner.worked);
     drop(inner);
     exec.store.0.act_as(caller);
     result
 }
 
+async fn run_steps(
+    steps: &[Step<'_>],
+    searches: &mut Searches<'_>,
+    writers: &mut Writers,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    for &(change, place) in steps {
+        exec.pause(1).await?;
+        match place {
+            Some(place) if change.action().changes() => {
+                Box::pin(change_children(change, place, searches, writers, exec)).await?
+            }
+            Some(place) if searches.lock_next(place, exec).await?.is_none() => {}
+            Some(_) => Box::pin(report_child(change, change.action(), exec)).await?,
+            None => Box::pin(require_no_children(change, exec)).await?,
+        }
+    }
+    Ok(())
+}
+
+/// `NO ACTION` for one key, as things are now.
+async fn require_no_children(change: &ParentChange, exec: &mut Exec<'_>) -> Result<()> {
+    if !retire_keys(from_ref(change), Some(OnChange::NoAction), exec).await?[0] {
+        return Ok(());
+    }
+    let (mut searches, places) = Searches::new(vec![change.wanted(OnChange::NoAction)], exec);
+    match searches.lock_next(places[0], exec).await? {
+        Some(_) => report_child(change, OnChange::NoAction, exec).await,
+        None => Ok(()),
+    }
+}
+
+/// Fails because the old key has a child, unless another row has that key now or the check can be deferred.
+async fn report_child(change: &ParentChange, action: OnChange, exec: &mut Exec<'_>) -> Result<()> {
+    if action == OnChange::NoAction
+        && let Some((keyspace, entry)) = change.entry()
+        && exec.store.get(keyspace, entry, Reading::Current).await?.is_some()
+    {
+        return Ok(());
+    }
+    let Reference { from, key, .. } = &*change.reference;
+    if action == OnChange::Restrict || !exec.environment.deferred.waits(key) {
+        return Err(still_needed(from, key, &change.old, &exec.environment.catalog));
+    }
+    let waiting = Waiting { table: from.id, key: key.id, wanted: change.old.clone(), row: None };
+    exec.environment.deferred.push(waiting, exec.memory_max)
+}
+
 /// Deletes or updates the children of the old key, as one statement for their triggers.
-async fn change_children(change: &ParentChange, writers: &mut Writers, exec: &mut Exec<'_>) -> Result<()> {
+async fn change_children(
+    change: &ParentChange,
+    place: Place,
+    searches: &mut Searches<'_>,
+    writers: &mut Writers,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     let writer = match writers.entry((change.reference.key.id, change.new.is_some())) {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => entry.insert(change.writer(exec)?),
     };
-    retire_key(change, false, exec).await?;
     let (event, target) = (change.event(), writer.members.root.clone());
-    let mode = if event == TriggerEvent::Delete { LockMode::Exclusive } else { LockMode::Update };
     writer.firing.before_statement(&target, event, exec).await?;
 
     let mut has_kept_key = false;
-    for mut children in Children::of(change, &exec.environment.catalog) {
-        while let Some(row) = children.lock_next(&change.old, mode, exec).await? {
-            let mut old = Locked {
-                member: writer.members.get(children.table, exec.environment)?,
-                row,
-                rewrites: exec.nested_rewrites(),
-            };
-            if event == TriggerEvent::Delete {
-                writer.delete(&mut old, exec).await?;
-                continue;
+    while let Some((table, ids, row)) = searches.lock_next(place, exec).await? {
+        let member = writer.members.get(&table, exec.environment)?;
+        let mut old = Locked { member, row, rewrites: exec.nested_rewrites() };
+        if event == TriggerEvent::Delete {
+            if writer.delete(&mut old, exec).await? {
+                searches.note_change((&*table, &old.row), None);
             }
+        } else {
             let mut row = old.row.values.clone();
             for (part, place) in change.assigned() {
                 old.member.layout.set(&mut row, place, new_value(change, part, place, exec).await?);
             }
-            has_kept_key |= equal(
-                &columns(children.table, &children.columns, &old.row.values),
-                &columns(children.table, &children.columns, &row),
-            );
-            writer.update(&mut old, row, exec).await?;
+            has_kept_key |= equal(&columns(&table, &ids, &old.row.values), &columns(&table, &ids, &row));
+            match writer.replace(&mut old, row, exec).await? {
+                Some((member, row)) => {
+                    searches.note_change((&*table, &old.row), Some((&**member.table(), &row[..])));
+                    writer.written(&member, Some(&old), row, exec).await?;
+                }
+                // A trigger has skipped the row, perhaps after it left its partition. It must be read again.
+                None => searches.note_change((&*table, &old.row), Some((&*table, &old.row.values[..]))),
+            }
         }
+        exec.pause(1).await?;
+        exec.bound_queues().await?;
     }
     writer.firing.after_statement(&target, event, exec).await?;
 
     // A default, or a new key that was rounded to fit, may be the very value that went.
-    if has_kept_key { restrict(change, OnChange::NoAction, exec).await } else { Ok(()) }
+    if has_kept_key { Box::pin(require_no_children(change, exec)).await } else { Ok(()) }
 }
 
 /// The value that an action gives to one column of the foreign key.

@@ -123,12 +123,13 @@ pub fn catch_up<'f>(
                     old: reference.values(&before.values),
                     new: None,
                 };
-                exec.pending().foreign_keys().parents.extend(references.iter().map(deletion));
+                let parents = &mut exec.pending().foreign_keys().parents;
+                references.iter().for_each(|reference| _ = parents.push(deletion(reference)));
             }
             if has_new_keys {
                 for row in rows(&mut *exec.store, table, keys).await? {
                     note_child(table, None, &row.values, exec);
-                    unique::note_row(table, None, &row.values, exec)?;
+                    unique::note_row(table, None, &row.values, exec);
                 }
             }
             Box::pin(run_queues(exec)).await?;

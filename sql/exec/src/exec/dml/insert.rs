@@ -1,20 +1,23 @@
 //! `INSERT`, with `ON CONFLICT`.
 
+use super::conflicts::{Conflicts, Outcome};
 use super::part::{Part, assigned};
-use super::source::{begin_row_by_row, is_row_by_row};
+use super::recheck::is_touched;
+use super::source::{begin_row_by_row, is_row_by_row, may_read_tables};
 use super::write::written_version;
 use super::writer::Locked;
 use super::{append, large};
-use crate::exec::{BATCH, Exec, Operator, Outer, table_access};
-use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent};
-use trandb_sql_catalog::stored::StoredRow;
-use trandb_sql_expr::plan::{CheckedRow, Conflict, Expr, Plan};
+use crate::exec::{BATCH, Exec, Operator, Outer};
+use trandb_sql_catalog::catalog::{Trigger, TriggerEvent, TriggerTiming};
+use trandb_sql_expr::plan::{Change, CheckedRow, Conflict, Expr, Plan, Rules};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
 
 /// The number under which an `INSERT` gathers its source rows.
 const GATHERED: usize = usize::MAX - 1;
+
+/// The fewest rows whose conflicts are looked for together, after a request has ended early.
+const LOOK_AHEAD_MIN: usize = 8;
 
 /// The `xmax` of an inserted row, and of an updated one.
 const XMAX_INSERTED: &[Value] = &[Value::Int(0)];
@@ -28,7 +31,6 @@ pub(super) async fn insert(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     if conflict.is_some_and(|conflict| conflict.update.is_some()) {
-        exec.pending().touched.get_or_insert_default();
         part.writer.may_move = false;
     }
     if let Plan::Values(rows) = source
@@ -41,8 +43,11 @@ pub(super) async fn insert(
             row[*place] = exec.of_row(expr, &[]).await?;
         }
         exec.pause(1).await?;
-        insert_row(part, row, defaults, conflict, exec).await?;
+        insert_row(part, row, defaults, conflict.map(Conflicts::new).as_mut(), exec).await?;
         return exec.check();
+    }
+    if conflict.is_some_and(|conflict| conflict.update.is_some()) {
+        exec.pending().touched.get_or_insert_default();
     }
     Box::pin(insert_all(part, source, (places, defaults), conflict, exec)).await
 }
@@ -72,10 +77,17 @@ async fn insert_all(
         Operator::new(source, Outer::default())
     };
     let mut next = Some(std::mem::take(&mut part.incoming));
-    let mut appends = None;
+    let (mut appends, mut conflicts) = (None, conflict.map(Conflicts::new));
     while let Some(mut rows) = next {
         if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
             Box::pin(append::append(part, std::mem::take(&mut rows), places, exec)).await?;
+        }
+        if let Some(conflicts) =
+            conflicts.as_mut().filter(|conflicts| conflicts.looks_ahead && rows.len() > 1)
+        {
+            let whole =
+                rows.drain(..).map(|given| whole_row(given, places, change.table.columns.len())).collect();
+            Box::pin(upsert_all(part, conflicts, whole, defaults, exec)).await?;
         }
         let count = rows.len();
         for (number, given) in (1..).zip(rows) {
@@ -84,7 +96,7 @@ async fn insert_all(
             }
             let row = whole_row(given, places, change.table.columns.len());
             exec.defaults_left = count + 1 - number;
-            insert_row(part, row, defaults, conflict, exec).await?;
+            insert_row(part, row, defaults, conflicts.as_mut(), exec).await?;
         }
         next = running.next(exec).await?;
     }
@@ -96,15 +108,15 @@ async fn insert_row(
     part: &mut Part<'_>,
     mut row: Row,
     defaults: &[(usize, Expr)],
-    conflict: Option<&Conflict>,
+    conflicts: Option<&mut Conflicts<'_>>,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     for (place, expr) in defaults {
         row[*place] = exec.of_row(expr, &[]).await?;
     }
     exec.defaults_left = 0;
-    if let Some(conflict) = conflict {
-        Box::pin(upsert(part, conflict, row, exec)).await?;
+    if let Some(conflicts) = conflicts {
+        Box::pin(upsert(part, conflicts, row, exec)).await?;
     } else if exec.is_met(part.filter, &row).await? {
         let row = part.writer.insert(row, exec).await?;
         part.output(row, XMAX_INSERTED, exec).await?;
@@ -123,16 +135,27 @@ pub(super) fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
     row
 }
 
-async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut Exec<'_>) -> Result<()> {
+async fn upsert(
+    part: &mut Part<'_>,
+    conflicts: &mut Conflicts<'_>,
+    row: Row,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     let Some((member, row)) = part.writer.prepare_insert(row, TriggerEvent::Insert, exec).await? else {
         return Ok(());
     };
-    let Some(mut existing) = conflicting_row(member.table(), conflict, &row, exec).await? else {
-        let row = part.writer.finish_insert(&member, row, exec).await?;
-        return part.output(Some(row), XMAX_INSERTED, exec).await;
-    };
-    let Some(assignments) = &conflict.update else { return Ok(()) };
-    if exec.pending().has_touched(member.table(), &existing.key) {
+    let (conflict, catalog) = (conflicts.clause, &exec.environment.catalog);
+    let (mut existing, assignments) =
+        match (conflicts.find(member.table(), &row, exec).await?, &conflict.update) {
+            (Outcome::Free, _) => {
+                conflicts.note_write(member.table(), &row, catalog);
+                let row = part.writer.finish_insert(&member, row, exec).await?;
+                return part.output(Some(row), XMAX_INSERTED, exec).await;
+            }
+            (Outcome::Locked(existing), Some(assignments)) => (existing, assignments),
+            _ => return Ok(()),
+        };
+    if is_touched(member.table(), &existing, exec).await? {
         return Err(SqlError::new(state::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
             .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
     }
@@ -160,34 +183,69 @@ async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut E
         return Ok(());
     }
     let row = assigned(assignments, &old, &both, exec).await?;
-    let row = part.writer.update(&mut old, row, exec).await?;
-    part.output(row, XMAX_UPDATED, exec).await
+    let Some((member, row)) = part.writer.replace(&mut old, row, exec).await? else { return Ok(()) };
+    conflicts.note_write(member.table(), &old.row.values, catalog);
+    conflicts.note_write(member.table(), &row, catalog);
+    let row = part.writer.written(&member, Some(&old), row, exec).await?;
+    part.output(Some(row), XMAX_UPDATED, exec).await
 }
 
-async fn conflicting_row(
-    table: &Arc<Table>,
-    conflict: &Conflict,
-    row: &[Value],
+/// Upserts whole rows without their defaults, and looks for their conflicts ahead.
+async fn upsert_all(
+    part: &mut Part<'_>,
+    conflicts: &mut Conflicts<'_>,
+    mut rows: Vec<Row>,
+    defaults: &[(usize, Expr)],
     exec: &mut Exec<'_>,
-) -> Result<Option<StoredRow>> {
-    for index in table.all_indexes() {
-        if index.is_unique
-            && (conflict.indexes.is_empty()
-                || is_arbiter(table, index, &conflict.indexes, &exec.environment.catalog))
-            && let Some(found) =
-                table_access(table).find_conflict(table, index, row, conflict.update.is_some(), exec).await?
-        {
-            return Ok(Some(found));
+) -> Result<()> {
+    let is_unobserved = are_defaults_unobserved(part.change, defaults);
+    let (early, late): (Vec<_>, Vec<_>) =
+        defaults.iter().cloned().partition(|(_, expr)| is_unobserved || !expr.observes_effects());
+    let (mut failure, count) = (None, rows.len());
+    'rows: for number in 0..count {
+        exec.defaults_left = count - number;
+        for (place, expr) in &early {
+            match exec.of_row(expr, &[]).await {
+                Ok(value) => rows[number][*place] = value,
+                Err(error) => {
+                    failure = Some(error);
+                    rows.truncate(number);
+                    break 'rows;
+                }
+            }
         }
     }
-    Ok(None)
+    exec.defaults_left = 0;
+
+    let missing: Vec<usize> = late.iter().map(|(place, _)| *place).collect();
+    let (mut rows, mut size) = (rows.into_iter(), BATCH);
+    while rows.len() > 0 {
+        let (ahead, mut covered) = (size.min(rows.len()), size);
+        if conflicts.looks_ahead && ahead > 1 {
+            let first = &rows.as_slice()[..ahead];
+            covered = Box::pin(conflicts.look_ahead(first, &missing, &mut part.writer.members, exec)).await?;
+        }
+        // The row that has ended the request goes by itself. Where many do, the requests stay small.
+        for _ in 0..ahead.min(covered + 1) {
+            exec.defaults_left = rows.len();
+            let Some(row) = rows.next() else { break };
+            insert_row(part, row, &late, Some(&mut *conflicts), exec).await?;
+        }
+        size = (4 * covered).clamp(LOOK_AHEAD_MIN, BATCH);
+        exec.pause(ahead).await?;
+    }
+    failure.map_or(Ok(()), Err)
 }
 
-/// Whether an index is one of the arbiters, or a partition of one.
-fn is_arbiter(table: &Table, index: &Index, arbiters: &[ObjectId], catalog: &Catalog) -> bool {
-    let mut lineage = std::iter::successors(Some((table, index)), |(table, index)| {
-        let parent = &**catalog.table(table.partition_parent()?)?;
-        Some((parent, parent.all_indexes().find(|above| Some(above.id) == index.parent)?))
-    });
-    lineage.any(|(_, index)| arbiters.contains(&index.id))
+/// Whether the defaults of later rows can be computed first, because nothing else in the statement could notice.
+fn are_defaults_unobserved(change: &Change, defaults: &[(usize, Expr)]) -> bool {
+    let Rules { generated, checks, .. } = &*change.rules;
+    let is_default = |expr: &Expr| defaults.iter().any(|(_, default)| std::ptr::eq(default, expr));
+    let rules = generated.iter().map(|(_, expr)| expr).chain(checks.iter().map(|(_, expr)| expr));
+    let mut others = change.exprs().into_iter().filter(|expr| !is_default(expr)).chain(rules);
+    let is_quiet = |trigger: &Trigger| trigger.timing == TriggerTiming::After && trigger.condition.is_none();
+    !change.table.is_partitioned()
+        && change.table.triggers.iter().all(is_quiet)
+        && !defaults.iter().any(|(_, expr)| may_read_tables(expr))
+        && !others.any(|expr| expr.needs_database() || expr.has_effects())
 }

@@ -10,7 +10,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
-use trandb_sql_catalog::store::{Lock, LockMode, Reading};
+use trandb_sql_catalog::store::{Lock, LockAhead, LockMode, LockedAhead, Reading, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -39,6 +39,19 @@ pub(super) async fn lock(
     let version = if mode == LockMode::KeyShare { seen.version } else { newest.version };
     is_updated((&seen.values, seen.version), (&newest.values, version), exec)?;
     Ok(Some(newest))
+}
+
+/// Locks at least the first of these keys, and returns the values of those that it has locked. It waits only for the first.
+pub(super) async fn lock_in_order(keys: &[(Arc<str>, Bytes, Lock)], exec: &mut Exec<'_>) -> Result<Values> {
+    let Some((keyspace, key, lock)) = keys.first() else { return Ok(Values::new()) };
+    if keys.len() > 1
+        && let LockedAhead::Values(values) =
+            exec.store.lock_ahead(LockAhead::InOrder { keys, ends_at_unwanted: false }).await?
+        && !values.is_empty()
+    {
+        return Ok(values);
+    }
+    exec.store.lock(keyspace, from_ref(key), *lock).await
 }
 
 /// For `ON CONFLICT DO NOTHING`: the row with this key, after the transaction that is changing it has ended. Only a free key stays locked.

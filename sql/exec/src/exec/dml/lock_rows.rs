@@ -4,7 +4,7 @@ use super::large::read_locked;
 use super::lock_ahead::{is_by_primary_key, lock_remote_rows};
 use super::member::{Layout, locate};
 use super::movement::{Slots, read_slots};
-use super::recheck::{is_absent, is_touched, lock_newest, recheck, replace_seen};
+use super::recheck::{is_absent, lock_newest, recheck, replace_seen};
 use super::write::own_version;
 use crate::exec::{Exec, Operator, Outer, table_access};
 use bytes::Bytes;
@@ -121,7 +121,7 @@ impl<'p> Locking<'p> {
                 continue;
             }
             let (table, key) = locate(root, *target, part, &exec.environment.catalog)?;
-            if is_touched(table, &key, exec) {
+            if exec.has_touched(table, &key).await? {
                 return Ok(false);
             }
 

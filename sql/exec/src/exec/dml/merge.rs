@@ -1,14 +1,18 @@
 //! `MERGE`.
 
-use super::member::locate;
+use super::find::{Candidate, LOCKED_AT_ONCE, lock_candidates};
 use super::part::{Part, assigned};
-use super::recheck::{is_absent, lock_newest, recheck_target};
+use super::recheck::{is_absent, is_touched, recheck_target};
+use super::source::may_read_tables;
 use super::writer::Locked;
-use crate::exec::{Exec, Outer};
-use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::TriggerEvent;
+use crate::exec::queue::{Queue, Queued};
+use crate::exec::{Exec, Operator, Outer};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{ObjectId, TriggerEvent};
 use trandb_sql_catalog::store::{Lock, LockMode};
-use trandb_sql_expr::plan::{CheckedRow, Expr, LockWait, MergeAction, MergeClause, Plan};
+use trandb_sql_expr::plan::{CheckedRow, Expr, MergeAction, MergeClause, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
 
@@ -19,6 +23,22 @@ enum Decision {
     Delete(Locked),
 }
 
+/// Changes that are decided and not made yet.
+#[derive(Default)]
+struct Decided {
+    /// Each with its row of the plan.
+    changes: Vec<(Decision, Row)>,
+    /// The rows of the target that they change.
+    matched: BTreeSet<(ObjectId, Bytes)>,
+}
+
+/// A row of the plan.
+enum Pair<'c> {
+    Unmatched(Row),
+    /// With the action that applies to the snapshot's version of the target's row.
+    Matched(Candidate, &'c MergeAction),
+}
+
 /// Each row of `found` is one of the target, or NULLs, followed by one of the source.
 pub(super) async fn merge(
     part: &mut Part<'_>,
@@ -27,32 +47,143 @@ pub(super) async fn merge(
     clauses: &[MergeClause],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    // Nothing is changed before all is decided: subqueries must not find it.
-    let (mut decided, mut matched) = (Vec::new(), BTreeSet::new());
-    for mut found in exec.collect(found, &Outer::default()).await? {
-        let (action, old) = choose_and_lock(part, &mut found, condition, clauses, exec).await?;
+    let (mut running, mut queue) = (Operator::new(found, Outer::default()), Queue::<Row>::default());
+    while let Some(rows) = running.next(exec).await? {
+        rows.into_iter().for_each(|row| _ = queue.push(row));
+        queue.bound(exec).await?;
+    }
+    drop(running);
+
+    // Subqueries and functions must not find the changes, so with these all is decided first.
+    let decides_first = part.change.exprs().into_iter().any(may_read_tables);
+    // The conditions of a batch are evaluated before its actions.
+    let is_singly = clauses.iter().flat_map(|clause| &clause.condition).any(Expr::has_effects);
+
+    let mut decided = Decided::default();
+    while !queue.is_empty() {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() < LOCKED_AT_ONCE
+            && bytes <= exec.batch_bytes_max()
+            && let Some(mut more) = queue.next(exec).await?
+        {
+            bytes += more.iter().map(Row::bytes).sum::<usize>();
+            rows.append(&mut more);
+        }
+        exec.pause(rows.len()).await?;
+        let mut rows = rows.into_iter();
+        while rows.len() > 0 {
+            let batch = rows.by_ref().take(if is_singly { 1 } else { usize::MAX }).collect();
+            decide_batch(part, batch, (condition, clauses), &mut decided, exec).await?;
+        }
+
+        if decides_first {
+            exec.charge(bytes)?;
+        } else if !queue.is_empty() {
+            exec.pending().touched.get_or_insert_default();
+            apply(part, std::mem::take(&mut decided), exec).await?;
+        }
+    }
+    apply(part, decided, exec).await
+}
+
+/// Chooses the actions for source rows, and locks the target's rows that they change. If such a row has gone or no longer matches by
+/// then, the source row counts as not matched.
+async fn decide_batch(
+    part: &mut Part<'_>,
+    rows: Vec<Row>,
+    (condition, clauses): (&Expr, &[MergeClause]),
+    decided: &mut Decided,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let width = part.change.target.width(&part.change.table);
+    let (mut pairs, mut failure) = (Vec::with_capacity(rows.len()), None);
+    for found in rows {
+        if is_absent(&found[..width]) {
+            pairs.push(Pair::Unmatched(found));
+            continue;
+        }
+        match choose(part, clauses, true, &found, exec).await {
+            Ok(Some(action)) => pairs.push(Pair::Matched(Candidate::of(found, part, exec)?, action)),
+            Ok(None) => {}
+            // The rows before this one may fail too.
+            Err(error) => {
+                failure = Some(error);
+                break;
+            }
+        }
+    }
+    let (mut matched, rewrites) = (Vec::new(), exec.nested_rewrites());
+    for pair in &mut pairs {
+        if let Pair::Matched(candidate, _) = pair {
+            matched.push(candidate);
+        }
+    }
+    lock_candidates(matched, LockMode::Update, exec).await?;
+
+    for pair in pairs {
+        let (mut found, mut chosen) = match pair {
+            Pair::Unmatched(found) => (found, None),
+            Pair::Matched(Candidate { member, key, mut found, newest, .. }, action) => {
+                let is_repeated = match &newest {
+                    Some(row) => is_touched(member.table(), row, exec).await?,
+                    None => exec.has_touched(member.table(), &key).await?,
+                };
+                if is_repeated {
+                    return Err(matched_twice());
+                }
+                let mut chosen = None;
+                if let Some(row) = newest {
+                    let rechecked =
+                        recheck_target(&member.layout, &mut found, &row, Some(condition), exec).await?;
+                    let old = Some(Locked { member, row, rewrites });
+                    chosen = match rechecked {
+                        None => Some((Some(action), old)),
+                        Some(true) => Some((choose(part, clauses, true, &found, exec).await?, old)),
+                        Some(false) => None,
+                    };
+                }
+                (found, chosen)
+            }
+        };
+        if chosen.is_none() {
+            found[..width].fill(Value::Null);
+            chosen = Some((choose(part, clauses, false, &found, exec).await?, None));
+        }
+
+        let (action, old) = chosen.unwrap_or_default();
         let Some(decision) = decide(part, action, old, &found, exec).await? else { continue };
         if let Decision::Update(old, _) | Decision::Delete(old) = &decision
-            && (!matched.insert((old.member.table().id, old.row.key.clone()))
-                || exec.pending().has_touched(old.member.table(), &old.row.key))
+            && !decided.matched.insert((old.member.table().id, old.row.key.clone()))
         {
-            return Err(SqlError::new(
-                state::CARDINALITY_VIOLATION,
-                "MERGE command cannot affect row a second time",
-            )
-            .hint("Ensure that not more than one source row matches any one target row."));
+            return Err(matched_twice());
         }
-        decided.push((decision, found));
+        decided.changes.push((decision, found));
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+fn matched_twice() -> SqlError {
+    SqlError::new(state::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
+        .hint("Ensure that not more than one source row matches any one target row.")
+}
+
+async fn apply(part: &mut Part<'_>, decided: Decided, exec: &mut Exec<'_>) -> Result<()> {
+    let mut deleted: BTreeMap<Arc<str>, Vec<Bytes>> = BTreeMap::new();
+    for (decision, _) in &decided.changes {
+        if let Decision::Delete(old) = decision {
+            deleted.entry(old.member.table().rows.keyspace.clone()).or_default().push(old.row.key.clone());
+        }
+    }
+    for (keyspace, keys) in deleted {
+        for keys in keys.chunks(LOCKED_AT_ONCE) {
+            exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
+        }
     }
 
-    for (decision, found) in decided {
+    for (decision, found) in decided.changes {
         match decision {
             Decision::Update(old, row) => part.update(old, row, &found, exec).await?,
-            Decision::Delete(old) => {
-                exec.lock(&old.member.table().rows.keyspace, &old.row.key, Lock::Any(LockMode::Exclusive))
-                    .await?;
-                part.delete(old, found, exec).await?;
-            }
+            Decision::Delete(old) => part.delete(old, found, exec).await?,
             Decision::Insert(row) => {
                 let row = part.writer.insert(row, exec).await?;
                 part.output(row, &[], exec).await?;
@@ -60,38 +191,6 @@ pub(super) async fn merge(
         }
     }
     Ok(())
-}
-
-/// Chooses the action for a source row, and locks the target's row if that changes it. If the row has gone or no longer matches by
-/// then, the source row counts as not matched.
-async fn choose_and_lock<'c>(
-    part: &mut Part<'_>,
-    found: &mut Row,
-    condition: &Expr,
-    clauses: &'c [MergeClause],
-    exec: &mut Exec<'_>,
-) -> Result<(Option<&'c MergeAction>, Option<Locked>)> {
-    let change = part.change;
-    let width = change.target.width(&change.table);
-    if !is_absent(&found[..width]) {
-        let Some(action) = choose(part, clauses, true, found, exec).await? else { return Ok((None, None)) };
-        let (table, key) = locate(&change.table, change.target, found, &exec.environment.catalog)?;
-        let (member, rewrites) = (part.writer.members.get(table, exec.environment)?, exec.nested_rewrites());
-        let how = (LockMode::Update, LockWait::Wait);
-        let newest = lock_newest(&member.layout, &[(&key, &found[..])], how, exec).await?;
-
-        if let Some(row) = newest.and_then(|mut rows| rows.pop()?) {
-            let rechecked = recheck_target(&member.layout, found, &row, Some(condition), exec).await?;
-            let old = Some(Locked { member, row, rewrites });
-            match rechecked {
-                None => return Ok((Some(action), old)),
-                Some(true) => return Ok((choose(part, clauses, true, found, exec).await?, old)),
-                Some(false) => {}
-            }
-        }
-        found[..width].fill(Value::Null);
-    }
-    Ok((choose(part, clauses, false, found, exec).await?, None))
 }
 
 /// The action of the first clause that applies, unless it is `DO NOTHING`. The policies of that action must pass the target's row.

@@ -9,12 +9,18 @@
 //!
 //! `recheck.rs` describes the first three steps. Every row goes through a `Writer`, also that of a foreign key action, except in
 //! `append` and within a table access method.
+//!
+//! Rows are changed one by one, but their requests are made in batches: see `find.rs`, `conflicts.rs` and `children.rs`. The queues continue
+//! on disk (`statement.rs`).
 
 mod access;
 mod actions;
 mod append;
 mod automatic;
 mod catch_up;
+mod child_reader;
+mod children;
+mod conflicts;
 mod deferred;
 mod find;
 mod insert;

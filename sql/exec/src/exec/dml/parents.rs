@@ -5,11 +5,11 @@ use super::movement::require_in_partition;
 use super::recheck::concurrent_update;
 use crate::exec::Exec;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Index, Table};
+use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::store::{Lock, LockMode, Reading};
-use trandb_sql_catalog::stored::entry_key;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, as_in_column};
 
@@ -31,7 +31,13 @@ pub fn is_key_of(index: &Index, columns: &[u32]) -> bool {
 
 /// The key in that index of the parent with these values.
 pub fn entry_of(key: &ForeignKey, to: &Table, index: &Index, wanted: &[Value]) -> Bytes {
-    entry_key(to, index, &parent_row(key, to, wanted), &Bytes::new()).0
+    let mut entry = KeyBuilder::default();
+    for column in &index.columns {
+        let (part, position) = (to.part(column), key.to_columns.iter().position(|id| *id == column.column));
+        let value = position.and_then(|position| wanted.get(position));
+        entry.push(&value.map_or(Value::Null, |value| as_in_column(value, part.ty)), part);
+    }
+    entry.finish()
 }
 
 /// A row of the parent table with these values in the referenced columns, and NULL in the others.
@@ -80,12 +86,7 @@ pub(super) fn parent_lock(
     Some((index.keyspace.clone(), entry_of(key, to, index, wanted), KEY_SHARE))
 }
 
-/// Whether there is a parent with these values. It stays until the transaction ends.
-pub(super) async fn parent_exists(key: &ForeignKey, wanted: &[Value], exec: &mut Exec<'_>) -> Result<bool> {
-    Ok(parents_exist(key, &[wanted], exec).await?[0])
-}
-
-/// The same for many children at once.
+/// For each list of values, whether there is a parent with them. It stays until the transaction ends.
 ///
 /// # Errors
 /// `40001` if the transaction sees one moment, and a parent has gone since.
@@ -121,7 +122,9 @@ async fn exist_in_table(key: &ForeignKey, wanted: &[&[Value]], exec: &mut Exec<'
         return Ok(vec![false; wanted.len()]);
     };
     let all: Vec<Bytes> = wanted.iter().map(|wanted| entry_of(key, to, index, wanted)).collect();
-    let mut entries = Vec::from_iter(BTreeSet::from_iter(all.clone()));
+    let mut entries = all.clone();
+    entries.sort_unstable();
+    entries.dedup();
     let has_single_snapshot = exec.store.has_single_snapshot();
     if index.id != to.rows.id {
         entries = lock_rows_of(entries, to, index, exec).await?;

@@ -4,9 +4,10 @@ use super::find::ToChange;
 use super::write::written_version;
 use super::writer::{Locked, Writer};
 use crate::exec::Exec;
+use crate::exec::queue::{Queue, Queued, pop_record};
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_expr::plan::{Assignments, Change, Expr, Kind, Plan, SubplanKind, TargetKind};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value};
 
 /// The result of a change.
@@ -57,22 +58,63 @@ impl<'a> Part<'a> {
             needs_database && assignments.iter().any(|(_, expr)| expr.any(&mut is_volatile_call));
         if is_volatile {
             exec.hide_own_writes();
+        } else if needs_database {
+            return Box::pin(self.compute_then_update(rows, condition, assignments, exec)).await;
         }
-        let computes_first = needs_database && !is_volatile;
-        let mut waiting = Vec::new();
-        while let Some((found, old)) = rows.next(condition, exec).await? {
+        while let Some((found, old)) = rows.next(condition, self, exec).await? {
             let row = assigned(assignments, &old, &found, exec).await?;
-            if computes_first {
-                exec.charge(row.iter().chain(&found).map(Value::weight).sum())?;
-                waiting.push((old, row, found));
-            } else {
-                self.update(old, row, &found, exec).await?;
-            }
-        }
-        for (old, row, found) in waiting {
             self.update(old, row, &found, exec).await?;
         }
         Ok(())
+    }
+
+    /// Computes all new rows before it writes the first. Those that do not fit in memory are locked again for that.
+    async fn compute_then_update(
+        &mut self,
+        mut rows: ToChange<'_>,
+        condition: Option<&Expr>,
+        assignments: &Assignments,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let (mut first, mut bytes, mut rest) = (Vec::new(), 0, Queue::default());
+        while let Some((mut found, old)) = rows.next(condition, self, exec).await? {
+            let row = assigned(assignments, &old, &found, exec).await?;
+            if bytes <= exec.batch_bytes_max() {
+                bytes += size_of::<Locked>() + 2 * row.bytes() + found.bytes();
+                first.push((old, row, found));
+            } else {
+                found.push(Value::Record(row.into()));
+                rest.push(found);
+                rest.bound(exec).await?;
+            }
+        }
+
+        for (old, row, found) in first {
+            self.update_once(old, row, &found, exec).await?;
+        }
+        if !rest.is_empty() {
+            rows.repeat(rest);
+        }
+        while let Some((mut found, old)) = rows.next(condition, self, exec).await? {
+            let row =
+                pop_record(&mut found).flatten().ok_or_else(|| SqlError::internal("a new row is missing"))?;
+            self.update_once(old, row.to_vec(), &found, exec).await?;
+        }
+        Ok(())
+    }
+
+    /// Updates a row, unless a join has returned it in an earlier batch too.
+    async fn update_once(
+        &mut self,
+        old: Locked,
+        row: Row,
+        found: &[Value],
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        if exec.has_touched(old.member.table(), &old.row.key).await? {
+            return Ok(());
+        }
+        self.update(old, row, found, exec).await
     }
 
     pub(super) async fn update(
@@ -115,7 +157,7 @@ impl<'a> Part<'a> {
             exec.charge(values.iter().map(Value::weight).sum())?;
             self.changed.rows.push(values);
         }
-        Ok(())
+        exec.bound_queues().await
     }
 }
 

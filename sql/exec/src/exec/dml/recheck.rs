@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::encoding::has_pointers;
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::{LockMode, Reading};
+use trandb_sql_catalog::store::{LockMode, Reading, Values};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{Expr, LockWait, Recheck};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -25,9 +25,10 @@ pub(in crate::exec) fn concurrent_update() -> SqlError {
     SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
 }
 
-/// Whether another part of the statement has changed the row with this key.
-pub(super) fn is_touched(table: &Table, key: &Bytes, exec: &Exec<'_>) -> bool {
-    exec.written.as_ref().is_some_and(|written| written.has_touched(table, key))
+/// Whether the statement had changed a row by the time that it read this version.
+pub(super) async fn is_touched(table: &Table, row: &StoredRow, exec: &mut Exec<'_>) -> Result<bool> {
+    let is_by_other = row.version != RowVersion::NONE && row.version.xmin() != own_version(exec).xmin();
+    Ok(!is_by_other && exec.has_touched(table, &row.key).await?)
 }
 
 /// Locks rows of the target, and returns the newest version of each that still exists, even under another key. None if one is locked
@@ -39,9 +40,19 @@ pub(super) async fn lock_newest(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
-    let Some(mut values) = table_access(table).lock_rows(table, seen, how, exec).await? else {
-        return Ok(None);
-    };
+    let Some(values) = table_access(table).lock_rows(table, seen, how, exec).await? else { return Ok(None) };
+    newest_versions(layout, seen, values, how, exec).await
+}
+
+/// The same once the keys are locked, and have these values.
+pub(super) async fn newest_versions(
+    layout: &Layout,
+    seen: &[Seen<'_>],
+    mut values: Values,
+    how: (LockMode, LockWait),
+    exec: &mut Exec<'_>,
+) -> Result<Option<Vec<Option<StoredRow>>>> {
+    let table = &layout.table;
     if values.iter().flatten().any(|row| has_pointers(row)) {
         Box::pin(load_like_seen(layout, seen, &mut values, how.0, exec)).await?;
     }
@@ -51,7 +62,7 @@ pub(super) async fn lock_newest(
         let version = layout.version_in(row);
         let newest = value.map(|value| read_row(table, key.clone(), value)).transpose()?;
         let newest = newest.filter(|newest| is_same_row(table, (key, version), newest));
-        if newest.is_none() && !is_touched(table, key, exec) {
+        if newest.is_none() && !exec.has_touched(table, key).await? {
             gone.push((rows.len(), (key, version)));
         }
         rows.push(newest);

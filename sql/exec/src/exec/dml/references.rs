@@ -6,7 +6,9 @@
 use super::member::Member;
 use super::parents::{columns_in, parent_lock, parents_exist, to_member};
 use super::violations::{key_text, missing};
+use super::write::are_identical;
 use crate::exec::Exec;
+use crate::exec::queue::{Definitions, Queue, Queued, key_value, pop_key, pop_record, values_bytes};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -93,17 +95,57 @@ struct Child {
     wanted: Row,
 }
 
+impl Queued for ParentChange {
+    type Shared = Definitions<Reference>;
+
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + values_bytes(&self.old) + self.new.as_deref().map_or(0, values_bytes)
+    }
+
+    fn into_row(self, references: &mut Self::Shared) -> Row {
+        let mut row = self.old;
+        row.push(self.new.map_or(Value::Null, |new| Value::Record(new.into())));
+        references.push(self.reference, &mut row);
+        row
+    }
+
+    fn from_row(mut row: Row, references: &Self::Shared) -> Option<Self> {
+        let reference = references.pop(&mut row)?;
+        let new = pop_record(&mut row)?.map(|new| new.to_vec());
+        Some(Self { reference, old: row, new })
+    }
+}
+
+impl Queued for Child {
+    type Shared = ();
+
+    fn bytes(&self) -> usize {
+        self.key.bytes() + self.wanted.bytes()
+    }
+
+    fn into_row(mut self, (): &mut ()) -> Row {
+        self.wanted.push(key_value(&self.key));
+        self.wanted
+    }
+
+    fn from_row(mut row: Row, (): &()) -> Option<Self> {
+        Some(Self { key: pop_key(&mut row)?, wanted: row })
+    }
+}
+
+/// Rows by their table and the position of the foreign key.
+type Children = BTreeMap<(ObjectId, usize), (Arc<Table>, Queue<Child>)>;
+
 /// The changes of a statement that concern foreign keys.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct ForeignKeyQueue {
-    /// By table and the position of the foreign key.
-    children: BTreeMap<(ObjectId, usize), (Arc<Table>, Vec<Child>)>,
+    children: Children,
     /// Those whose parent was missing after a batch of `COPY`. It may be in a later one.
-    orphans: Vec<(Arc<Table>, usize, Vec<Child>)>,
+    orphans: Children,
     /// In the order of the changes: a row can take a key only after another one has given it up, whose children have moved by then.
-    pub(super) parents: VecDeque<ParentChange>,
-    /// By keyspace, rows that have other values in a unique index now. Their locks must become exclusive.
-    pub(super) rekeyed: BTreeMap<Arc<str>, Vec<Bytes>>,
+    pub(super) parents: Queue<ParentChange>,
+    /// By keyspace, rows that have left their partition or have other values in a unique index now. Their locks must become exclusive.
+    pub(super) rekeyed: BTreeMap<Arc<str>, Queue<Bytes>>,
 }
 
 impl ForeignKeyQueue {
@@ -112,6 +154,23 @@ impl ForeignKeyQueue {
             && self.orphans.is_empty()
             && self.parents.is_empty()
             && self.rekeyed.is_empty()
+    }
+
+    /// Its size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        let children = self.children.values().chain(self.orphans.values()).map(|(_, queue)| queue.bytes());
+        children.chain(self.rekeyed.values().map(Queue::bytes)).sum::<usize>() + self.parents.bytes()
+    }
+
+    /// See [`Queue::settle`].
+    pub(super) async fn settle(&mut self, is_full: bool, exec: &mut Exec<'_>) -> Result<()> {
+        for (_, queue) in self.children.values_mut().chain(self.orphans.values_mut()) {
+            queue.settle(is_full, exec).await?;
+        }
+        for queue in self.rekeyed.values_mut() {
+            queue.settle(is_full, exec).await?;
+        }
+        self.parents.settle(is_full, exec).await
     }
 }
 
@@ -128,10 +187,15 @@ pub(super) fn note_child(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec:
     if table.foreign_keys.is_empty() {
         return;
     }
-    let row_id = row_key(table, row);
     // A pending check finds its row by the primary key, so a row that moves needs a new one.
-    let has_moved = old.is_some_and(|old| row_key(table, old) != row_id);
+    let has_moved = old.is_some_and(|old| {
+        !are_identical(table, table.rows.needs(), old, row) && row_key(table, old) != row_key(table, row)
+    });
+    let mut row_id = None;
     for (position, key) in table.foreign_keys.iter().enumerate() {
+        if !has_moved && old.is_some_and(|old| are_identical(table, key.columns.iter().copied(), old, row)) {
+            continue;
+        }
         let wanted = columns(table, &key.columns, row);
         let is_new = old.is_none_or(|old| !equal(&columns(table, &key.columns, old), &wanted));
         let may_be_pending = || !key.is_not_valid || exec.environment.deferred.has_waiting(key);
@@ -139,11 +203,11 @@ pub(super) fn note_child(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec:
             && (is_new || has_moved && may_be_pending())
             && !is_disabled(table, key, exec)
         {
-            let children = exec.pending().foreign_keys().children.entry((table.id, position));
-            children
-                .or_insert_with(|| (table.clone(), Vec::new()))
-                .1
-                .push(Child { key: row_id.clone(), wanted });
+            let child = Child { key: row_id.get_or_insert_with(|| row_key(table, row)).clone(), wanted };
+            let written = exec.pending();
+            let queue = written.foreign_keys().children.entry((table.id, position));
+            let bytes = queue.or_insert_with(|| (table.clone(), Queue::default())).1.push(child);
+            written.growth += bytes;
         }
     }
 }
@@ -157,6 +221,13 @@ pub(super) fn note_parent(
 ) {
     let (table, catalog) = (member.table(), &exec.environment.catalog);
     for reference in member.references(catalog) {
+        let is_kept = |(other, after): (&Member, &[Value])| {
+            other.table().id == table.id
+                && are_identical(table, reference.key.to_columns.iter().copied(), before, after)
+        };
+        if after.is_some_and(is_kept) {
+            continue;
+        }
         let old = reference.values(before);
         let new = after.and_then(|(member, row)| {
             Some(
@@ -166,11 +237,10 @@ pub(super) fn note_parent(
         if new.as_ref().is_none_or(|new| !reference.is_unchanged(&old, new))
             && !is_disabled(table, &reference.key, exec)
         {
-            exec.pending().foreign_keys().parents.push_back(ParentChange {
-                reference: reference.clone(),
-                old,
-                new,
-            });
+            let written = exec.pending();
+            let bytes =
+                written.foreign_keys().parents.push(ParentChange { reference: reference.clone(), old, new });
+            written.growth += bytes;
         }
     }
 
@@ -180,13 +250,15 @@ pub(super) fn note_parent(
         index.is_unique && index.only_if.is_none() && places.any(|place| before[place] != after[place])
     };
     if table.all_indexes().any(is_rekeyed) {
-        exec.pending()
-            .foreign_keys()
-            .rekeyed
-            .entry(table.rows.keyspace.clone())
-            .or_default()
-            .push(row_key(table, before));
+        note_rekeyed(table, row_key(table, before), exec);
     }
+}
+
+/// Queues a row whose lock must become exclusive.
+pub(super) fn note_rekeyed(table: &Table, key: Bytes, exec: &mut Exec<'_>) {
+    let written = exec.pending();
+    let bytes = written.foreign_keys().rekeyed.entry(table.rows.keyspace.clone()).or_default().push(key);
+    written.growth += bytes;
 }
 
 /// Refuses to move a row out of a referenced partitioned table, which would cascade as a deletion.
@@ -222,14 +294,15 @@ pub(super) async fn lock_parents_ahead(exec: &mut Exec<'_>) -> Result<()> {
     let Some(queue) = exec.written.as_ref().and_then(|written| written.foreign_keys.as_deref()) else {
         return Ok(());
     };
-    let count: usize = queue.children.values().map(|(_, children)| children.len()).sum();
+    let length = |(_, children): &(_, Queue<Child>)| children.in_memory().map(VecDeque::len);
+    let count = queue.children.values().map(length).sum::<Option<usize>>().unwrap_or(0);
     // An action may change or remove a child before it is checked.
     if !(1..=CHILDREN_AHEAD_MAX).contains(&count) || !queue.parents.is_empty() {
         return Ok(());
     }
     let mut locks = Vec::with_capacity(count);
     for ((_, position), (table, children)) in &queue.children {
-        for child in children {
+        for child in children.in_memory().into_iter().flatten() {
             let lock = parent_lock(&table.foreign_keys[*position], &child.wanted, &exec.environment.catalog);
             let lock = lock.filter(|lock| !locks.contains(lock));
             locks.extend(lock);
@@ -241,20 +314,22 @@ pub(super) async fn lock_parents_ahead(exec: &mut Exec<'_>) -> Result<()> {
 /// Checks that the queued rows have their parents. Unless this `is_final`, those without one stay queued.
 pub(super) async fn check_children(is_final: bool, exec: &mut Exec<'_>) -> Result<()> {
     let queue = exec.pending().foreign_keys();
-    let mut groups = if is_final { std::mem::take(&mut queue.orphans) } else { Vec::new() };
-    groups.extend(
-        std::mem::take(&mut queue.children)
-            .into_iter()
-            .map(|((_, position), (table, children))| (table, position, children)),
-    );
-    for (table, position, children) in groups {
-        let key = &table.foreign_keys[position];
-        let orphans = without_parent(key, children, exec).await?;
-        if is_final {
-            report_orphans(&table, key, orphans, exec).await?;
-        } else if !orphans.is_empty() {
-            orphans.iter().try_for_each(|orphan| exec.charge_queued(&orphan.wanted))?;
-            exec.pending().foreign_keys().orphans.push((table, position, orphans));
+    let orphans = if is_final { std::mem::take(&mut queue.orphans) } else { Children::new() };
+    for (group, (table, mut queue)) in orphans.into_iter().chain(std::mem::take(&mut queue.children)) {
+        let key = &table.foreign_keys[group.1];
+        while let Some(children) = queue.next(exec).await? {
+            let orphans = without_parent(key, children, exec).await?;
+            if is_final {
+                report_orphans(&table, key, orphans, exec).await?;
+                continue;
+            }
+            for orphan in orphans {
+                let written = exec.pending();
+                let queue = written.foreign_keys().orphans.entry(group);
+                let bytes = queue.or_insert_with(|| (table.clone(), Queue::default())).1.push(orphan);
+                written.growth += bytes;
+            }
+            exec.bound_queues().await?;
         }
     }
     Ok(())
@@ -265,6 +340,7 @@ async fn without_parent(key: &ForeignKey, children: Vec<Child>, exec: &mut Exec<
     for children in children.chunks(ROWS_AT_ONCE) {
         let wanted: Vec<&[Value]> = children.iter().map(|child| &child.wanted[..]).collect();
         exist.extend(parents_exist(key, &wanted, exec).await?);
+        exec.pause(children.len()).await?;
     }
     Ok(children.into_iter().zip(exist).filter_map(|(child, exists)| (!exists).then_some(child)).collect())
 }
@@ -285,12 +361,10 @@ async fn report_orphans(
         if !exec.environment.deferred.waits(key) {
             return Err(missing(table, key, &wanted, &exec.environment.catalog));
         }
-        exec.environment.deferred.push(Waiting {
-            table: table.id,
-            key: key.id,
-            wanted,
-            row: Some((table.rows.keyspace.clone(), row)),
-        })?;
+        let row = Some((table.rows.keyspace.clone(), row));
+        exec.environment
+            .deferred
+            .push(Waiting { table: table.id, key: key.id, wanted, row }, exec.memory_max)?;
     }
     Ok(())
 }

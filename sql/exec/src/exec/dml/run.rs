@@ -51,7 +51,8 @@ pub fn run_copy_batch<'f>(
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<u64>> {
     Box::pin(async move {
-        exec.charge(written.bytes)?;
+        exec.charge(written.bytes + written.queued_bytes())?;
+        exec.scratch = written.scratch.take();
         exec.written = Some(std::mem::take(written));
         let done = run_rows(Part { incoming, ..Part::new(change, condition) }, exec)
             .await
@@ -63,6 +64,7 @@ pub fn run_copy_batch<'f>(
         unique::check_queued(exec).await?;
         references::check_children(false, exec).await?;
         *written = exec.written.take().unwrap_or_default();
+        written.scratch = exec.scratch.take();
         done
     })
 }
@@ -89,7 +91,7 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
         }
         ChangeKind::Delete { found, condition } => {
             let mut rows = ToChange::find(found, LockMode::Exclusive, &mut part, exec).await?;
-            while let Some((found, old)) = rows.next(condition.as_ref(), exec).await? {
+            while let Some((found, old)) = rows.next(condition.as_ref(), &mut part, exec).await? {
                 part.delete(old, found, exec).await?;
             }
         }

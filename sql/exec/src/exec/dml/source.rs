@@ -4,7 +4,7 @@ use crate::exec::{Exec, Operator, Outer};
 use trandb_sql_catalog::catalog::Volatility;
 use trandb_sql_expr::plan::{Change, Expr, Kind, Plan, RowsCall, RowsSource, SubplanKind};
 
-fn has_node(plan: &Plan, is_wanted: &dyn Fn(&Plan) -> bool) -> bool {
+pub(super) fn has_node(plan: &Plan, is_wanted: &dyn Fn(&Plan) -> bool) -> bool {
     is_wanted(plan) || plan.parts().1.into_iter().any(|(input, _)| has_node(input, is_wanted))
 }
 
@@ -22,6 +22,15 @@ fn may_read_snapshot(expr: &Expr) -> bool {
     calls(expr, Volatility::Stable)
         || expr.subplan().is_some()
         || matches!(&expr.kind, Kind::Rows(call) if matches!(call.source, RowsSource::Routine(_)))
+}
+
+/// Whether an expression waits for the database, other than for a sequence.
+pub(super) fn may_read_tables(expr: &Expr) -> bool {
+    expr.any(&mut |part| match &part.kind {
+        Kind::Subplan(subplan) => !matches!(subplan.what, SubplanKind::Sequence { .. }),
+        Kind::Rows(call) => matches!(call.source, RowsSource::Routine(_)),
+        _ => false,
+    })
 }
 
 /// Whether each row must be inserted before the next one is computed.

@@ -1,43 +1,58 @@
-//! The work that a statement's changes leave for its end.
+//! The work that a statement's changes leave for its end. When its queues together outgrow a batch, all of them move to disk.
 
 use super::references::ForeignKeyQueue;
 use super::triggers::TriggerQueue;
+use super::unique::NewValues;
 use super::{actions, references, triggers, unique};
+use crate::exec::key_set::{KeySet, is_on_pages, row_key_in};
+use crate::exec::queue::Queue;
 use crate::exec::{ACCESS_METHODS, Exec, NO_OUTER, WRITE_OBSERVERS};
-use bytes::Bytes;
+use crate::kv::Scratch;
 use std::any::Any;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::fmt;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
+use trandb_sql_catalog::deferred::TableSet;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
 /// The state that all changes of one statement share.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Written {
-    /// Most statements queue nothing, so both are created on first use.
+    /// Most statements queue nothing, so each queue is created on first use.
     pub(super) foreign_keys: Option<Box<ForeignKeyQueue>>,
     pub(super) triggers: Option<Box<TriggerQueue>>,
-    /// New values of deferrable unique constraints, each with the position of its index.
-    pub(super) unique: Vec<(Arc<Table>, usize, Row)>,
+    pub(super) unique: Option<Box<Queue<NewValues>>>,
     /// The state of access methods and write observers, at most one value of each type.
     states: Vec<Box<dyn Any + Send + Sync>>,
-    /// The rows that it has written, if several of its parts may find the same row. Only the first changes it.
-    pub(super) touched: Option<BTreeSet<(ObjectId, Bytes)>>,
+    /// The rows that it has written, if it may find the same row twice. Only the first match changes it.
+    pub(super) touched: Option<Box<KeySet>>,
     /// The forwarding records that it has written, by table and slot.
     pub(super) moved_from: BTreeSet<(ObjectId, u32)>,
     /// The number of rows that it has updated or deleted.
     rewrites: u64,
-    /// The memory of the queues that outlive a batch of `COPY`.
+    /// The tables that it has written to.
+    pub(super) tables: TableSet,
+    /// The memory of its transition tables.
     pub(super) bytes: usize,
+    /// The memory that the queues have taken since they were last settled.
+    pub(super) growth: usize,
+    /// The file of the queues, between two batches of `COPY`.
+    pub(super) scratch: Option<Box<dyn Scratch>>,
+}
+
+impl fmt::Debug for Written {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Written").finish_non_exhaustive()
+    }
 }
 
 impl Written {
     fn is_empty(&self) -> bool {
         self.foreign_keys.as_deref().is_none_or(ForeignKeyQueue::is_empty)
             && self.triggers.as_deref().is_none_or(TriggerQueue::is_empty)
-            && self.unique.is_empty()
+            && self.unique.is_none()
             && !ACCESS_METHODS.iter().any(|method| method.has_queued_checks(self))
     }
 
@@ -61,8 +76,30 @@ impl Written {
         self.states.iter_mut().find_map(|state| state.downcast_mut()).expect("it exists or was added above")
     }
 
-    pub(super) fn has_touched(&self, table: &Table, key: &Bytes) -> bool {
-        self.touched.as_ref().is_some_and(|touched| touched.contains(&(table.id, key.clone())))
+    /// The memory of its queues.
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.foreign_keys.as_deref().map_or(0, ForeignKeyQueue::bytes)
+            + self.triggers.as_deref().map_or(0, |triggers| triggers.causes.bytes())
+            + self.unique.as_deref().map_or(0, Queue::bytes)
+            + self.touched.as_deref().map_or(0, KeySet::bytes)
+    }
+
+    async fn settle(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        let is_full = self.queued_bytes() > exec.batch_bytes_max();
+        self.growth = 0;
+        if let Some(queue) = &mut self.foreign_keys {
+            queue.settle(is_full, exec).await?;
+        }
+        if let Some(queue) = &mut self.triggers {
+            queue.causes.settle(is_full, exec).await?;
+        }
+        if let Some(queue) = &mut self.unique {
+            queue.settle(is_full, exec).await?;
+        }
+        if let Some(touched) = &mut self.touched {
+            touched.settle(is_full, exec).await?;
+        }
+        Ok(())
     }
 }
 
@@ -84,8 +121,35 @@ impl Exec<'_> {
         }
     }
 
-    /// Accounts for a row that is queued until the end of the statement.
-    pub(super) fn charge_queued(&mut self, row: &[Value]) -> Result<()> {
+    /// Keeps the queues within their memory. It is called after each row.
+    pub(super) async fn bound_queues(&mut self) -> Result<()> {
+        if self.pending().growth <= self.batch_bytes_max() / 4 {
+            return Ok(());
+        }
+        Box::pin(async {
+            let mut written = self.written.take().unwrap_or_default();
+            let result = written.settle(self).await;
+            self.written = Some(written);
+            result
+        })
+        .await
+    }
+
+    /// Whether the statement has changed the row with this key. False unless it keeps track of that.
+    pub(super) async fn has_touched(&mut self, table: &Table, key: &[u8]) -> Result<bool> {
+        let Some(touched) = self.written.as_ref().and_then(|written| written.touched.as_deref()) else {
+            return Ok(false);
+        };
+        let key = row_key_in(table.id, key);
+        if touched.has_in_memory(&key) {
+            return Ok(true);
+        }
+        let pages = touched.pages_of(&key);
+        Ok(!pages.is_empty() && Box::pin(is_on_pages(&key, pages, self)).await?)
+    }
+
+    /// Accounts for a row of a transition table.
+    pub(super) fn charge_captured(&mut self, row: &[Value]) -> Result<()> {
         let bytes = size_of::<Row>() + row.iter().map(Value::weight).sum::<usize>();
         self.pending().bytes += bytes;
         self.charge(bytes)
@@ -108,7 +172,7 @@ impl Exec<'_> {
 }
 
 pub(super) fn begin(has_overlap: bool, exec: &mut Exec<'_>) {
-    exec.written = Some(Written { touched: has_overlap.then(BTreeSet::new), ..Written::default() });
+    exec.written = Some(Written { touched: has_overlap.then(Box::default), ..Written::default() });
     if has_overlap {
         exec.hide_own_writes();
     }
@@ -117,6 +181,7 @@ pub(super) fn begin(has_overlap: bool, exec: &mut Exec<'_>) {
 /// Ends a statement: checks its constraints, and runs its foreign key actions and `AFTER` triggers.
 pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T> {
     exec.end_scans();
+    exec.pending().touched = None;
     let has_work = !exec.pending().is_empty();
     if done.is_ok() && has_work && exec.database.is_distributed() {
         Box::pin(references::lock_parents_ahead(exec)).await?;
@@ -134,7 +199,9 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
             work.await?;
         }
     }
-    exec.written = None;
+    if let Some(written) = exec.written.take() {
+        exec.environment.deferred.count_writer(written.tables);
+    }
     exec.store.flush_statement().await?;
     Ok(done)
 }

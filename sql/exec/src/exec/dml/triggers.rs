@@ -1,6 +1,7 @@
 //! Firing triggers. `AFTER` triggers are queued until the end of the statement, and deferred ones until the commit.
 
 use super::member::{Layout, Member, Members};
+use crate::exec::queue::{Definitions, Queue, Queued, pop_number, pop_record, values_bytes};
 use crate::exec::{Exec, TriggerCall};
 use crate::kv::Fault;
 use futures_util::future::BoxFuture;
@@ -21,11 +22,11 @@ type Operation = (ObjectId, TriggerEvent);
 type Transition<T> = (T, T);
 
 /// The `AFTER` triggers that a statement has yet to fire.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct TriggerQueue {
-    /// None in place of a statement trigger that was queued again: it fires once, after the last row.
-    causes: Vec<Option<TriggerCause>>,
-    /// The position of each queued statement trigger, by its OID and event.
+    pub(super) causes: Queue<TriggerCause>,
+    count: usize,
+    /// The last position of each queued statement trigger, by its OID and event. It fires only there, after the last row.
     statements: BTreeMap<(ObjectId, TriggerEvent), usize>,
     /// The operations whose `BEFORE` statement triggers have fired.
     begun: BTreeSet<Operation>,
@@ -36,6 +37,47 @@ impl TriggerQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.causes.is_empty()
     }
+}
+
+const EVENTS: [TriggerEvent; 4] =
+    [TriggerEvent::Insert, TriggerEvent::Delete, TriggerEvent::Update, TriggerEvent::Truncate];
+
+impl Queued for TriggerCause {
+    type Shared = Definitions<Table>;
+
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.old.iter().chain(&self.new).map(|row| values_bytes(row)).sum::<usize>()
+    }
+
+    fn into_row(self, tables: &mut Self::Shared) -> Row {
+        let event = EVENTS.iter().position(|event| *event == self.event).unwrap_or_default();
+        let [old, new] = [self.old, self.new].map(|row| row.map_or(Value::Null, Value::Record));
+        let mut row = vec![old, new, Value::Int(event as i64), Value::Int(self.position as i64)];
+        tables.push(self.table, &mut row);
+        row
+    }
+
+    fn from_row(mut row: Row, tables: &Self::Shared) -> Option<Self> {
+        Some(Self {
+            table: tables.pop(&mut row)?,
+            position: pop_number(&mut row)?,
+            event: *EVENTS.get(pop_number(&mut row)?)?,
+            new: pop_record(&mut row)?,
+            old: pop_record(&mut row)?,
+        })
+    }
+}
+
+/// Queues an `AFTER` trigger.
+fn enqueue(cause: TriggerCause, exec: &mut Exec<'_>) {
+    let written = exec.pending();
+    let queue = written.triggers();
+    if !cause.trigger().is_per_row {
+        queue.statements.insert((cause.trigger().id, cause.event), queue.count);
+    }
+    queue.count += 1;
+    let bytes = queue.causes.push(cause);
+    written.growth += bytes;
 }
 
 /// The properties of a statement that decide which triggers fire.
@@ -153,14 +195,9 @@ impl Firing {
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         for position in positions(target.table(), false, true) {
-            let Some(cause) = self.cause(target, position, event, (None, None), exec).await? else {
-                continue;
-            };
-            let queue = exec.pending().triggers();
-            if let Some(earlier) = queue.statements.insert((cause.trigger().id, event), queue.causes.len()) {
-                queue.causes[earlier] = None;
+            if let Some(cause) = self.cause(target, position, event, (None, None), exec).await? {
+                enqueue(cause, exec);
             }
-            queue.causes.push(Some(cause));
         }
         Ok(())
     }
@@ -220,8 +257,7 @@ impl Firing {
             if let Some(cause) =
                 Box::pin(self.cause(member, position, event_of(&old, &new), (old, new), exec)).await?
             {
-                old.into_iter().chain(new).try_for_each(|row| exec.charge_queued(row))?;
-                exec.pending().triggers().causes.push(Some(cause));
+                enqueue(cause, exec);
             }
         }
         Ok(())
@@ -238,7 +274,7 @@ pub(super) fn capture(
     let operation = (target.id, event_of(&old, &new));
     let triggers = || target.triggers.iter().filter(|trigger| trigger.events.contains(&operation.1));
     if let Some((layout, old)) = old.filter(|_| triggers().any(|trigger| trigger.old_table.is_some())) {
-        exec.charge_queued(old)?;
+        exec.charge_captured(old)?;
         exec.pending()
             .triggers()
             .transitions
@@ -248,7 +284,7 @@ pub(super) fn capture(
             .push(visible(target, &layout.in_target(old)));
     }
     if let Some(new) = new.filter(|_| triggers().any(|trigger| trigger.new_table.is_some())) {
-        exec.charge_queued(new)?;
+        exec.charge_captured(new)?;
         exec.pending().triggers().transitions.entry(operation).or_default().1.push(visible(target, new));
     }
     Ok(())
@@ -256,13 +292,22 @@ pub(super) fn capture(
 
 /// Fires the statement's `AFTER` triggers, or defers them.
 pub(super) async fn fire_queued(exec: &mut Exec<'_>) -> Result<()> {
-    let TriggerQueue { causes, transitions, .. } = *exec.pending().triggers.take().unwrap_or_default();
+    let TriggerQueue { mut causes, statements, transitions, .. } =
+        *exec.pending().triggers.take().unwrap_or_default();
     let transitions: BTreeMap<Operation, Transition<Arc<Vec<Row>>>> = transitions
         .into_iter()
         .map(|(operation, (old, new))| (operation, (old.into(), new.into())))
         .collect();
-    for cause in causes.into_iter().flatten() {
+    let (mut batch, mut positions) = (Vec::<TriggerCause>::new().into_iter(), 0_usize..);
+    loop {
+        if batch.len() == 0 {
+            batch = causes.next(exec).await?.unwrap_or_default().into_iter();
+        }
+        let Some((cause, position)) = batch.next().zip(positions.next()) else { return Ok(()) };
         let trigger = cause.trigger();
+        if statements.get(&(trigger.id, cause.event)).is_some_and(|last| *last != position) {
+            continue;
+        }
         if exec.environment.deferred.defers_trigger(trigger) {
             exec.environment.deferred.push_trigger(cause, exec.memory_max)?;
             continue;
@@ -273,7 +318,6 @@ pub(super) async fn fire_queued(exec: &mut Exec<'_>) -> Result<()> {
             named.into_iter().filter_map(|(name, rows)| Some((name.clone()?, rows))).collect();
         call(&cause, &tables, exec).await?;
     }
-    Ok(())
 }
 
 /// Fires the deferred triggers, including those that they cause: all, or those that `SET CONSTRAINTS` has made immediate.

@@ -254,6 +254,16 @@ fn is_identical(old: &Value, new: &Value) -> bool {
     ) && old == new
 }
 
+/// The same for some columns of two rows.
+pub(super) fn are_identical(
+    table: &Table,
+    mut ids: impl Iterator<Item = u32>,
+    old: &[Value],
+    new: &[Value],
+) -> bool {
+    ids.all(|id| table.place(id).is_some_and(|place| is_identical(&old[place], &new[place])))
+}
+
 /// Writes other values over a row that is locked.
 ///
 /// # Errors
@@ -264,11 +274,7 @@ pub(in crate::exec) async fn update(
     row: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    let is_kept = |index: &Index| {
-        index
-            .needs()
-            .all(|id| table.place(id).is_some_and(|place| is_identical(&before.values[place], &row[place])))
-    };
+    let is_kept = |index: &Index| are_identical(table, index.needs(), &before.values, row);
     let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
     let version = match exec.database.has_version_8() || before.version != RowVersion::NONE {
         true => before.version.updated_by(own_version(exec), &before.key),

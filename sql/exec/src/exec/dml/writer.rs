@@ -3,6 +3,7 @@
 use super::member::{Member, Members};
 use super::triggers::{self, Firing};
 use super::{large, movement, references, unique, write};
+use crate::exec::key_set::row_key_in;
 use crate::exec::{Exec, WRITE_OBSERVERS, table_access};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Table, TriggerEvent};
@@ -124,7 +125,7 @@ impl<'a> Writer<'a> {
     }
 
     /// The last steps for a new row.
-    async fn written(
+    pub(super) async fn written(
         &self,
         member: &Member,
         old: Option<&Locked>,
@@ -146,9 +147,20 @@ impl<'a> Writer<'a> {
     pub(super) async fn update(
         &mut self,
         old: &mut Locked,
-        mut row: Row,
+        row: Row,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Row>> {
+        let Some((member, row)) = self.replace(old, row, exec).await? else { return Ok(None) };
+        self.written(&member, Some(old), row, exec).await.map(Some)
+    }
+
+    /// [`Self::update`] without [`Self::written`]. Returns the new row with the columns of its own table.
+    pub(super) async fn replace(
+        &mut self,
+        old: &mut Locked,
+        mut row: Row,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<(Arc<Member>, Row)>> {
         if !self.before_change(old, Some(&mut row), exec).await? {
             return Ok(None);
         }
@@ -169,11 +181,16 @@ impl<'a> Writer<'a> {
             note_new_row(table, Some(&old.row.values), &row, exec).await?;
             self.firing.after_row(&member, Some(&old.row.values), Some(&row), exec).await?;
         }
-        self.written(&member, Some(old), row, exec).await.map(Some)
+        Ok(Some((member, row)))
     }
 
     /// Deletes a row from its partition and inserts it into another. Transition tables and foreign keys see an update.
-    async fn move_row(&mut self, old: &mut Locked, mut row: Row, exec: &mut Exec<'_>) -> Result<Option<Row>> {
+    async fn move_row(
+        &mut self,
+        old: &mut Locked,
+        mut row: Row,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<(Arc<Member>, Row)>> {
         if !self.may_move {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification")
                 .detail("The result tuple would appear in a different partition than the original tuple."));
@@ -181,11 +198,11 @@ impl<'a> Writer<'a> {
         if Arc::ptr_eq(&old.member, &self.members.root) {
             return Err(write::outside_partition(old.member.table(), &row));
         }
-        exec.lock(&old.member.table().rows.keyspace, &old.row.key, Lock::Any(LockMode::Exclusive)).await?;
         large::complete(old.member.table(), (&mut old.row, Some(&mut row[..])), |_| true, exec).await?;
         if !self.remove(old, exec).await? {
             return Ok(None);
         }
+        references::note_rekeyed(old.member.table(), old.row.key.clone(), exec);
         movement::record(old.member.table(), &old.row, None, exec).await?;
 
         let moved = self
@@ -200,7 +217,7 @@ impl<'a> Writer<'a> {
         let Some((member, row)) = moved else { return Ok(None) };
         references::check_movable(&old.member, &member, exec)?;
         self.add(&member, &row, exec).await?;
-        self.written(&member, Some(old), row, exec).await.map(Some)
+        Ok(Some((member, row)))
     }
 
     /// Returns false if a trigger has skipped the row.
@@ -274,8 +291,10 @@ impl<'a> Writer<'a> {
 }
 
 fn touch(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
-    if let Some(touched) = &mut exec.pending().touched {
-        touched.insert((table.id, row_key(table, row)));
+    let written = exec.pending();
+    written.tables.insert(table.id);
+    if let Some(touched) = &mut written.touched {
+        written.growth += touched.insert(row_key_in(table.id, &row_key(table, row)));
     }
 }
 
@@ -289,5 +308,6 @@ async fn note_new_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &m
         checks.await?;
     }
     references::note_child(table, old, row, exec);
-    unique::note_row(table, old, row, exec)
+    unique::note_row(table, old, row, exec);
+    Ok(())
 }

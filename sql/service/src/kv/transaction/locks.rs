@@ -89,6 +89,12 @@ impl Transaction {
                 );
                 SessionOp::LockTogether(&all)
             }
+            LockAhead::InOrder { keys, ends_at_unwanted } => {
+                all = Vec::from_iter(
+                    keys.iter().map(|(keyspace, key, lock)| key_locks(keyspace, from_ref(key), *lock)),
+                );
+                SessionOp::LockInOrder { locks: &all, ends_at_unwanted }
+            }
             LockAhead::FirstFree { keyspace, keys, mode, count } => {
                 SessionOp::LockFirstFree(key_locks(keyspace, keys, Lock::Present(mode)), count)
             }
@@ -111,6 +117,9 @@ impl Transaction {
             SessionReply::Done => LockedAhead::Done,
             SessionReply::TimedOut => LockedAhead::TimedOut,
             SessionReply::Busy(busy) => LockedAhead::Busy(busy),
+            SessionReply::Values(values) if matches!(ahead, LockAhead::InOrder { .. }) => {
+                LockedAhead::Values(values)
+            }
             SessionReply::Values(mut values) => {
                 LockedAhead::Latest { value: values.pop().flatten(), is_locked: true }
             }

@@ -234,12 +234,18 @@ impl Transaction {
 /// Whether an operation may read at the statement's snapshot, or at a later time.
 fn goes_by_snapshot(op: &SessionOp<'_>) -> bool {
     match op {
-        SessionOp::Lock { .. } | SessionOp::LockTogether(_) | SessionOp::LockFirstFree(..) => false,
+        SessionOp::Lock { .. }
+        | SessionOp::LockTogether(_)
+        | SessionOp::LockFirstFree(..)
+        | SessionOp::LockInOrder { .. }
+        | SessionOp::CheckRanges { .. } => false,
         SessionOp::Write(writes) => writes.iter().any(|write| write.condition != Condition::Any),
-        SessionOp::Other(TxnOp::Sql(op)) => matches!(op, SqlOp::ScanCurrent(_) | SqlOp::ForbidReferences(_)),
-        SessionOp::Get { .. } | SessionOp::LockRows { .. } | SessionOp::Snapshot | SessionOp::Other(_) => {
-            true
-        }
+        SessionOp::Other(TxnOp::Sql(op)) => matches!(op, SqlOp::ScanCurrent(_)),
+        SessionOp::Get { .. }
+        | SessionOp::ForbidReferences { .. }
+        | SessionOp::LockRows { .. }
+        | SessionOp::Snapshot
+        | SessionOp::Other(_) => true,
     }
 }
 

@@ -1,75 +1,155 @@
 //! Reads many ranges in a transaction.
 //!
-//! The coordinator reads the first range, which tells the statement's snapshot, and those that it must validate or overlay with writes.
-//! The partition leaders read all others in batches.
+//! The coordinator reads the first range, which tells the time of the reads. The partition leaders read the others in batches. The
+//! transaction's own writes are then applied to these pages, and the coordinator learns of those that the commit must validate.
 
 use super::{Transaction, page_of, scan_of};
 use crate::kv::batch_scan::{self, NODE_BYTES_MAX, bytes_of};
+use crate::kv::store::translated;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_cluster::txn::TxnOp;
+use trandb_backend::SessionOp;
+use trandb_cluster::Timestamp;
+use trandb_cluster::txn::{SqlOp, TxnOp};
 use trandb_sql::Result;
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{Isolation, Page, Range, Reading};
 
-/// Fewer ranges do not repay a list of the written keys.
-const LISTED_FROM: usize = 8;
-
-/// The written keys of a keyspace that are listed. Any range after them counts as written.
-const LISTED_MAX: usize = 1024;
+/// The written keys that are listed at once. The coordinator reads a range that has more.
+const LISTED_MAX: usize = 32;
 
 /// The work of one request to the coordinator, so that a long series of them can be cancelled.
 const REQUEST_EFFORT: usize = 4096;
 
-/// Whether a range may hold a key of a list, or of its unlisted rest.
-fn overlaps(range: &Range, keys: &Page) -> bool {
-    let first = keys.entries.partition_point(|(key, _)| *key < range.start);
-    let next = keys.entries.get(first).map(|(key, _)| key).or(keys.next.as_ref());
-    next.is_some_and(|key| range.end.as_ref().is_none_or(|end| key < end))
+/// The keys in a range, if a list that begins at or before its start has all of them.
+fn listed_in(range: &Range, list: &Page) -> Option<Vec<Bytes>> {
+    let is_complete = list.next.as_ref().is_none_or(|next| range.end.as_ref().is_some_and(|end| end <= next));
+    let is_within = |key: &&Bytes| **key >= range.start && range.end.as_ref().is_none_or(|end| *key < end);
+    is_complete.then(|| list.entries.iter().map(|(key, _)| key).filter(is_within).cloned().collect())
 }
 
 impl Transaction {
-    pub(super) async fn scan_ranges(&mut self, ranges: Vec<Range>) -> Result<Vec<Page>> {
-        let is_validated = self.begin.isolation == Isolation::Serializable && !self.begin.read_only;
-        let written =
-            self.written_keys(if is_validated || ranges.len() < LISTED_FROM { &[] } else { &ranges }).await?;
-        let (mut pages, mut direct) = (Vec::with_capacity(ranges.len()), Vec::new());
-        let (mut snapshot, mut bytes) = (self.past_of(Reading::Snapshot), 0);
-        for range in ranges {
-            let has_writes = self.keyspaces.contains_key(&range.keyspace)
-                && written.get(&range.keyspace).is_none_or(|keys| overlaps(&range, keys));
-            if is_validated || has_writes || range.how != Reading::Snapshot {
+    pub(super) async fn scan_ranges(&mut self, mut ranges: Vec<Range>) -> Result<Vec<Page>> {
+        let Some(how) = ranges.first().map(|range| range.how) else { return Ok(Vec::new()) };
+        if ranges.iter().any(|range| range.how != how) {
+            return trandb_sql::kv::scan_each(self, ranges).await;
+        }
+        let mut pages = Vec::with_capacity(ranges.len());
+        let at = match self.past_of(how) {
+            Some(at) => at,
+            None => {
+                let (at, page) = self.scan_first(ranges.remove(0)).await?;
+                pages.push(page);
+                at
+            }
+        };
+        if !ranges.is_empty() {
+            pages.extend(Box::pin(self.scan_rest(ranges, how, at)).await?);
+        }
+        Ok(pages)
+    }
+
+    async fn scan_first(&mut self, range: Range) -> Result<(Timestamp, Page)> {
+        let keyspace = range.keyspace.clone();
+        let (scan, how) = scan_of(range);
+        let op = match how {
+            Reading::Snapshot | Reading::Latest => TxnOp::Scan(scan),
+            Reading::Current => TxnOp::Sql(SqlOp::ScanCurrent(scan)),
+            Reading::Checked => TxnOp::Checked(Box::new(TxnOp::Scan(scan))),
+        };
+        let page = self.wire_page(op).await?;
+        if is_at_snapshot(how) {
+            self.note_scan(&keyspace, page.at);
+        }
+        Ok((page.at, page_of(page)))
+    }
+
+    async fn scan_rest(&mut self, ranges: Vec<Range>, how: Reading, at: Timestamp) -> Result<Vec<Page>> {
+        let written = self.written_keys(&ranges).await?;
+        let direct =
+            ranges.iter().zip(&written).filter(|(_, keys)| keys.is_some()).map(|(range, _)| range.clone());
+        let mut found = batch_scan::scan_all(&self.source, direct.collect(), at).await?.into_iter();
+        let mut values = self.written_values(&ranges, &written).await?;
+
+        let is_checked = how == Reading::Checked;
+        let is_validated =
+            is_checked || self.begin.isolation == Isolation::Serializable && !self.begin.read_only;
+        let (mut pages, mut validated, mut bytes) = (Vec::with_capacity(ranges.len()), Vec::new(), 0);
+        for (range, keys) in ranges.into_iter().zip(written) {
+            let Some(keys) = keys else {
                 trandb_sql::budget::spend(REQUEST_EFFORT)?;
                 let limit = if bytes > NODE_BYTES_MAX { 1 } else { range.limit };
                 let page = self.scan(Range { limit, ..range }).await?;
                 bytes += bytes_of(&page);
-                pages.push(Some(page));
-            } else if let Some(at) = snapshot {
+                pages.push(page);
+                continue;
+            };
+            if is_at_snapshot(how) {
                 self.note_scan(&range.keyspace, at);
-                pages.push(None);
-                direct.push(range);
-            } else {
-                let page = self.wire_page(TxnOp::Scan(scan_of(range.clone()).0)).await?;
-                self.note_scan(&range.keyspace, *snapshot.insert(page.at));
-                pages.push(Some(page_of(page)));
             }
+            let mut page = found.next().unwrap_or_default();
+            if let Some(values) = values.get_mut(&range.keyspace).filter(|_| !keys.is_empty()) {
+                let writes: Vec<_> = keys.into_iter().zip(values).collect();
+                let next = page.next.clone();
+                let is_covered = |(key, _): &(Bytes, _)| next.as_ref().is_none_or(|next| key < next);
+                page = page.overlaid(writes.into_iter().filter(is_covered), false);
+            }
+            if is_validated {
+                validated.push(scan_of(Range { end: page.bounds(&range, false).1, ..range }).0);
+            }
+            pages.push(page);
         }
 
-        let Some(at) = snapshot else { return Ok(pages.into_iter().flatten().collect()) };
-        let mut found = batch_scan::scan_all(&self.source, direct, at).await?.into_iter();
-        Ok(pages.into_iter().filter_map(|page| page.or_else(|| found.next())).collect())
+        if !validated.is_empty() {
+            self.run(SessionOp::CheckRanges { ranges: &validated, at }).await.map_err(translated)?;
+        }
+        Ok(pages)
     }
 
-    /// Lists the first written keys in the keyspaces of some ranges.
-    async fn written_keys(&mut self, ranges: &[Range]) -> Result<BTreeMap<Arc<str>, Page>> {
-        let mut written = BTreeMap::new();
-        for range in ranges {
-            if self.keyspaces.contains_key(&range.keyspace) && !written.contains_key(&range.keyspace) {
-                let all = Range { start: Bytes::new(), end: None, limit: LISTED_MAX, ..range.clone() };
-                written.insert(range.keyspace.clone(), self.written(all).await?);
+    /// The keys that the transaction has written in each range. None if they are too many.
+    async fn written_keys(&mut self, ranges: &[Range]) -> Result<Vec<Option<Vec<Bytes>>>> {
+        let mut written = vec![Some(Vec::new()); ranges.len()];
+        let mut order: Vec<usize> = (0..ranges.len())
+            .filter(|&position| self.keyspaces.contains_key(&ranges[position].keyspace))
+            .collect();
+        order.sort_by_key(|&position| (&ranges[position].keyspace, &ranges[position].start));
+
+        let mut last: Option<(&Arc<str>, Page)> = None;
+        for position in order {
+            let range = &ranges[position];
+            let known = last.as_ref().filter(|(keyspace, _)| **keyspace == range.keyspace);
+            written[position] = known.and_then(|(_, list)| listed_in(range, list));
+            if written[position].is_none() {
+                let list = self.written(Range { end: None, limit: LISTED_MAX, ..range.clone() }).await?;
+                written[position] = listed_in(range, &list);
+                last = Some((&range.keyspace, list));
             }
         }
         Ok(written)
     }
+
+    /// The values of these keys by keyspace, in the order of their ranges.
+    async fn written_values(
+        &mut self,
+        ranges: &[Range],
+        written: &[Option<Vec<Bytes>>],
+    ) -> Result<BTreeMap<Arc<str>, std::vec::IntoIter<Option<Bytes>>>> {
+        let mut keys: BTreeMap<Arc<str>, Vec<Bytes>> = BTreeMap::new();
+        for (range, written) in ranges.iter().zip(written) {
+            if let Some(written) = written.as_ref().filter(|keys| !keys.is_empty()) {
+                keys.entry(range.keyspace.clone()).or_default().extend_from_slice(written);
+            }
+        }
+        let mut values = BTreeMap::new();
+        for (keyspace, keys) in keys {
+            let found = self.get_all(&keyspace, keys, Reading::Current).await?;
+            values.insert(keyspace, found.into_iter());
+        }
+        Ok(values)
+    }
+}
+
+fn is_at_snapshot(how: Reading) -> bool {
+    matches!(how, Reading::Snapshot | Reading::Latest)
 }

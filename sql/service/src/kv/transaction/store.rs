@@ -189,7 +189,10 @@ impl KvTransaction for Transaction {
                     Some(&id) => SqlOp::Discard(id),
                     None => return Ok(()),
                 },
-                Amendment::ForbidReferences(keyspace, key) => SqlOp::ForbidReferences(named(&keyspace, key)),
+                Amendment::ForbidReferences(keyspace, keys) => {
+                    let op = SessionOp::ForbidReferences { keyspace: &keyspace, keys: &keys };
+                    return self.run(op).await.map(drop).map_err(translated);
+                }
                 Amendment::Observe(keyspace) => {
                     // The coordinator's snapshot keeps the history that the commit will check.
                     self.run(SessionOp::Write(&[])).await.map_err(translated)?;
