@@ -9,15 +9,16 @@
 
 use super::{Checkpointed, NodeContext, ReplicaState};
 use metrics::gauge;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
-use trandb_cluster::Error;
 use trandb_cluster::run::{Leveled, Tier, compaction_debt, level_count};
 use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, PartitionId};
 use trandb_runtime::config::CompactionStrategy;
 use trandb_runtime::disk::{Space, space};
 
@@ -214,29 +215,62 @@ impl NodeContext {
     }
 }
 
+/// Sums over the runs of one checkpoint. They are kept, so that a measurement does not visit the runs of idle partitions.
+struct RunSums {
+    checkpoint: Weak<Checkpointed>,
+    warm_bytes: u64,
+    cold_bytes: u64,
+    root_bytes: usize,
+    stacked_runs: usize,
+    merge_bytes_max: u64,
+}
+
+impl RunSums {
+    fn new(context: &NodeContext, checkpointed: &Arc<Checkpointed>) -> Self {
+        Self {
+            checkpoint: Arc::downgrade(checkpointed),
+            warm_bytes: checkpointed.stored_bytes(Tier::Warm),
+            cold_bytes: checkpointed.stored_bytes(Tier::Cold),
+            root_bytes: checkpointed.runs.iter().map(|run| run.run().root_bytes()).sum(),
+            stacked_runs: context.stacked_runs(checkpointed),
+            merge_bytes_max: context.merge_bytes_max(checkpointed),
+        }
+    }
+}
+
 /// Measures the disk and the tiers, and deletes obsolete runs. Runs until the node stops.
 pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<PathBuf>) {
-    let mut shown = None;
+    let (mut shown, mut known) = (None, BTreeMap::<PartitionId, RunSums>::new());
     loop {
         let unflushed = context.storage.unflushed_bytes();
-        let (mut tiers, mut runs, mut runs_max, mut largest) = ([0; 3], 0, 0, 0);
-        for replica in context.local.load().values() {
+        let (mut tiers, mut runs, mut runs_max, mut largest, mut roots) = ([0; 3], 0, 0, 0, 0);
+        let local = context.local.load_full();
+        if known.len() > local.len() {
+            known.retain(|id, _| local.contains_key(id));
+        }
+        for (&id, replica) in local.iter() {
             tiers[0] += replica.load().resident_bytes();
             let Some(checkpointed) = replica.checkpointed_runs() else { continue };
-            let warm = checkpointed.stored_bytes(Tier::Warm);
-            tiers[1] += warm;
-            tiers[2] += checkpointed.stored_bytes(Tier::Cold);
+            let sums = known.entry(id).or_insert_with(|| RunSums::new(&context, &checkpointed));
+            if sums.checkpoint.as_ptr() != Arc::as_ptr(&checkpointed) {
+                *sums = RunSums::new(&context, &checkpointed);
+            }
+            tiers[1] += sums.warm_bytes;
+            tiers[2] += sums.cold_bytes;
+            roots += sums.root_bytes;
             runs += checkpointed.runs.len();
-            runs_max = context.stacked_runs(&checkpointed).max(runs_max);
-            let merged = context.merge_bytes_max(&checkpointed).min(warm + unflushed);
+            runs_max = sums.stacked_runs.max(runs_max);
+            let merged = sums.merge_bytes_max.min(sums.warm_bytes + unflushed);
             largest = replica.load().now().bytes.min(merged).max(largest);
         }
+        drop(local);
         let pressure = context.write_pressure(runs_max);
         if shown.replace((tiers, runs, pressure)) != Some((tiers, runs, pressure)) {
             for (tier, bytes) in ["hot", "warm", "cold"].into_iter().zip(tiers) {
                 gauge!("trandb_tier_bytes", "tier" => tier).set(bytes as f64);
             }
             gauge!("trandb_runs").set(runs as f64);
+            gauge!("trandb_run_root_bytes").set(roots as f64);
             gauge!("trandb_write_pressure").set(pressure);
         }
         // Some file systems report no size.

@@ -134,6 +134,7 @@ impl SystemMachine {
         }
         let bytes = wire::encode(&applied);
         let size = bytes.len();
+        metrics::gauge!("trandb_system_state_bytes").set(size as f64);
         self.engine
             .run(move |engine| engine.commit(PartitionId::SYSTEM, &bytes))
             .await

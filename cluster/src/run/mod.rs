@@ -196,6 +196,11 @@ impl Run {
         first < end && start <= last
     }
 
+    /// The size of its root, which stays in memory.
+    pub fn root_bytes(&self) -> usize {
+        self.root.bytes()
+    }
+
     /// About how much memory a reader takes for one of its blocks.
     pub fn block_bytes(&self) -> u64 {
         self.block_bytes

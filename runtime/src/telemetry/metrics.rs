@@ -424,6 +424,8 @@ pub const METRICS: &[Metric] = &[
     ),
     row("trandb_evicted_bytes_total", Counter, &[], "Bytes of keys and values evicted from memory."),
     row("trandb_runs", Gauge, &[], "Runs of all partitions."),
+    row("trandb_run_root_bytes", Gauge, &[], "Memory of the runs' root blocks, which cannot be evicted."),
+    row("trandb_system_state_bytes", Gauge, &[], "Size of the system group's last checkpoint."),
     row(
         "trandb_run_written_bytes_total",
         Counter,
