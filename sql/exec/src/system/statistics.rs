@@ -69,5 +69,5 @@ pub(super) const TABLES: &[Definition] = &[keyed(
         ("histogram_bounds", Text),
         ("correlation", Float4),
     ],
-    Lookup { keys: &[("schemaname", Key::Schema), ("tablename", Key::Name)], density: 1.0, rows: rows },
+    Lookup { keys: &[("schemaname", Key::Schema), ("tablename", Key::Name)], density: 1.0, rows },
 )];

@@ -25,7 +25,6 @@ fn type_bits(trigger: &Trigger) -> u32 {
 }
 
 pub(super) fn pg_trigger(listing: Listing<'_>) -> Vec<Row> {
-    let environment = listing.environment;
     let row = |(relation, trigger): (&Object, &Trigger)| {
         let arguments: Vec<u8> =
             trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0])).collect();

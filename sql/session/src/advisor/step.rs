@@ -138,7 +138,7 @@ impl Session {
                 };
                 let mut new = old.clone();
                 edit(Arc::make_mut(&mut new));
-                log_change(&mut *store, &*database, &catalog, vec![old.id]).await?;
+                log_change(&mut *store, &**database, &catalog, vec![old.id]).await?;
                 write_table(&mut *store, old, &new).await.map(|()| Some(new))
             }
             .await;
