@@ -155,7 +155,7 @@ async fn retire_keys(
     action: Option<OnChange>,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<bool>> {
-    let mut groups: BTreeMap<(&Arc<str>, bool), (Vec<usize>, Vec<Bytes>)> = BTreeMap::new();
+    let mut groups: BTreeMap<_, (Vec<usize>, Vec<Bytes>)> = BTreeMap::new();
     for (position, change) in changes.iter().enumerate() {
         if let Some((keyspace, entry)) = change.entry() {
             let may_be_replaced = action.unwrap_or(change.action()) == OnChange::NoAction;

@@ -12,7 +12,7 @@ use crate::exec::{Exec, table_access};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{ForeignKey, ObjectId, Table};
+use trandb_sql_catalog::catalog::{ForeignKey, Table};
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_types::error::{Result, SqlError};
@@ -38,7 +38,7 @@ pub fn check_deferred<'f>(exec: &'f mut Exec<'_>, all: bool) -> BoxFuture<'f, Re
 
 /// Checks each constraint's violations together, and reports the oldest one that remains.
 async fn check_window(window: &[Arc<Waiting>], all: bool, exec: &mut Exec<'_>) -> Result<()> {
-    let mut groups: BTreeMap<(ObjectId, ObjectId), (Vec<usize>, Vec<&Waiting>)> = BTreeMap::new();
+    let mut groups: BTreeMap<_, (Vec<usize>, Vec<&Waiting>)> = BTreeMap::new();
     for (position, waiting) in window.iter().enumerate() {
         groups.entry((waiting.table, waiting.key)).or_default().extend([(position, &**waiting)]);
     }
