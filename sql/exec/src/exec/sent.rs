@@ -4,7 +4,7 @@ use super::keys::{Keys, keys_in_range, keys_of};
 use super::measured::FragmentNodes;
 use super::pushdown::{Groups, Pipeline};
 use super::{Exec, Outer, place_of};
-use crate::kv::large::fetch;
+use crate::kv::large::{fetch, fetch_newer};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use std::sync::Arc;
@@ -163,7 +163,8 @@ async fn read_page(
     let page: PackedPage = exec.store.scan(range).await?.into();
     let Some(mut incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
     let pointers = std::mem::take(&mut incomplete.pointers);
-    let loaded = fetch(&mut *exec.store, &keyspace, pointers, Reading::Snapshot).await?;
+    let mut loaded = fetch(&mut *exec.store, &keyspace, pointers.clone(), Reading::Snapshot).await?;
+    fetch_newer(&mut *exec.store, &keyspace, pointers, &mut loaded).await?;
     incomplete.complete(&loaded)
 }
 

@@ -56,6 +56,21 @@ pub fn fetch<'f>(
     })
 }
 
+/// Adds the values that the statement's snapshot lacks. The transaction's own version of a row may have kept one from a commit that the
+/// statement has waited for.
+pub(crate) async fn fetch_newer(
+    store: &mut dyn KvTransaction,
+    keyspace: &Arc<str>,
+    mut pointers: Vec<Pointer>,
+    loaded: &mut Loaded,
+) -> Result<()> {
+    pointers.retain(|pointer| !loaded.contains_key(&pointer.key));
+    if !store.has_single_snapshot() {
+        loaded.append(&mut fetch(store, keyspace, pointers, Reading::Current).await?);
+    }
+    Ok(())
+}
+
 /// Makes stored rows decodable. `how` is the way they were read, and [`Reading::Current`] for those that a lock has returned.
 ///
 /// A row that was read without a snapshot may have been replaced since, together with its values. It is then read again.
@@ -131,6 +146,9 @@ async fn read_again(
     for keys in requests(wanted_pointers(&row, is_wanted)?)? {
         let values = store.get_all(keyspace, keys.clone(), how).await?;
         loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
+    }
+    if how == Reading::Snapshot {
+        fetch_newer(store, keyspace, wanted_pointers(&row, is_wanted)?, &mut loaded).await?;
     }
     let resolved = resolve(&row, is_wanted, &loaded)?;
     resolved.map(Some).ok_or_else(|| if how == Reading::Snapshot { missing_value() } else { changed() })
