@@ -53,8 +53,6 @@ pub mod placement;
 pub mod raft;
 pub mod recovery;
 pub mod removal;
-#[cfg(feature = "raft")]
-pub mod replica;
 pub mod replication;
 pub mod reshape;
 pub mod round_trip;
@@ -62,6 +60,8 @@ pub mod run;
 pub mod settings;
 pub mod shared;
 pub mod span;
+#[cfg(feature = "raft")]
+pub mod stepped;
 #[cfg(feature = "raft")]
 pub mod stored;
 pub mod switchover;

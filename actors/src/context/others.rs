@@ -3,9 +3,9 @@
 use super::NodeContext;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_cluster::replica::Push;
 use trandb_cluster::txn::{Blocker, TxnApplied};
 use trandb_cluster::{Error, PartitionId, Timestamp, TxnId};
+use trandb_replica::Push;
 
 /// See the module.
 pub(crate) trait Others: Send + Sync {

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::raft::MembershipAt;
-use trandb_cluster::replica::Replica;
+use trandb_replica::Replica;
 use trandb_runtime::raft::Journal;
 
 /// The attempts to take a replica's lock, and the pauses after each: 5 to 20 microseconds in all.

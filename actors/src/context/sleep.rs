@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::PartitionId;
 use trandb_cluster::raft::GroupMessage;
-use trandb_cluster::replica::Input;
 use trandb_cluster::version::ClusterVersion;
+use trandb_replica::Input;
 
 /// Between two wake-ups for one request. They can be lost.
 const WAKE_AGAIN: Duration = Duration::from_millis(250);

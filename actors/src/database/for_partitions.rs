@@ -6,9 +6,9 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::replica::Push;
 use trandb_cluster::txn::{Blocker, TxnApplied, TxnStep};
 use trandb_cluster::{Error, PartitionId, Timestamp, TxnId};
+use trandb_replica::Push;
 
 /// How long one push may take.
 const PUSH_MAX: Duration = Duration::from_secs(2);

@@ -7,9 +7,9 @@ use crate::mailboxes::{Answer, Asker, PartitionMessage};
 use crate::partition::step;
 use std::slice::from_ref;
 use trandb_cluster::partition::PartitionState;
-use trandb_cluster::replica::Replica;
 use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext, Versioned};
 use trandb_cluster::{Error, PartitionId, Timestamp};
+use trandb_replica::Replica;
 use trandb_runtime::rpc::Reply;
 
 impl Database {

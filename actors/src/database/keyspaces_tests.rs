@@ -72,7 +72,7 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
     assert_eq!(step(commit(first)).await, committed, "a repeated commit keeps its outcome");
 
     // The map now sends the key to a shared partition, which has never heard of the keyspace.
-    let (at, error) = (begin().await.begin, trandb_cluster::replica::keyspace_dropped());
+    let (at, error) = (begin().await.begin, trandb_replica::keyspace_dropped());
     let other = EncodedKey::from_parts(database.context.system().keyspaces["sql-2.1"], b"k");
     for at in [None, Some(at)] {
         let gets = Vec::from([&key, &other].map(|key| KeyOp::Get { key: key.clone(), at }));

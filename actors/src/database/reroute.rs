@@ -5,11 +5,11 @@ use futures_util::future::{BoxFuture, join_all, try_join_all};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::history::{HistoryPage, HistoryScan};
-use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::{KeyResult, RangePage, RangeScan};
 use trandb_cluster::{EncodedKey, Error, PartitionId};
+use trandb_replica::keyspace_dropped;
 
 impl Database {
     /// Waits for a map in which a partition that has refused a request is retired.

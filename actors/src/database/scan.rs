@@ -13,12 +13,12 @@ use trandb_cluster::cursor::{Cursor, Position};
 use trandb_cluster::key::after_prefix;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::partition::PartitionState;
-use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
+use trandb_replica::keyspace_dropped;
 
 /// Entries that each partition is asked for besides its share of a page and what chance adds to that, so that small pages are full, too.
 const SHARE_SPARE: usize = 32;

@@ -22,5 +22,5 @@ pub(crate) use trandb_cluster::calls::{
     ControlAnswer, ControlCall, DeadlockCall, DigestCall, DigestReply, Execute, FragmentCall, GrantCall,
     LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TxnAsk, TxnCall,
 };
-pub(crate) use trandb_cluster::replica::{Answer, LockAnswer, LockAsk};
+pub(crate) use trandb_replica::{Answer, LockAnswer, LockAsk};
 pub(crate) use turns::{Seat, Turns};

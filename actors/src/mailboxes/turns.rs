@@ -12,7 +12,7 @@ use ractor::{ActorRef, ActorStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::Notify;
-use trandb_cluster::replica::{Input, Patience};
+use trandb_replica::{Input, Patience};
 use trandb_runtime::raft::LogSink;
 use trandb_runtime::wal::{Done, Record};
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::partition::Load;
-use trandb_cluster::replica::Input;
 use trandb_cluster::run::{Access, Run, RunError};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
+use trandb_replica::Input;
 
 /// History stays in memory for this long, so that short transactions never read the disk.
 const HOT_HISTORY_MS: u64 = 1_000;

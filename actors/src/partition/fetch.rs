@@ -22,9 +22,9 @@ use tokio::time::Instant;
 
 use trandb_cluster::partition::{Manifest, PartitionHeader, PartitionState};
 use trandb_cluster::raft::{Archive, Body, Committed, LogId, Membership, Payload};
-use trandb_cluster::replica::Input;
 use trandb_cluster::run::{Entry, RunInfo, Tier};
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_replica::Input;
 use trandb_runtime::fault::{Planted, is_planted, reach};
 use trandb_runtime::rpc::RpcError;
 use trandb_runtime::runs::StoredRun;

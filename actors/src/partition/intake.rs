@@ -8,10 +8,10 @@ use crate::mailboxes::{LockAsk, LockCall, PartitionMessage, PeerCall, ScanCall};
 use std::sync::Arc;
 use tracing::Span;
 use trandb_cluster::change::Change;
-use trandb_cluster::replica::Input;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, RangeScan};
 use trandb_cluster::{EncodedKey, Epoch, Error, PartitionId};
+use trandb_replica::Input;
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// The keys of a get, and the entries of a scan, that are read without a turn. Later messages of the same peer wait meanwhile.

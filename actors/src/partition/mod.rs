@@ -1,4 +1,4 @@
-//! A partition's actor: the thin shell around its replica ([`trandb_cluster::replica`]), which decides everything.
+//! A partition's actor: the thin shell around its replica ([`trandb_replica`]), which decides everything.
 //!
 //! ```text
 //! inputs gather in the seat ──▶ one turn of the replica ──▶ answers, records for the log, messages to peers,
@@ -50,8 +50,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
 use trandb_cluster::partition::PartitionState;
-use trandb_cluster::replica::{Input, Replica};
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_replica::{Input, Replica};
 use trandb_runtime::fault::pace;
 use trandb_runtime::raft::witness;
 

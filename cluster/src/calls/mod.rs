@@ -2,6 +2,7 @@
 //!
 //! They are defined here, apart from their mailboxes, so that their codecs are compiled once: see [`crate::wire::Message`].
 
+mod answers;
 mod control;
 mod coordinators;
 mod forward;
@@ -10,6 +11,7 @@ mod leaders;
 mod oracle;
 mod partition;
 
+pub use answers::{Answer, LockAnswer, LockAsk};
 pub use control::{BaseProgress, ControlAnswer, ControlCall, FragmentCall};
 pub use coordinators::{DeadlockCall, TxnAsk};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};

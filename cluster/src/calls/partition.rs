@@ -1,12 +1,12 @@
 //! Calls to the replica of a partition.
 
+use super::{Answer, LockAnswer, LockAsk};
 use crate::audit::Fault;
 use crate::digest::Digest;
 use crate::history::{HistoryPage, HistoryScan};
 use crate::mvcc::StoredVersion;
 use crate::partition::{Manifest, PartitionHeader, SnapshotCursor};
 use crate::raft::{GroupMessage, MembershipAt};
-use crate::replica::{Answer, LockAnswer, LockAsk};
 use crate::txn::{TxnApplied, TxnStep};
 use crate::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
 use crate::{EncodedKey, Epoch, Error, NodeId, Timestamp, TxnId};

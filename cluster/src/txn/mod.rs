@@ -79,7 +79,7 @@ const BEHIND_STAGED_COMMIT: &str = "a large transaction is committing in this ra
 
 impl Error {
     /// The error of a request that has waited for the commit of a spilled transaction. That commit makes progress, so a retry will succeed.
-    pub(crate) fn behind_staged_commit() -> Self {
+    pub fn behind_staged_commit() -> Self {
         Self::unavailable(BEHIND_STAGED_COMMIT)
     }
 

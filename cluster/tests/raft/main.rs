@@ -5,10 +5,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-mod commit_path;
 mod contract;
 mod node;
-mod replica;
 mod schedules;
 mod world;
 

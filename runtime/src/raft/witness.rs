@@ -4,7 +4,7 @@
 use super::codec::encode_payload;
 use trandb_cluster::PartitionId;
 use trandb_cluster::raft::{LogId, Payload};
-use trandb_cluster::replica::Stepped;
+use trandb_cluster::stepped::Stepped;
 
 /// Target of these events.
 pub const ENTRIES: &str = "trandb_entries";

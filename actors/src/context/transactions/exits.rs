@@ -5,7 +5,7 @@ use crate::context::NodeContext;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_cluster::TxnId;
-use trandb_cluster::replica::Input;
+use trandb_replica::Input;
 
 /// The transactions of this process that are in a two-phase commit. Its ID does not tell which process runs a transaction: a batch
 /// can be resent after a restart.

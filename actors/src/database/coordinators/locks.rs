@@ -142,7 +142,7 @@ impl Database {
         let can_send = self.context.cluster_version() >= ClusterVersion::V9;
         let locate = |lock: &KeyLock| {
             if routes.table.is_forgotten(lock.key.keyspace()) {
-                return Err(trandb_cluster::replica::keyspace_dropped());
+                return Err(trandb_replica::keyspace_dropped());
             }
             let partition = routes.table.map().partition_of(&lock.key).ok_or_else(no_map)?;
             Ok((partition, routes.leader(partition).filter(|leader| can_send && *leader != self.node())))

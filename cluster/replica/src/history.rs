@@ -5,15 +5,15 @@ use super::loads::Purpose;
 use super::reads::Read;
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
-use crate::history::{HistoryPage, HistoryScan};
+use trandb_cluster::history::{HistoryPage, HistoryScan};
 
 impl<C: Caller> Replica<C> {
-    pub(super) fn history(&mut self, scan: HistoryScan, caller: C, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn history(&mut self, scan: HistoryScan, caller: C, now: &Now, effects: &mut Effects<C>) {
         self.read(Read::History { scan, horizon: self.writes.horizon(), caller }, now, effects);
     }
 
     /// Answers a scan whose window is settled, or starts its load.
-    pub(super) fn read_history(&mut self, scan: &HistoryScan, caller: C, effects: &mut Effects<C>) {
+    pub(crate) fn read_history(&mut self, scan: &HistoryScan, caller: C, effects: &mut Effects<C>) {
         match self.state.read_history(scan) {
             Ok(page) => self.answer_history(scan, page, caller, effects),
             Err(load) => self.load_unless_overloaded(*load, Purpose::History { caller }, effects),
@@ -21,7 +21,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// The checks come last, because compaction may have removed versions while the page was read.
-    pub(super) fn answer_history(
+    pub(crate) fn answer_history(
         &self,
         scan: &HistoryScan,
         page: HistoryPage,
@@ -31,7 +31,7 @@ impl<C: Caller> Replica<C> {
         let keyspace = scan.start.key.keyspace();
         let is_one_keyspace = scan.end.keyspace().0 <= keyspace.0.saturating_add(1);
         let answer = match self.check_snapshot(scan.oldest()) {
-            _ if !self.state.has_history(scan.upto) => Answer::Elsewhere(crate::reshape::moved()),
+            _ if !self.state.has_history(scan.upto) => Answer::Elsewhere(trandb_cluster::reshape::moved()),
             Err(error) => Answer::Failed(error),
             Ok(()) if is_one_keyspace && self.state.has_purged(keyspace) => {
                 Answer::Failed(keyspace_dropped())

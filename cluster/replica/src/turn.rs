@@ -1,19 +1,20 @@
 //! What goes into a turn of a replica, and what comes out of it.
 
 use super::answer::{LockAsk, Reply};
-use crate::error::Error;
-use crate::exits::Exits;
-use crate::history::HistoryScan;
-use crate::ids::{KeyspaceId, NodeId, PartitionId};
-use crate::partition::{Load, Loaded, gc_floor};
-use crate::placement::Members;
-use crate::raft::{GroupMessage, LogId, Record, SnapshotOffer};
-use crate::switchover::WriteFence;
-use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, HeldLock, Tickets, TxnApplied, TxnId, TxnStep};
-use crate::wire::{KeyOp, RangeScan};
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_cluster::error::Error;
+use trandb_cluster::exits::Exits;
+use trandb_cluster::history::HistoryScan;
+use trandb_cluster::ids::{KeyspaceId, NodeId, PartitionId};
+use trandb_cluster::partition::{Load, Loaded, gc_floor};
+use trandb_cluster::placement::Members;
+use trandb_cluster::raft::{GroupMessage, LogId, Record, SnapshotOffer};
+use trandb_cluster::stepped::Stepped;
+use trandb_cluster::switchover::WriteFence;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{Blocker, HeldLock, Tickets, TxnApplied, TxnId, TxnStep};
+use trandb_cluster::wire::{KeyOp, RangeScan};
 
 /// Whoever asked something: a reply port in a node, a number in a test.
 pub trait Caller {
@@ -56,7 +57,7 @@ pub struct Now {
 
 impl Now {
     /// The GC floor for an entry with this timestamp.
-    pub(super) fn gc_floor(&self, timestamp: Timestamp, history_ms: u64) -> Timestamp {
+    pub(crate) fn gc_floor(&self, timestamp: Timestamp, history_ms: u64) -> Timestamp {
         let snapshot = self.oldest_snapshot.filter(|_| !self.lacks_memory);
         gc_floor(timestamp, history_ms, snapshot).min(self.history_hold.unwrap_or(Timestamp::MAX))
     }
@@ -197,19 +198,6 @@ pub struct Push {
     pub number: u64,
 }
 
-/// What a step of a transaction did, for judges that compare partitions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stepped {
-    /// The entry.
-    pub entry: LogId,
-    /// The transaction.
-    pub txn: TxnId,
-    /// It holds keys here now.
-    pub holds: bool,
-    /// The decision, if the step made or brought one: when it was committed, or none if it was aborted.
-    pub decided: Option<Option<Timestamp>>,
-}
-
 /// What follows from a turn. To be carried out completely, in any order.
 #[derive(Debug)]
 pub struct Effects<C> {
@@ -292,7 +280,7 @@ impl<C> Default for Effects<C> {
 }
 
 impl<C> Effects<C> {
-    pub(super) fn answer(&mut self, caller: C, reply: Reply) {
+    pub(crate) fn answer(&mut self, caller: C, reply: Reply) {
         self.answers.push((caller, reply));
     }
 }

@@ -3,32 +3,32 @@
 //! Between nodes that search takes several messages, and most waits for a busy row end before it does. So the first report of such a wait
 //! is delayed. Once a wait has been reported, each change follows at once: a stale edge could close a cycle that does not exist.
 
-use crate::ids::NodeId;
-use crate::txn::{Tickets, TxnId};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use trandb_cluster::ids::NodeId;
+use trandb_cluster::txn::{Tickets, TxnId};
 
 /// How long a wait that involves another node lasts before it is reported.
 const DELAY: Duration = Duration::from_millis(20);
 
 /// A waiter, the transactions that must go first, and its place in the queue.
-pub(super) type Report = (TxnId, Vec<TxnId>, Tickets);
+pub(crate) type Report = (TxnId, Vec<TxnId>, Tickets);
 
 /// The waits that have not been reported yet, each with the time at which it is due. An entry ends by then.
 #[derive(Debug, Default)]
-pub(super) struct WaitReports(BTreeMap<TxnId, (Duration, Option<Report>)>);
+pub(crate) struct WaitReports(BTreeMap<TxnId, (Duration, Option<Report>)>);
 
 impl WaitReports {
-    pub(super) fn begin(&mut self, txn: TxnId, now: Duration) {
+    pub(crate) fn begin(&mut self, txn: TxnId, now: Duration) {
         self.0.entry(txn).or_insert((now + DELAY, None));
     }
 
-    pub(super) fn end(&mut self, txn: TxnId) {
+    pub(crate) fn end(&mut self, txn: TxnId) {
         self.0.remove(&txn);
     }
 
     /// Returns the report unless it is delayed.
-    pub(super) fn update(&mut self, report: Report, here: NodeId) -> Option<Report> {
+    pub(crate) fn update(&mut self, report: Report, here: NodeId) -> Option<Report> {
         let (txn, behind, _) = &report;
         let is_local = behind.iter().chain([txn]).all(|txn| txn.node == here);
         match self.0.get_mut(txn) {
@@ -43,11 +43,11 @@ impl WaitReports {
         }
     }
 
-    pub(super) fn take_due(&mut self, now: Duration) -> impl Iterator<Item = Report> {
+    pub(crate) fn take_due(&mut self, now: Duration) -> impl Iterator<Item = Report> {
         self.0.extract_if(.., move |_, (due, _)| *due <= now).filter_map(|(_, (_, report))| report)
     }
 
-    pub(super) fn next_due(&self) -> Option<Duration> {
+    pub(crate) fn next_due(&self) -> Option<Duration> {
         self.0.values().map(|(due, _)| *due).min()
     }
 }
@@ -55,7 +55,7 @@ impl WaitReports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Timestamp;
+    use trandb_cluster::Timestamp;
 
     const HERE: NodeId = NodeId(1);
 

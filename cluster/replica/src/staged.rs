@@ -4,12 +4,12 @@
 
 use super::writes::CallerStep;
 use super::{Caller, Effects, Now, Replica};
-use crate::limits::BATCH_BYTES_MAX;
-use crate::txn::TxnStep;
+use trandb_cluster::limits::BATCH_BYTES_MAX;
+use trandb_cluster::txn::TxnStep;
 
 impl<C: Caller> Replica<C> {
     /// Proposes the next step of each installation that has none under way.
-    pub(super) fn install_staged(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn install_staged(&mut self, now: &Now, effects: &mut Effects<C>) {
         let installing: Vec<_> = self.state.installing().collect();
         if installing.is_empty() || self.takes_proposals(now).is_err() {
             return;

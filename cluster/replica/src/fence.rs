@@ -3,16 +3,16 @@
 use super::Effects;
 use super::answer::Refusal;
 use super::writes::Batch;
-use crate::access::READ_ONLY;
-use crate::command::Write;
-use crate::error::Error;
-use crate::partition::PartitionState;
-use crate::switchover::{FENCED, WriteFence};
-use crate::txn::TxnStep;
+use trandb_cluster::access::READ_ONLY;
+use trandb_cluster::command::Write;
+use trandb_cluster::error::Error;
+use trandb_cluster::partition::PartitionState;
+use trandb_cluster::switchover::{FENCED, WriteFence};
+use trandb_cluster::txn::TxnStep;
 
 impl<C> Batch<C> {
     /// Refuses writes, and turns commits into aborts. An abort also reports a commit that an earlier copy of the step has made.
-    pub(super) fn apply_fence(
+    pub(crate) fn apply_fence(
         &mut self,
         fence: WriteFence,
         state: &PartitionState,

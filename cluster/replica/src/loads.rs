@@ -7,13 +7,13 @@ use super::answer::{Answer, Refusal, Reply};
 use super::reads::exists_result;
 use super::writes::{CallerStep, CallerWrites, keyspace_dropped};
 use super::{Caller, Effects, Now, Replica};
-use crate::error::Error;
-use crate::key::EncodedKey;
-use crate::partition::{DiskScan, KeyLoad, Load, Loaded};
-use crate::timestamp::Timestamp;
-use crate::wire::{KeyOp, KeyResult};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use trandb_cluster::error::Error;
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::partition::{DiskScan, KeyLoad, Load, Loaded};
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::wire::{KeyOp, KeyResult};
 
 /// Loads that may run at once in one partition; beyond it `overloaded`.
 const RUNNING_MAX: usize = 8192;
@@ -23,7 +23,7 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// A write or a step that has not been queued for the log yet.
 #[derive(Debug)]
-pub(super) enum Proposal<C> {
+pub(crate) enum Proposal<C> {
     Writes(CallerWrites<C>),
     Step(CallerStep<C>),
 }
@@ -52,7 +52,7 @@ impl<C> Proposal<C> {
 
 /// The purpose of a load.
 #[derive(Debug)]
-pub(super) enum Purpose<C> {
+pub(crate) enum Purpose<C> {
     /// The results that are none, in order.
     Get {
         ops: Arc<Vec<KeyOp>>,
@@ -80,7 +80,7 @@ struct Running<C> {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Loads<C> {
+pub(crate) struct Loads<C> {
     next: u64,
     running: BTreeMap<u64, Running<C>>,
     /// In order of arrival, each with the number of its load while that runs.
@@ -135,7 +135,7 @@ fn snapshot_of(op: &KeyOp) -> Timestamp {
 }
 
 impl<C: Caller> Replica<C> {
-    pub(super) fn start_load(&mut self, load: Load, purpose: Purpose<C>, effects: &mut Effects<C>) -> u64 {
+    pub(crate) fn start_load(&mut self, load: Load, purpose: Purpose<C>, effects: &mut Effects<C>) -> u64 {
         let (number, load) = (self.loads.next, Arc::new(load));
         self.loads.next += 1;
         effects.loads.push((number, load.clone()));
@@ -147,7 +147,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Answers gets, after loading the keys whose results are none.
-    pub(super) fn answer_gets(
+    pub(crate) fn answer_gets(
         &mut self,
         ops: Arc<Vec<KeyOp>>,
         results: Vec<Option<Result<KeyResult, Error>>>,
@@ -169,7 +169,7 @@ impl<C: Caller> Replica<C> {
         self.load_unless_overloaded(Load::Keys(missing), Purpose::Get { ops, results, caller }, effects);
     }
 
-    pub(super) fn load_unless_overloaded(
+    pub(crate) fn load_unless_overloaded(
         &mut self,
         load: Load,
         purpose: Purpose<C>,
@@ -182,7 +182,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Answers a scan, or loads its next page.
-    pub(super) fn continue_scan(&mut self, mut scan: DiskScan, caller: C, effects: &mut Effects<C>) {
+    pub(crate) fn continue_scan(&mut self, mut scan: DiskScan, caller: C, effects: &mut Effects<C>) {
         match (scan.advance(&self.state), self.loads.overload()) {
             (Ok(page), _) => effects.answer(caller, Reply::Page(Answer::Done(page))),
             (Err(_), Some(refusal)) => effects.answer(caller, Reply::Page(refusal.answer())),
@@ -191,7 +191,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Queues a proposal for the log, after loading its keys.
-    pub(super) fn propose_loaded(&mut self, proposal: Proposal<C>, effects: &mut Effects<C>) {
+    pub(crate) fn propose_loaded(&mut self, proposal: Proposal<C>, effects: &mut Effects<C>) {
         let missing = match &proposal {
             Proposal::Writes(writes) => self.state.missing_for_writes(&writes.writes),
             Proposal::Step(step) => self.state.missing_for_step(&step.step),
@@ -237,7 +237,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Loads the next evicted keys, if there is memory for them.
-    pub(super) fn warm_up(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn warm_up(&mut self, now: &Now, effects: &mut Effects<C>) {
         if !self.loads.is_warming
             && !now.lacks_memory
             && let Some(load) = self.state.warm_up(now.has_spare_memory)
@@ -248,7 +248,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Takes the result of a load.
-    pub(super) fn loaded(
+    pub(crate) fn loaded(
         &mut self,
         number: u64,
         result: Result<Loaded, Error>,
@@ -338,7 +338,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Fails all requests that wait for loads, because the state is being replaced. The results of these loads are ignored.
-    pub(super) fn cancel_loads(&mut self, effects: &mut Effects<C>) {
+    pub(crate) fn cancel_loads(&mut self, effects: &mut Effects<C>) {
         let Loads { next, running, waiting, .. } = std::mem::take(&mut self.loads);
         self.loads.next = next;
         let refusal = Refusal::NotLeader(self.group.leader().filter(|&leader| leader != self.me));

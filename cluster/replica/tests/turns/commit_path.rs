@@ -1,6 +1,6 @@
 //! The requests and messages of commits, on the three replicas of the golden scripts.
 
-use crate::replica::Runner;
+use crate::runner::Runner;
 use trandb_cluster::Timestamp;
 
 /// A timestamp near the replicas' clocks, which start at one second.

@@ -6,17 +6,17 @@
 use super::answer::{Answer, Refusal, Reply};
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
-use crate::error::Error;
-use crate::fault::{Planted, is_planted};
-use crate::history::HistoryScan;
-use crate::key::EncodedKey;
-use crate::partition::{DiskScan, NotInMemory, PartitionState};
-use crate::timestamp::Timestamp;
-use crate::txn::Blocker;
-use crate::wire::{KeyOp, KeyResult, RangePage, RangeScan, Versioned};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_cluster::error::Error;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::history::HistoryScan;
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::partition::{DiskScan, NotInMemory, PartitionState};
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::Blocker;
+use trandb_cluster::wire::{KeyOp, KeyResult, RangePage, RangeScan, Versioned};
 
 /// Reads that may wait at once; beyond it `overloaded`.
 const WAITING_MAX: usize = 8192;
@@ -26,7 +26,7 @@ const COMPARED_KEYS_MAX: usize = 16;
 
 /// A read that has not been answered.
 #[derive(Debug)]
-pub(super) enum Read<C> {
+pub(crate) enum Read<C> {
     /// Gets and exists.
     Keys {
         ops: Arc<Vec<KeyOp>>,
@@ -48,7 +48,7 @@ pub(super) enum Read<C> {
 }
 
 impl<C> Read<C> {
-    pub(super) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
+    pub(crate) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         match self {
             Self::Keys { caller, .. } => effects.answer(caller, Reply::Keys(refusal.answer())),
             Self::Scan { caller, .. } => effects.answer(caller, Reply::Page(refusal.answer())),
@@ -59,7 +59,7 @@ impl<C> Read<C> {
 
 /// Reads that wait.
 #[derive(Debug)]
-pub(super) struct Reads<C> {
+pub(crate) struct Reads<C> {
     /// For a majority to confirm that this replica still led when they came.
     unconfirmed: Vec<(Duration, Read<C>)>,
     /// For batches below a horizon to be applied.
@@ -75,7 +75,7 @@ impl<C> Default for Reads<C> {
 }
 
 impl<C> Reads<C> {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -84,19 +84,19 @@ impl<C> Reads<C> {
     }
 
     /// Those that a leader which is cut off will never be able to answer.
-    pub(super) fn take_unconfirmed(&mut self) -> Vec<Read<C>> {
+    pub(crate) fn take_unconfirmed(&mut self) -> Vec<Read<C>> {
         let unconfirmed = std::mem::take(&mut self.unconfirmed).into_iter().map(|(_, read)| read);
         let blocked = std::mem::take(&mut self.blocked).into_iter().map(|(_, read)| read);
         unconfirmed.chain(blocked).collect()
     }
 
-    pub(super) fn take_held(&mut self) -> Vec<Read<C>> {
+    pub(crate) fn take_held(&mut self) -> Vec<Read<C>> {
         std::mem::take(&mut self.held)
     }
 }
 
 /// The result of an existence check that found this.
-pub(super) fn exists_result(found: Option<Versioned>) -> KeyResult {
+pub(crate) fn exists_result(found: Option<Versioned>) -> KeyResult {
     match found {
         // The caller has to check whether the value has expired.
         Some(Versioned { version, ends: ends @ Some(_), .. }) => {
@@ -108,7 +108,7 @@ pub(super) fn exists_result(found: Option<Versioned>) -> KeyResult {
 
 impl<C: Caller> Replica<C> {
     /// Answers a read, or keeps it until it can be answered.
-    pub(super) fn read(&mut self, read: Read<C>, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn read(&mut self, read: Read<C>, now: &Now, effects: &mut Effects<C>) {
         if self.reads.len() >= WAITING_MAX {
             let error = Error::overloaded(format!("{WAITING_MAX} reads wait in this partition, the limit"));
             read.refuse(&Refusal::Failed(error), effects);
@@ -171,7 +171,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Goes on with reads whose wait is over.
-    pub(super) fn retry_reads(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn retry_reads(&mut self, now: &Now, effects: &mut Effects<C>) {
         if !self.reads.blocked.is_empty() {
             let writes = &self.writes;
             let free = self.reads.blocked.extract_if(.., |(horizon, _)| writes.is_settled_below(*horizon));
@@ -284,7 +284,7 @@ impl<C: Caller> Replica<C> {
         ops.iter().map(|op| self.answer_key(op).ok()).collect()
     }
 
-    pub(super) fn value(&self, key: &EncodedKey, at: Timestamp) -> Result<Option<Versioned>, NotInMemory> {
+    pub(crate) fn value(&self, key: &EncodedKey, at: Timestamp) -> Result<Option<Versioned>, NotInMemory> {
         match self.committed_intent(key) {
             Some(committed) => self.state.get_decided(key, at, committed),
             None => self.state.get(key, at),
@@ -292,7 +292,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Refuses what lies below the GC floor.
-    pub(super) fn check_snapshot(&self, at: Timestamp) -> Result<(), Error> {
+    pub(crate) fn check_snapshot(&self, at: Timestamp) -> Result<(), Error> {
         let floor = self.state.gc_floor();
         if at < floor {
             return Err(Error::conflict(format!(
@@ -303,7 +303,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Whether this replica may answer as the leader without asking the others.
-    pub(super) fn leads_with_lease(&self, now: Duration, lease: Duration) -> bool {
+    pub(crate) fn leads_with_lease(&self, now: Duration, lease: Duration) -> bool {
         !self.writes.paused
             && self.leads().is_ok()
             && self.group.has_lease(now, lease)

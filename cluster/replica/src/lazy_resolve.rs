@@ -5,25 +5,25 @@
 //! wait no longer; gets are answered from what was prepared, since the decision is known.
 
 use super::writes::CallerStep;
-use crate::timestamp::Timestamp;
-use crate::txn::{TxnId, TxnStep};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{TxnId, TxnStep};
 
 /// How long a resolution waits for other steps to travel with.
-pub(super) const WAIT: Duration = Duration::from_millis(50);
+pub(crate) const WAIT: Duration = Duration::from_millis(50);
 
 /// Steps that wait at once; with one more all go.
 const WAITING_MAX: usize = 512;
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct LazyResolve<C> {
+pub(crate) struct LazyResolve<C> {
     steps: VecDeque<CallerStep<C>>,
     /// When they have waited long enough.
-    pub(super) due: Option<Duration>,
+    pub(crate) due: Option<Duration>,
     /// Decisions that were heard of, at least until they are applied.
-    pub(super) decided: BTreeMap<TxnId, Option<Timestamp>>,
+    pub(crate) decided: BTreeMap<TxnId, Option<Timestamp>>,
 }
 
 impl<C> Default for LazyResolve<C> {
@@ -34,13 +34,13 @@ impl<C> Default for LazyResolve<C> {
 
 impl<C> LazyResolve<C> {
     /// Takes one more; whether there are more now than may wait.
-    pub(super) fn push(&mut self, step: CallerStep<C>) -> bool {
+    pub(crate) fn push(&mut self, step: CallerStep<C>) -> bool {
         self.steps.push_back(step);
         self.steps.len() > WAITING_MAX
     }
 
     /// As many as fit; one at least, if there is one.
-    pub(super) fn take(&mut self, count_max: usize, bytes_max: usize) -> Vec<CallerStep<C>> {
+    pub(crate) fn take(&mut self, count_max: usize, bytes_max: usize) -> Vec<CallerStep<C>> {
         let mut bytes = 0;
         let fits = |step: &&CallerStep<C>| {
             bytes += step.step.weight();
@@ -50,12 +50,12 @@ impl<C> LazyResolve<C> {
         self.steps.drain(..count.min(self.steps.len())).collect()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
 
     /// Whether a transaction's resolution waits.
-    pub(super) fn resolves(&self, txn: TxnId) -> bool {
+    pub(crate) fn resolves(&self, txn: TxnId) -> bool {
         let resolves =
             |step: &CallerStep<C>| matches!(step.step, TxnStep::Resolve { txn: of, .. } if of == txn);
         self.steps.iter().any(resolves)
@@ -65,7 +65,7 @@ impl<C> LazyResolve<C> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::NodeId;
+    use trandb_cluster::ids::NodeId;
 
     fn id(number: u64) -> TxnId {
         TxnId { begin: Timestamp(number), node: NodeId(1) }

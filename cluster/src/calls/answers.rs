@@ -1,11 +1,9 @@
-//! What a replica answers to those who ask it something.
+//! The responses of a partition's leader, and requests about its key locks.
 
 use crate::error::Error;
-use crate::history::HistoryPage;
 use crate::ids::NodeId;
 use crate::key::EncodedKey;
-use crate::txn::{LockMode, LockSpans, TxnApplied, TxnId};
-use crate::wire::{KeyResult, RangePage};
+use crate::txn::{LockMode, LockSpans, TxnId};
 use serde::{Deserialize, Serialize};
 
 /// The answer of a partition's leader, or where to ask instead.
@@ -25,23 +23,6 @@ pub enum Answer<T> {
     Failed(Error),
     /// Surely not done: the partition is retired, or does not hold the key by the map of the node that was asked.
     Elsewhere(Error),
-}
-
-/// An answer to any kind of question.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Reply {
-    /// To operations on keys: one result each, in order.
-    Keys(Answer<Vec<Result<KeyResult, Error>>>),
-    /// To a part of a scan.
-    Page(Answer<RangePage>),
-    /// To a history scan.
-    History(Answer<HistoryPage>),
-    /// To a step of a transaction.
-    Step(Answer<TxnApplied>),
-    /// To a question about key locks.
-    Lock(Answer<LockAnswer>),
-    /// To a wish about leadership or membership.
-    Group(Result<(), String>),
 }
 
 /// What a transaction asks about key locks.
@@ -90,7 +71,7 @@ pub enum LockAnswer {
         count: usize,
         /// The leader's term.
         term: u64,
-        /// See [`crate::txn::Grant`].
+        /// See [`trandb_cluster::txn::Grant`].
         #[serde(default)]
         serial: u64,
     },
@@ -101,25 +82,4 @@ pub enum LockAnswer {
     },
     /// Done. To a waiter: its transaction has given up the wait.
     Done,
-}
-
-/// Why something was surely not done or, with the code `unknown`, perhaps not.
-#[derive(Debug, Clone)]
-pub(super) enum Refusal {
-    NotLeader(Option<NodeId>),
-    CutOff(Error),
-    Failed(Error),
-    /// The partition is being split or merged.
-    Moved,
-}
-
-impl Refusal {
-    pub(super) fn answer<T>(&self) -> Answer<T> {
-        match self {
-            Self::NotLeader(leader) => Answer::NotLeader { leader: *leader },
-            Self::CutOff(error) => Answer::CutOff(error.clone()),
-            Self::Failed(error) => Answer::Failed(error.clone()),
-            Self::Moved => Answer::Elsewhere(crate::reshape::moved()),
-        }
-    }
 }

@@ -3,16 +3,17 @@
 use super::backlog::Decoded;
 use super::loads::Purpose;
 use super::writes::{Batch, BlockedWrites, CallerStep, Writes};
-use super::{Answer, Caller, END_PAUSE, Effects, Now, Refusal, Replica, Reply, Stepped};
-use crate::command::{Applied, Command};
-use crate::error::Error;
-use crate::fault::{Planted, is_planted};
-use crate::partition::Load;
-use crate::raft::{Committed, LogId, Output, RaftError};
+use super::{Answer, Caller, END_PAUSE, Effects, Now, Refusal, Replica, Reply};
+use trandb_cluster::command::{Applied, Command};
+use trandb_cluster::error::Error;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::partition::Load;
+use trandb_cluster::raft::{Committed, LogId, Output, RaftError};
+use trandb_cluster::stepped::Stepped;
 
-use crate::timestamp::Timestamp;
-use crate::txn::{TxnApplied, TxnId, TxnStep};
 use std::time::Duration;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{TxnApplied, TxnId, TxnStep};
 
 /// Bytes of entries after which a turn applies no more.
 const TURN_BYTES_MAX: usize = 8 << 20;
@@ -22,7 +23,7 @@ const PREFETCHED_ENTRIES_MAX: usize = 256;
 const PREFETCHED_KEYS_MAX: usize = 4096;
 
 impl<C: Caller> Replica<C> {
-    pub(super) fn carry_out(&mut self, output: Output, effects: &mut Effects<C>) -> Result<(), RaftError> {
+    pub(crate) fn carry_out(&mut self, output: Output, effects: &mut Effects<C>) -> Result<(), RaftError> {
         let Output { records, number, messages, promises, committed, offer, more } = output;
         effects.records.extend(records);
         effects.number = number.or(effects.number);
@@ -33,7 +34,7 @@ impl<C: Caller> Replica<C> {
         committed.into_iter().try_for_each(|entry| self.add_to_backlog(entry))
     }
 
-    pub(super) fn add_to_backlog(&mut self, entry: Committed) -> Result<(), RaftError> {
+    pub(crate) fn add_to_backlog(&mut self, entry: Committed) -> Result<(), RaftError> {
         let id = entry.id;
         // A received state can be ahead of the entries that Raft has handed out.
         if id.index <= self.applied.id.index {
@@ -46,7 +47,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Applies committed entries until one needs a load. Returns whether any was applied.
-    pub(super) fn apply_backlog(&mut self, now: &Now, effects: &mut Effects<C>) -> bool {
+    pub(crate) fn apply_backlog(&mut self, now: &Now, effects: &mut Effects<C>) -> bool {
         let before = effects.applied.len();
         while let Some(first) = self.backlog.ready(now.time) {
             if effects.logged_bytes >= TURN_BYTES_MAX {
@@ -120,7 +121,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    pub(super) fn answer_batch(
+    pub(crate) fn answer_batch(
         &mut self,
         batch: Batch<C>,
         applied: Applied,
@@ -167,7 +168,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Goes on with what a transaction still holds here though it was decided here: with a large one, that takes several entries.
-    pub(super) fn resolve_rest(&mut self, txn: TxnId, answer: &TxnApplied, effects: &mut Effects<C>) {
+    pub(crate) fn resolve_rest(&mut self, txn: TxnId, answer: &TxnApplied, effects: &mut Effects<C>) {
         let committed = match answer {
             TxnApplied::Committed(at) => Some(*at),
             TxnApplied::Aborted(_) => None,
@@ -179,7 +180,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    pub(super) fn after_apply(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn after_apply(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.wake_released(now, effects);
         // While memory is used up, only the tick installs a part.
         if !now.lacks_memory {
@@ -194,7 +195,7 @@ impl<C: Caller> Replica<C> {
         self.pump(now, effects);
     }
 
-    pub(super) fn tell_steps(
+    pub(crate) fn tell_steps(
         &self,
         entry: LogId,
         told: Vec<(TxnId, Option<Option<Timestamp>>, bool)>,

@@ -1,11 +1,11 @@
-//! What a replica still has to do while its [group sleeps](crate::raft::Group::sleeps).
+//! What a replica still has to do while its [group sleeps](trandb_cluster::raft::Group::sleeps).
 
 use super::{Caller, Input, Now, Replica};
 use std::time::Duration;
 
 impl<C> Input<C> {
     /// Whether it keeps a leader awake. History scans do not, because feeds and standbys poll idle partitions with them.
-    pub(super) fn is_request(&self) -> bool {
+    pub(crate) fn is_request(&self) -> bool {
         matches!(
             self,
             Self::Keys { .. }

@@ -52,19 +52,9 @@ mod wait_reports;
 mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};
-pub use turn::{Caller, Effects, Input, Now, Patience, Push, Stamps, Stepped};
+pub use turn::{Caller, Effects, Input, Now, Patience, Push, Stamps};
 pub use writes::keyspace_dropped;
 
-use crate::command::Write;
-use crate::error::Error;
-use crate::fault::{Planted, is_planted};
-use crate::ids::{NodeId, PartitionId};
-use crate::key::EncodedKey;
-use crate::partition::PartitionState;
-use crate::raft::{Committed, Group, LogId, MembershipAt, RaftError};
-use crate::timestamp::Timestamp;
-use crate::txn::{TxnApplied, TxnId, TxnStep};
-use crate::wire::KeyOp;
 use answer::Refusal;
 use backlog::Backlog;
 use blocked::Blocked;
@@ -75,6 +65,16 @@ use orphans::Orphans;
 use reads::{Read, Reads};
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_cluster::command::Write;
+use trandb_cluster::error::Error;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::ids::{NodeId, PartitionId};
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::partition::PartitionState;
+use trandb_cluster::raft::{Committed, Group, LogId, MembershipAt, RaftError};
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{TxnApplied, TxnId, TxnStep};
+use trandb_cluster::wire::KeyOp;
 use writes::{CallerStep, CallerWrites, Writes};
 
 /// How long an idle partition's GC floor may lag behind, in parts of the history that is kept, and what bounds it: each move costs
@@ -572,7 +572,7 @@ impl<C: Caller> Replica<C> {
 mod tests {
     use super::writes::{Batch, InFlight};
     use super::*;
-    use crate::raft::{Body, EntryLog, Membership, NoArchive, Options, Start, Vote};
+    use trandb_cluster::raft::{Body, EntryLog, Membership, NoArchive, Options, Start, Vote};
 
     const ME: NodeId = NodeId(1);
 
@@ -614,6 +614,6 @@ mod tests {
         else {
             panic!("{:?}", effects.answers)
         };
-        assert_eq!(unknown.code, crate::error::ErrorCode::Unknown);
+        assert_eq!(unknown.code, trandb_cluster::error::ErrorCode::Unknown);
     }
 }

@@ -12,17 +12,17 @@ use super::lazy_resolve::LazyResolve;
 use super::stamping::Stamping;
 use super::unstamped::may_skip_oracle;
 use super::{Caller, Effects, Now, Stamps};
-use crate::command::{Command, Write, WriteOutcome};
-use crate::error::Error;
-use crate::key::EncodedKey;
-use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
-use crate::partition::PartitionState;
-use crate::raft::LogId;
-use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, TxnId, TxnStep};
-use crate::wire::KeyResult;
 use std::collections::VecDeque;
 use std::time::Duration;
+use trandb_cluster::command::{Command, Write, WriteOutcome};
+use trandb_cluster::error::Error;
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
+use trandb_cluster::partition::PartitionState;
+use trandb_cluster::raft::LogId;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{Blocker, TxnId, TxnStep};
+use trandb_cluster::wire::KeyResult;
 
 /// Proposals of one partition in flight at once. More would only make batches smaller: the log and the network are busy with
 /// these.
@@ -36,22 +36,22 @@ const THROTTLE_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// One caller's writes, and the results that its call has already.
 #[derive(Debug)]
-pub(super) struct CallerWrites<C> {
+pub(crate) struct CallerWrites<C> {
     /// In the order of the call.
-    pub(super) writes: Vec<Write>,
+    pub(crate) writes: Vec<Write>,
     /// The results of the call; none where a write's outcome goes.
-    pub(super) results: Vec<Option<Result<KeyResult, Error>>>,
-    pub(super) weight: usize,
-    pub(super) caller: C,
+    pub(crate) results: Vec<Option<Result<KeyResult, Error>>>,
+    pub(crate) weight: usize,
+    pub(crate) caller: C,
 }
 
 impl<C> CallerWrites<C> {
-    pub(super) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
+    pub(crate) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         effects.answer(self.caller, Reply::Keys(refusal.answer()));
     }
 
     /// Answers with an error for each write that has no outcome yet.
-    pub(super) fn fail_rest(self, error: &Error, effects: &mut Effects<C>) {
+    pub(crate) fn fail_rest(self, error: &Error, effects: &mut Effects<C>) {
         let results = self.results.into_iter().map(|result| result.unwrap_or_else(|| Err(error.clone())));
         effects.answer(self.caller, Reply::Keys(super::Answer::Done(results.collect())));
     }
@@ -73,7 +73,7 @@ impl<C> CallerWrites<C> {
                     continue;
                 }
                 (Some(WriteOutcome::Dropped), _) => Some(Err(keyspace_dropped())),
-                (Some(WriteOutcome::Moved), _) => Some(Err(crate::reshape::moved())),
+                (Some(WriteOutcome::Moved), _) => Some(Err(trandb_cluster::reshape::moved())),
                 (Some(outcome), _) => Some(Ok(KeyResult::Write(outcome))),
                 (None, _) => {
                     Some(Err(Error::internal("apply answered fewer outcomes than there were writes")))
@@ -97,21 +97,21 @@ pub fn keyspace_dropped() -> Error {
 
 /// A caller's writes that a transaction blocks.
 #[derive(Debug)]
-pub(super) struct BlockedWrites<C> {
-    pub(super) by: Blocker,
-    pub(super) writes: CallerWrites<C>,
+pub(crate) struct BlockedWrites<C> {
+    pub(crate) by: Blocker,
+    pub(crate) writes: CallerWrites<C>,
 }
 
 /// A step of a transaction on its way.
 #[derive(Debug)]
-pub(super) struct CallerStep<C> {
-    pub(super) step: TxnStep,
+pub(crate) struct CallerStep<C> {
+    pub(crate) step: TxnStep,
     /// None where nobody waits for it.
-    pub(super) caller: Option<C>,
+    pub(crate) caller: Option<C>,
 }
 
 impl<C> CallerStep<C> {
-    pub(super) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
+    pub(crate) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         if let Some(caller) = self.caller {
             effects.answer(caller, Reply::Step(refusal.answer()));
         }
@@ -149,7 +149,7 @@ impl<C> Queued<C> {
 
 /// What goes into one log entry.
 #[derive(Debug)]
-pub(super) enum Batch<C> {
+pub(crate) enum Batch<C> {
     Writes(Vec<CallerWrites<C>>),
     Steps(Vec<CallerStep<C>>),
     /// Only moves the GC floor.
@@ -158,7 +158,7 @@ pub(super) enum Batch<C> {
 
 impl<C> Batch<C> {
     /// The timestamps that it needs.
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         match self {
             Self::Writes(callers) => callers.iter().map(|caller| caller.writes.len()).sum(),
             Self::Steps(steps) => steps.len(),
@@ -170,7 +170,7 @@ impl<C> Batch<C> {
     ///
     /// A prepare does not: its transaction gets a commit timestamp only after the prepare is applied. Neither does a resolution: until it is
     /// applied, readers find the intent.
-    pub(super) fn may_write(&self, is_read: &impl Fn(&EncodedKey) -> bool) -> bool {
+    pub(crate) fn may_write(&self, is_read: &impl Fn(&EncodedKey) -> bool) -> bool {
         match self {
             Self::Writes(callers) => {
                 callers.iter().flat_map(|caller| &caller.writes).any(|write| is_read(&write.key))
@@ -192,7 +192,7 @@ impl<C> Batch<C> {
     }
 
     /// Carries out [`Write::before`] for a batch whose timestamps begin at `first`.
-    pub(super) fn refuse_late(&mut self, first: Timestamp, effects: &mut Effects<C>) {
+    pub(crate) fn refuse_late(&mut self, first: Timestamp, effects: &mut Effects<C>) {
         let last = first.plus(self.count() as u64);
         let Self::Writes(callers) = self else { return };
         let is_late = |write: &Write| write.before.is_some_and(|before| before <= last);
@@ -202,7 +202,7 @@ impl<C> Batch<C> {
         }
     }
 
-    pub(super) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
+    pub(crate) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         for queued in self.into_queued() {
             queued.refuse(refusal, effects);
         }
@@ -220,18 +220,18 @@ impl<C> Batch<C> {
 
 /// A batch that was proposed and is not applied yet.
 #[derive(Debug)]
-pub(super) struct InFlight<C> {
-    pub(super) id: LogId,
-    pub(super) sequence: u64,
+pub(crate) struct InFlight<C> {
+    pub(crate) id: LogId,
+    pub(crate) sequence: u64,
     /// None once its callers were told that its outcome is unknown.
-    pub(super) batch: Option<Batch<C>>,
+    pub(crate) batch: Option<Batch<C>>,
     /// The entry's command, if it need not be decoded when it is committed.
-    pub(super) command: Option<Command>,
-    pub(super) since: Duration,
+    pub(crate) command: Option<Command>,
+    pub(crate) since: Duration,
 }
 
 /// A batch that has left the queue.
-pub(super) enum Next<C> {
+pub(crate) enum Next<C> {
     /// It waits for these timestamps.
     Stamps(Stamps),
     /// Its sequence number, and steps that can be proposed at once.
@@ -240,16 +240,16 @@ pub(super) enum Next<C> {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Writes<C> {
+pub(crate) struct Writes<C> {
     queue: VecDeque<Queued<C>>,
     queued_bytes: usize,
-    pub(super) stamping: Stamping<Batch<C>>,
-    pub(super) in_flight: VecDeque<InFlight<C>>,
+    pub(crate) stamping: Stamping<Batch<C>>,
+    pub(crate) in_flight: VecDeque<InFlight<C>>,
     next_sequence: u64,
     /// They go before other steps.
-    pub(super) lazy: LazyResolve<C>,
+    pub(crate) lazy: LazyResolve<C>,
     /// Nothing leaves the queue.
-    pub(super) paused: bool,
+    pub(crate) paused: bool,
     /// An entry is wanted that moves the GC floor, should nothing else do so.
     floor: bool,
     /// While writes are throttled, the earliest time for the next batch.
@@ -277,17 +277,17 @@ impl<C> Default for Writes<C> {
 
 impl<C: Caller> Writes<C> {
     /// Queues a call, or refuses it when the queue is full.
-    pub(super) fn push(&mut self, writes: CallerWrites<C>, effects: &mut Effects<C>) {
+    pub(crate) fn push(&mut self, writes: CallerWrites<C>, effects: &mut Effects<C>) {
         self.enqueue(Queued::Writes(writes), effects);
     }
 
     /// Queues a step of a transaction, or refuses it when the queue is full.
-    pub(super) fn push_step(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
+    pub(crate) fn push_step(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
         self.enqueue(Queued::Step(step), effects);
     }
 
     /// Queues all steps that were put off.
-    pub(super) fn push_lazy(&mut self, effects: &mut Effects<C>) {
+    pub(crate) fn push_lazy(&mut self, effects: &mut Effects<C>) {
         for step in self.lazy.take(usize::MAX, usize::MAX) {
             self.push_step(step, effects);
         }
@@ -305,17 +305,17 @@ impl<C: Caller> Writes<C> {
     }
 
     /// Whether nothing waits, nor is on its way into the log.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.is_settled() && !self.paused
     }
 
     /// Has the throttle count so many more bytes for the next batch.
-    pub(super) fn charge(&mut self, bytes: usize) {
+    pub(crate) fn charge(&mut self, bytes: usize) {
         self.charged_bytes += bytes;
     }
 
     /// Whether a resolution of the transaction is queued, or on its way into the log.
-    pub(super) fn has_resolution(&self, txn: TxnId) -> bool {
+    pub(crate) fn has_resolution(&self, txn: TxnId) -> bool {
         let resolves =
             |step: &CallerStep<C>| matches!(step.step, TxnStep::Resolve { txn: of, .. } if of == txn);
         let batches = self
@@ -328,37 +328,37 @@ impl<C: Caller> Writes<C> {
     }
 
     /// Has the next batch, be it empty, move the GC floor.
-    pub(super) fn move_floor(&mut self) {
+    pub(crate) fn move_floor(&mut self) {
         self.floor = true;
     }
 
-    pub(super) fn queued_bytes(&self) -> usize {
+    pub(crate) fn queued_bytes(&self) -> usize {
         self.queued_bytes
     }
 
     /// Whether the next request for timestamps has to wait for the response to the last one.
-    pub(super) fn awaits_timestamps(&self) -> bool {
+    pub(crate) fn awaits_timestamps(&self) -> bool {
         !self.stamping.is_empty() && !self.stamping.is_oracle_distant()
     }
 
     /// Whether nothing has a timestamp or may be getting one.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.stamping.is_empty() && self.in_flight.is_empty()
     }
 
     /// Batches with a sequence number below this may have timestamps already.
-    pub(super) fn horizon(&self) -> u64 {
+    pub(crate) fn horizon(&self) -> u64 {
         self.next_sequence
     }
 
     /// Whether every batch below `horizon` has ended.
-    pub(super) fn is_settled_below(&self, horizon: u64) -> bool {
+    pub(crate) fn is_settled_below(&self, horizon: u64) -> bool {
         self.stamping.iter().all(|(sequence, _)| sequence >= horizon)
             && self.in_flight.iter().all(|flight| flight.sequence >= horizon)
     }
 
     /// Whether a batch below `horizon` that has not ended may write one of the keys. A batch whose callers were refused may write any key.
-    pub(super) fn may_write_below(&self, horizon: u64, is_read: impl Fn(&EncodedKey) -> bool) -> bool {
+    pub(crate) fn may_write_below(&self, horizon: u64, is_read: impl Fn(&EncodedKey) -> bool) -> bool {
         let in_flight = self.in_flight.iter().map(|flight| (flight.sequence, &flight.batch));
         in_flight.chain(self.stamping.iter()).any(|(sequence, batch)| {
             sequence < horizon && batch.as_ref().is_none_or(|batch| batch.may_write(&is_read))
@@ -366,12 +366,12 @@ impl<C: Caller> Writes<C> {
     }
 
     /// When a throttled batch may go.
-    pub(super) fn next_due(&self) -> Option<Duration> {
+    pub(crate) fn next_due(&self) -> Option<Duration> {
         (!self.not_before.is_zero()).then_some(self.not_before)
     }
 
     /// Closes the next batch if one may go. Without `may_request`, only one that needs no timestamps.
-    pub(super) fn next_batch(
+    pub(crate) fn next_batch(
         &mut self,
         now: &Now,
         state: &PartitionState,
@@ -460,12 +460,12 @@ impl<C: Caller> Writes<C> {
     }
 
     /// The command of a committed entry, if this replica has proposed it and kept the command.
-    pub(super) fn take_command(&mut self, id: LogId) -> Option<Command> {
+    pub(crate) fn take_command(&mut self, id: LogId) -> Option<Command> {
         self.in_flight.iter_mut().find(|flight| flight.id == id)?.command.take()
     }
 
     /// A batch that came too late for its timestamps is the next to go.
-    pub(super) fn again(&mut self, batch: Batch<C>) {
+    pub(crate) fn again(&mut self, batch: Batch<C>) {
         for queued in batch.into_queued().into_iter().rev() {
             self.queued_bytes += queued.weight();
             self.queue.push_front(queued);
@@ -473,7 +473,7 @@ impl<C: Caller> Writes<C> {
     }
 
     /// Gives callers the outcomes of their writes; those that transactions block come back.
-    pub(super) fn answer(
+    pub(crate) fn answer(
         callers: Vec<CallerWrites<C>>,
         outcomes: Vec<WriteOutcome>,
         effects: &mut Effects<C>,
@@ -484,7 +484,7 @@ impl<C: Caller> Writes<C> {
 
     /// Refuses everything that is not proposed yet, and is surely not done. The timestamps that were asked for still come, for
     /// nobody.
-    pub(super) fn refuse_unproposed(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
+    pub(crate) fn refuse_unproposed(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
         for batch in self.stamping.take_batches() {
             batch.refuse(refusal, effects);
         }
@@ -492,7 +492,7 @@ impl<C: Caller> Writes<C> {
     }
 
     /// Refuses everything that is in no batch yet.
-    pub(super) fn refuse_queued(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
+    pub(crate) fn refuse_queued(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
         self.queued_bytes = 0;
         for queued in self.queue.drain(..) {
             queued.refuse(refusal, effects);

@@ -3,21 +3,21 @@
 use super::answer::Refusal;
 use super::writes::{Batch, CallerStep, InFlight, Next};
 use super::{Caller, Effects, Now, Replica};
-use crate::command::{Command, Write, WriteBatch};
-use crate::error::Error;
-use crate::fault::{Planted, is_planted};
-use crate::partition::PACKED_VALUE_BYTES_MAX;
-use crate::raft::RaftError;
-use crate::timestamp::Timestamp;
-use crate::txn::{Prepare, TxnEntry, TxnStep};
-use crate::wire;
+use trandb_cluster::command::{Command, Write, WriteBatch};
+use trandb_cluster::error::Error;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::partition::PACKED_VALUE_BYTES_MAX;
+use trandb_cluster::raft::RaftError;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{Prepare, TxnEntry, TxnStep};
+use trandb_cluster::wire;
 
 /// The bytes that names and lengths add to an encoded write or batch.
 const ENCODED_OVERHEAD_BYTES: usize = 64;
 
 impl<C: Caller> Replica<C> {
     /// Proposes the batches that need no timestamps, and requests those of the next batch that does.
-    pub(super) fn pump(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn pump(&mut self, now: &Now, effects: &mut Effects<C>) {
         while let Some(next) = self.writes.next_batch(now, &self.state, effects.stamps.is_none()) {
             match next {
                 Next::Stamps(stamps) => effects.stamps = Some(stamps),
@@ -34,7 +34,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// The oracle has responded to the request of the batch numbered `sequence`.
-    pub(super) fn stamped(
+    pub(crate) fn stamped(
         &mut self,
         sequence: u64,
         first: Result<Timestamp, Error>,

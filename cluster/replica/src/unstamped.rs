@@ -1,12 +1,12 @@
-//! Decides which steps enter the log without timestamps, as a [`Command::Unstamped`](crate::command::Command::Unstamped).
+//! Decides which steps enter the log without timestamps, as a [`Command::Unstamped`](trandb_cluster::command::Command::Unstamped).
 
 use super::Now;
 use super::stamping::Stamping;
 use super::writes::Batch;
-use crate::key::EncodedKey;
-use crate::limits::TXN_LEASE_MS;
-use crate::partition::PartitionState;
-use crate::txn::{Effects, TxnStep};
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::limits::TXN_LEASE_MS;
+use trandb_cluster::partition::PartitionState;
+use trandb_cluster::txn::{Effects, TxnStep};
 
 /// How far cluster time may be from the newest timestamp that a prepare knows of. Beyond it, either the transaction is old or the clock
 /// is wrong, and the prepare takes a timestamp. This bounds the error of its lease.
@@ -16,7 +16,7 @@ const CLOCK_DISTANCE_MS_MAX: u64 = TXN_LEASE_MS;
 const COMPARED_KEYS_MAX: usize = 16;
 
 /// Whether a step can be proposed at once, ahead of the batches in `stamping`.
-pub(super) fn may_skip_oracle<C>(
+pub(crate) fn may_skip_oracle<C>(
     step: &TxnStep,
     stamping: &Stamping<Batch<C>>,
     state: &PartitionState,

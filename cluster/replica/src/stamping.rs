@@ -1,10 +1,10 @@
 //! Batches that wait for their timestamps. They leave in the order of their requests, even if the responses arrive in another order.
 
-use crate::error::Error;
-use crate::pacer::Pacer;
-use crate::timestamp::Timestamp;
 use std::collections::VecDeque;
 use std::time::Duration;
+use trandb_cluster::error::Error;
+use trandb_cluster::pacer::Pacer;
+use trandb_cluster::timestamp::Timestamp;
 
 #[derive(Debug)]
 struct Request<B> {
@@ -17,7 +17,7 @@ struct Request<B> {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Stamping<B> {
+pub(crate) struct Stamping<B> {
     requests: VecDeque<Request<B>>,
     pacer: Pacer,
 }
@@ -29,25 +29,25 @@ impl<B> Default for Stamping<B> {
 }
 
 impl<B> Stamping<B> {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
 
-    pub(super) fn is_oracle_distant(&self) -> bool {
+    pub(crate) fn is_oracle_distant(&self) -> bool {
         self.pacer.is_distant()
     }
 
     /// Whether another batch may request timestamps now.
-    pub(super) fn admits(&self, now: Duration) -> bool {
+    pub(crate) fn admits(&self, now: Duration) -> bool {
         self.pacer.admits(self.requests.len(), now)
     }
 
-    pub(super) fn push(&mut self, sequence: u64, batch: B, now: Duration) {
+    pub(crate) fn push(&mut self, sequence: u64, batch: B, now: Duration) {
         self.pacer.sent(now);
         self.requests.push_back(Request { sequence, batch: Some(batch), since: now, first: None });
     }
 
-    pub(super) fn answer(&mut self, sequence: u64, first: Result<Timestamp, Error>, now: Duration) {
+    pub(crate) fn answer(&mut self, sequence: u64, first: Result<Timestamp, Error>, now: Duration) {
         if let Some(request) = self.requests.iter_mut().find(|request| request.sequence == sequence) {
             self.pacer.answered(now.saturating_sub(request.since));
             request.first = Some(first);
@@ -55,7 +55,7 @@ impl<B> Stamping<B> {
     }
 
     /// Removes the oldest batch if it has its response, with its sequence number. Skips batches whose callers were refused.
-    pub(super) fn pop_answered(&mut self) -> Option<(u64, B, Result<Timestamp, Error>)> {
+    pub(crate) fn pop_answered(&mut self) -> Option<(u64, B, Result<Timestamp, Error>)> {
         loop {
             let request = self.requests.pop_front_if(|request| request.first.is_some())?;
             if let (Some(batch), Some(first)) = (request.batch, request.first) {
@@ -65,12 +65,12 @@ impl<B> Stamping<B> {
     }
 
     /// The batches with their sequence numbers.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &Option<B>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &Option<B>)> {
         self.requests.iter().map(|request| (request.sequence, &request.batch))
     }
 
     /// Removes the batches. Their requests stay until they are answered.
-    pub(super) fn take_batches(&mut self) -> impl Iterator<Item = B> {
+    pub(crate) fn take_batches(&mut self) -> impl Iterator<Item = B> {
         self.requests.iter_mut().filter_map(|request| request.batch.take())
     }
 }

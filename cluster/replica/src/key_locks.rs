@@ -13,18 +13,20 @@ use super::answer::{Answer, LockAnswer, LockAsk, Refusal, Reply};
 use super::wait_reports::WaitReports;
 use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
-use crate::command::Write;
-use crate::error::Error;
-use crate::ids::{KeyspaceId, NodeId};
-use crate::key::EncodedKey;
-use crate::timestamp::Timestamp;
-use crate::txn::{Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use trandb_cluster::command::Write;
+use trandb_cluster::error::Error;
+use trandb_cluster::ids::{KeyspaceId, NodeId};
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{
+    Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId,
+};
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct KeyLocks<C> {
+pub(crate) struct KeyLocks<C> {
     /// The term that the locks belong to; none before its first request.
     term: Option<u64>,
     /// While locks are gathered, the requests that wait for that.
@@ -62,7 +64,7 @@ impl<C> KeyLocks<C> {
         LockAnswer::Granted { count, term: self.term.unwrap_or_default(), serial: self.grants }
     }
 
-    pub(super) fn next_due(&self) -> Option<Duration> {
+    pub(crate) fn next_due(&self) -> Option<Duration> {
         // Leases are looked at once per tick.
         if self.waiting.is_empty() {
             None
@@ -72,11 +74,11 @@ impl<C> KeyLocks<C> {
         }
     }
 
-    pub(super) fn awaits_majority(&self) -> bool {
+    pub(crate) fn awaits_majority(&self) -> bool {
         !self.unconfirmed.is_empty()
     }
 
-    pub(super) fn held(&self) -> usize {
+    pub(crate) fn held(&self) -> usize {
         self.core.held()
     }
 }
@@ -101,7 +103,7 @@ impl<C: Caller> Replica<C> {
         self.knows_locks() && !self.group.sleeps()
     }
 
-    pub(super) fn lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
         self.forget_old_locks(effects);
         if let Err(leader) = self.leads() {
             return effects.answer(caller, Reply::Lock(Answer::NotLeader { leader }));
@@ -127,7 +129,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    pub(super) fn locks_gathered(
+    pub(crate) fn locks_gathered(
         &mut self,
         term: u64,
         locks: Vec<HeldLock>,
@@ -184,7 +186,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Releases all locks of a transaction, and ends its waits.
-    pub(super) fn release_locks(&mut self, txn: TxnId, effects: &mut Effects<C>) {
+    pub(crate) fn release_locks(&mut self, txn: TxnId, effects: &mut Effects<C>) {
         let events = self.locks.core.release(txn);
         for (_, caller) in self.locks.waiting.extract_if(.., |(_, waiter), _| *waiter == txn) {
             end_wait(Some(caller), effects);
@@ -201,7 +203,7 @@ impl<C: Caller> Replica<C> {
 
     /// Reports grants if this replica is known to lead, and otherwise asks a majority. A deposed leader would confirm a lock that its
     /// successor has granted to another transaction.
-    pub(super) fn report_grants(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn report_grants(&mut self, now: &Now, effects: &mut Effects<C>) {
         if self.locks.granted.is_empty() && self.locks.unconfirmed.is_empty() {
             return;
         }
@@ -278,7 +280,7 @@ impl<C: Caller> Replica<C> {
 
     /// Carries out [`Write::unless_locked`] for a batch that has its timestamps. A transaction that locks a key later waits for the
     /// write before it reads.
-    pub(super) fn refuse_locked(&self, batch: &mut Batch<C>, effects: &mut Effects<C>) {
+    pub(crate) fn refuse_locked(&self, batch: &mut Batch<C>, effects: &mut Effects<C>) {
         let Batch::Writes(callers) = batch else { return };
         let gives_way = |write: &Write| {
             write.unless_locked && (!self.knows_locks() || self.locks.core.is_locked(&write.key))
@@ -314,7 +316,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Forgets the locks of a leadership that has ended. Their waiters ask the next leader.
-    pub(super) fn forget_old_locks(&mut self, effects: &mut Effects<C>) {
+    pub(crate) fn forget_old_locks(&mut self, effects: &mut Effects<C>) {
         if self
             .locks
             .term
@@ -338,7 +340,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`.
-    pub(super) fn release_locks_of(
+    pub(crate) fn release_locks_of(
         &mut self,
         node: NodeId,
         kept: Option<KeyspaceId>,
@@ -355,7 +357,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Ends waits and leases that are over.
-    pub(super) fn expire_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn expire_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.forget_old_locks(effects);
         let events = self.locks.core.expire(now.time.as_millis() as u64);
         self.lock_events(events, effects);

@@ -5,11 +5,11 @@
 //! undecided intent may be earlier: then there is no result, and the caller reads at a new timestamp.
 
 use super::{Caller, Replica};
-use crate::fault::{Planted, is_planted};
-use crate::key::EncodedKey;
-use crate::timestamp::Timestamp;
-use crate::txn::LockedValue;
 use std::time::Duration;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::key::EncodedKey;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::LockedValue;
 
 /// See [`Planted::GrantIgnoresPendingWrites`].
 const PLANTED_AHEAD_MS: u64 = 200;
@@ -27,7 +27,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// The same, for a caller that has checked the lease.
-    pub(super) fn settled_value(&self, key: &EncodedKey, floor: Timestamp) -> Option<LockedValue> {
+    pub(crate) fn settled_value(&self, key: &EncodedKey, floor: Timestamp) -> Option<LockedValue> {
         let since = floor.max(self.state.last_timestamp());
         let intent = self.state.intent(key);
         let is_in_flight = self.writes.may_write_below(self.writes.horizon(), |written| written == key);

@@ -1,4 +1,4 @@
-//! Orphans: transactions whose node's process has [exited](crate::exits). The leader does not wait for their leases.
+//! Orphans: transactions whose node's process has [exited](trandb_cluster::exits). The leader does not wait for their leases.
 //!
 //! | evidence | locks and queue positions | intents and guards |
 //! |---|---|---|
@@ -13,12 +13,12 @@
 //! **Caveat:** if timestamps are ahead of cluster time, the intents of the youngest orphans wait for their lease.
 
 use super::{Caller, Effects, Now, Replica};
-use crate::exits::{Evidence, Exits};
-use crate::ids::NodeId;
-use crate::limits::TXN_LEASE_MS;
-use crate::txn::TxnId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use trandb_cluster::exits::{Evidence, Exits};
+use trandb_cluster::ids::NodeId;
+use trandb_cluster::limits::TXN_LEASE_MS;
+use trandb_cluster::txn::TxnId;
 
 /// How long after an exit a leader looks for orphans. Their prepares may still be in flight, and the leader may still change.
 /// After that, their leases have expired.
@@ -40,7 +40,7 @@ struct Search {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Orphans {
+pub(crate) struct Orphans {
     /// As of the last turn; none before the first.
     exits: Option<Exits>,
     searches: BTreeMap<NodeId, Search>,
@@ -50,7 +50,7 @@ pub(super) struct Orphans {
 
 impl<C: Caller> Replica<C> {
     /// Handles the exits since the last turn. It must precede the turn's inputs.
-    pub(super) fn notice_exits(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn notice_exits(&mut self, now: &Now, effects: &mut Effects<C>) {
         let Some(known) = &self.orphans.exits else {
             // This node's previous process may have left orphans, too.
             let exited_ms = now.clock_ms.saturating_sub(now.time.as_millis() as u64);
@@ -72,14 +72,14 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Releases the row locks of all nodes that are down.
-    pub(super) fn release_orphaned_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn release_orphaned_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
         for node in now.exits.down() {
             self.release_locks_of(node, now.catalog, effects);
         }
     }
 
     /// Reports each prepared transaction of an exited process once.
-    pub(super) fn report_orphans(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn report_orphans(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.orphans.searches.retain(|_, search| now.time < search.until);
         if self.orphans.searches.is_empty() || self.leads().is_err() {
             return self.orphans.reported.clear();

@@ -14,16 +14,16 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{
     EntryLog, Group, GroupMessage, LogId, Membership, MembershipAt, NoArchive, Options, Record, Start, Vote,
 };
-use trandb_cluster::replica::{Answer, Effects, Input, LockAsk, Now, Replica, Reply, Stamps};
 use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
+use trandb_replica::{Answer, Effects, Input, LockAsk, Now, Replica, Reply, Stamps};
 
 const LEASE: Duration = Duration::from_millis(600);
 
 #[test]
 fn replicas_of_a_partition() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/raft/scripts");
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/turns/scripts");
     let mut scripts: Vec<_> =
         std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     scripts.sort();

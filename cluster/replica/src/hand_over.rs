@@ -2,23 +2,23 @@
 
 use super::answer::{Refusal, Reply};
 use super::{Caller, Effects, Now, Replica};
-use crate::ids::NodeId;
 use std::time::Duration;
+use trandb_cluster::ids::NodeId;
 
 /// How long a leader that hands over waits for what is in flight, and then for its successor.
 const HAND_OVER_MAX: Duration = Duration::from_millis(800);
 
 /// Leadership on its way to another replica.
 #[derive(Debug)]
-pub(super) struct HandOver<C> {
+pub(crate) struct HandOver<C> {
     to: NodeId,
-    pub(super) until: Duration,
+    pub(crate) until: Duration,
     was_asked: bool,
     caller: C,
 }
 
 impl<C: Caller> Replica<C> {
-    pub(super) fn begin_to_hand_over(&mut self, to: NodeId, caller: C, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn begin_to_hand_over(&mut self, to: NodeId, caller: C, now: &Now, effects: &mut Effects<C>) {
         let why = if !self.group.leads() {
             Some("this replica is not the leader".to_owned())
         } else if self.hand_over.is_some() {
@@ -42,7 +42,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Hands over once nothing is in flight, so that no operation is caught between two leaders.
-    pub(super) fn go_on_handing_over(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn go_on_handing_over(&mut self, now: &Now, effects: &mut Effects<C>) {
         let Some(hand_over) = &mut self.hand_over else { return };
         let outcome = if !self.group.leads() {
             // Those who wait are told whom to ask, and the successor may still need this replica's vote.

@@ -13,14 +13,14 @@ use super::answer::Refusal;
 use super::reads::Read;
 use super::writes::{BlockedWrites, CallerStep};
 use super::{Caller, Effects, Now, Push, Replica};
-use crate::error::Error;
-use crate::fault::{Planted, is_planted};
-use crate::ids::PartitionId;
-use crate::limits::TXN_LEASE_MS;
-use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, TxnApplied, TxnId, TxnStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use trandb_cluster::error::Error;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::ids::PartitionId;
+use trandb_cluster::limits::TXN_LEASE_MS;
+use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::{Blocker, TxnApplied, TxnId, TxnStep};
 
 /// Callers that may wait for transactions at once in one partition; beyond it `overloaded`.
 const WAITING_MAX: usize = 8192;
@@ -91,7 +91,7 @@ impl<C> Waiting<C> {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Blocked<C> {
+pub(crate) struct Blocked<C> {
     by: BTreeMap<TxnId, Waiting<C>>,
     waiting: usize,
     /// Pushes begun so far.
@@ -117,13 +117,13 @@ impl<C> Blocked<C> {
     }
 
     /// The number of the next push: one that begins after now has it or a higher one.
-    pub(super) fn next_push(&self) -> u64 {
+    pub(crate) fn next_push(&self) -> u64 {
         self.pushes
     }
 
     /// Whether a read at `at` may pass over what the transaction is going to write. The latest read may if the transaction was
     /// found open after the read had come, which was before the push numbered `since`.
-    pub(super) fn may_pass(&self, txn: TxnId, at: Option<Timestamp>, since: u64) -> bool {
+    pub(crate) fn may_pass(&self, txn: TxnId, at: Option<Timestamp>, since: u64) -> bool {
         if is_planted(Planted::PassIntent) {
             return true;
         }
@@ -135,18 +135,18 @@ impl<C> Blocked<C> {
     }
 
     /// Whether somebody waits for the transaction here.
-    pub(super) fn is_waited_for(&self, txn: TxnId) -> bool {
+    pub(crate) fn is_waited_for(&self, txn: TxnId) -> bool {
         self.by.get(&txn).is_some_and(|waiting| !waiting.is_idle())
     }
 
-    pub(super) fn next_due(&self) -> Option<Duration> {
+    pub(crate) fn next_due(&self) -> Option<Duration> {
         self.by.values().filter_map(|waiting| waiting.look_at).min()
     }
 }
 
 impl<C: Caller> Replica<C> {
     /// Holds a read until the transaction in its way is decided or pushed.
-    pub(super) fn wait_to_read(&mut self, by: Blocker, read: Read<C>, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn wait_to_read(&mut self, by: Blocker, read: Read<C>, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.waiting >= WAITING_MAX {
             read.refuse(&too_many(), effects);
             return;
@@ -157,7 +157,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Holds writes until the transaction in their way is resolved.
-    pub(super) fn wait_to_write(&mut self, blocked: BlockedWrites<C>, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn wait_to_write(&mut self, blocked: BlockedWrites<C>, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.waiting >= WAITING_MAX {
             blocked.writes.refuse(&too_many(), effects);
             return;
@@ -176,7 +176,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Looks at transactions again whose time has come.
-    pub(super) fn look_at_blockers(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn look_at_blockers(&mut self, now: &Now, effects: &mut Effects<C>) {
         let is_due = |waiting: &Waiting<C>| waiting.look_at.is_some_and(|at| at <= now.time);
         let due: Vec<TxnId> =
             self.blocked.by.iter().filter(|(_, waiting)| is_due(waiting)).map(|(&txn, _)| txn).collect();
@@ -214,7 +214,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// The anchor has answered a push, or did not.
-    pub(super) fn pushed(
+    pub(crate) fn pushed(
         &mut self,
         txn: TxnId,
         number: u64,
@@ -265,7 +265,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// The transaction's outcome is known. Gets can be answered from its intents, so they need not wait for its resolution.
-    pub(super) fn wake_gets(&mut self, txn: TxnId, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn wake_gets(&mut self, txn: TxnId, now: &Now, effects: &mut Effects<C>) {
         let Some(waiting) = self.blocked.by.get_mut(&txn) else { return };
         let gets: Vec<_> = waiting.reads.extract_if(.., |read| matches!(read, Read::Keys { .. })).collect();
         self.blocked.waiting -= gets.len();
@@ -275,7 +275,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// After entries were applied: requests go on whose transactions hold nothing any more.
-    pub(super) fn wake_released(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn wake_released(&mut self, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.by.is_empty() {
             return;
         }
@@ -347,7 +347,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Once per tick: looks after abandoned transactions.
-    pub(super) fn tend_transactions(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn tend_transactions(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.state.gc_outcomes(1024);
         if let Err(leader) = self.leads() {
             self.refuse_blocked(&Refusal::NotLeader(leader), effects);
@@ -374,7 +374,7 @@ impl<C: Caller> Replica<C> {
         effects.unfinished.extend(unfinished);
     }
 
-    pub(super) fn finished(&mut self, txn: TxnId) {
+    pub(crate) fn finished(&mut self, txn: TxnId) {
         self.blocked.finishing.remove(&txn);
     }
 }

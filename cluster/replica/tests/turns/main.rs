@@ -1,0 +1,6 @@
+//! The turns of three replicas of one partition.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+mod commit_path;
+mod runner;
