@@ -40,12 +40,13 @@ impl Chain {
     pub(super) fn new(key: &[u8], version: VersionView<'_>) -> Self {
         match Packed::new(key, version) {
             Some(packed) => Self::Packed(packed),
-            None => Self::loose(key, version),
+            None => Self::loose(key, version, 1),
         }
     }
 
-    fn loose(key: &[u8], version: VersionView<'_>) -> Self {
-        let versions = VecDeque::from([Kept::new(version)]);
+    fn loose(key: &[u8], version: VersionView<'_>, capacity: usize) -> Self {
+        let mut versions = VecDeque::with_capacity(capacity);
+        versions.push_back(Kept::new(version));
         Self::Loose(Box::new(Loose { key: key.into(), versions }))
     }
 
@@ -157,7 +158,7 @@ impl Chain {
     /// The versions, for changes that leave one at least.
     fn loosen(&mut self) -> &mut VecDeque<Kept> {
         if let Self::Packed(packed) = self {
-            *self = Self::loose(packed.key(), packed.version());
+            *self = Self::loose(packed.key(), packed.version(), 2);
         }
         match self {
             Self::Loose(loose) => &mut loose.versions,

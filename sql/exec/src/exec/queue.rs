@@ -1,7 +1,7 @@
 //! First-in, first-out queues of a statement that continue on disk.
 
 use super::spill::Kept;
-use super::{BATCH, Exec};
+use super::{BATCH, Exec, Operator};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -177,6 +177,18 @@ impl<T: Queued> Queue<T> {
         exec.release(self.charged.saturating_sub(self.bytes));
         self.charged = self.charged.min(self.bytes);
         Ok(Some(items).filter(|items| !items.is_empty()))
+    }
+}
+
+impl Queue<Row> {
+    /// Runs a plan to its end.
+    pub(super) async fn of_rows(running: &mut Operator<'_>, exec: &mut Exec<'_>) -> Result<Self> {
+        let mut queue = Self::default();
+        while let Some(rows) = running.next(exec).await? {
+            rows.into_iter().for_each(|row| _ = queue.push(row));
+            queue.bound(exec).await?;
+        }
+        Ok(queue)
     }
 }
 

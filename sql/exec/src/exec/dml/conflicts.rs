@@ -34,7 +34,7 @@ struct Probe {
     /// The position among the secondary indexes. None for the primary key.
     index: Option<usize>,
     entry: Bytes,
-    /// The key of the row that had the entry before any lock.
+    /// The key of the row that has the entry, as far as that is known.
     holder: Option<Bytes>,
 }
 
@@ -163,12 +163,11 @@ impl<'c> Conflicts<'c> {
         }
 
         // The lock of a primary key tells both whether it is free and which row has it.
-        let has_single_snapshot = exec.store.has_single_snapshot();
-        let is_direct = !has_single_snapshot && probes.iter().all(|probe| probe.index.is_none());
+        let (has_single_snapshot, updates) = (exec.store.has_single_snapshot(), self.updates());
+        let is_direct = !(has_single_snapshot && updates) && probes.iter().all(|probe| probe.index.is_none());
         if !is_direct {
             find_holders(&mut probes, exec).await?;
         }
-        let updates = self.updates();
         let lock = |probe: &Probe| match &probe.holder {
             Some(key) => {
                 let lock = if updates { Lock::Present(LockMode::Update) } else { Lock::Absent };
@@ -188,15 +187,23 @@ impl<'c> Conflicts<'c> {
         let covered = probes.get(values.len()).map_or(count, |probe| probe.row);
         probes.truncate(values.len());
 
+        for (probe, value) in probes.iter_mut().zip(&values) {
+            if is_direct && value.is_some() {
+                probe.holder = Some(probe.entry.clone());
+            }
+        }
+
+        // A row that the only snapshot does not show is left to the probe that reports it.
         let mut seen = Values::new();
         if has_single_snapshot {
-            let rows =
-                probes.iter().map(|probe| Some((&probe.member.table().rows.keyspace, probe.holder.clone()?)));
+            let rows = probes.iter().zip(&values).map(|(probe, value)| {
+                Some((&probe.member.table().rows.keyspace, value.as_ref().and(probe.holder.clone())?))
+            });
             seen = read_all(rows.collect(), Reading::Checked, exec).await?;
         }
         for (position, (probe, value)) in probes.into_iter().zip(values).enumerate() {
             if seen.get(position).is_none_or(|seen| *seen == value)
-                && let Some(outcome) = self.outcome(&probe, value, is_direct, exec).await?
+                && let Some(outcome) = self.outcome(&probe, value, exec).await?
             {
                 self.known.insert((probe.index().id, probe.entry), outcome);
             }
@@ -209,11 +216,9 @@ impl<'c> Conflicts<'c> {
         &self,
         probe: &Probe,
         value: Option<Bytes>,
-        is_direct: bool,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Outcome>> {
-        let holder = probe.holder.as_ref().or((is_direct && value.is_some()).then_some(&probe.entry));
-        let (key, value) = match (holder, value) {
+        let (key, value) = match (&probe.holder, value) {
             (None, None) => return Ok(Some(Outcome::Free)),
             (Some(_), Some(_)) if probe.index.is_none() && !self.updates() => {
                 return Ok(Some(Outcome::Skipped));

@@ -7,14 +7,12 @@ use super::source::{begin_row_by_row, is_row_by_row, may_read_tables};
 use super::write::written_version;
 use super::writer::Locked;
 use super::{append, large};
+use crate::exec::queue::Queue;
 use crate::exec::{BATCH, Exec, Operator, Outer};
 use trandb_sql_catalog::catalog::{Trigger, TriggerEvent, TriggerTiming};
 use trandb_sql_expr::plan::{Change, CheckedRow, Conflict, Expr, Plan, Rules};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
-
-/// The number under which an `INSERT` gathers its source rows.
-const GATHERED: usize = usize::MAX - 1;
 
 /// The fewest rows whose conflicts are looked for together, after a request has ended early.
 const LOOK_AHEAD_MIN: usize = 8;
@@ -64,18 +62,16 @@ async fn insert_all(
     let may_read =
         source.may_read(change.table.id) || change.table.is_partitioned() && change.is_read_by(source);
     let is_row_by_row = may_read && is_row_by_row(source);
-    let source = if may_read && !is_row_by_row {
-        exec.name_rows_of(GATHERED, source, &Outer::default()).await?;
-        &Plan::Named { id: GATHERED, width: places.len() }
-    } else {
-        source
-    };
-
     let mut running = if is_row_by_row {
         begin_row_by_row(change, source, exec)
     } else {
         Operator::new(source, Outer::default())
     };
+    let mut gathered = match may_read && !is_row_by_row {
+        true => Some(Queue::of_rows(&mut running, exec).await?),
+        false => None,
+    };
+
     let mut next = Some(std::mem::take(&mut part.incoming));
     let (mut appends, mut conflicts) = (None, conflict.map(Conflicts::new));
     while let Some(mut rows) = next {
@@ -98,7 +94,13 @@ async fn insert_all(
             exec.defaults_left = count + 1 - number;
             insert_row(part, row, defaults, conflicts.as_mut(), exec).await?;
         }
-        next = running.next(exec).await?;
+        next = match &mut gathered {
+            Some(queue) => {
+                exec.pause(count).await?;
+                queue.next(exec).await?
+            }
+            None => running.next(exec).await?,
+        };
     }
     Ok(())
 }

@@ -47,12 +47,7 @@ pub(super) async fn merge(
     clauses: &[MergeClause],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    let (mut running, mut queue) = (Operator::new(found, Outer::default()), Queue::<Row>::default());
-    while let Some(rows) = running.next(exec).await? {
-        rows.into_iter().for_each(|row| _ = queue.push(row));
-        queue.bound(exec).await?;
-    }
-    drop(running);
+    let mut queue = Queue::of_rows(&mut Operator::new(found, Outer::default()), exec).await?;
 
     // Subqueries and functions must not find the changes, so with these all is decided first.
     let decides_first = part.change.exprs().into_iter().any(may_read_tables);
