@@ -203,6 +203,8 @@ impl Group {
             self.sleep.absent.insert(node);
             if !self.may_sleep_without(&self.sleep.absent) {
                 self.wake(now);
+                // A link is closed after about a lease of silence, which counts towards being cut off.
+                self.sleep.woke_at = self.sleep.woke_at.min(now.saturating_sub(self.options.lease));
             }
         }
     }
