@@ -19,7 +19,6 @@ use std::time::Duration;
 use trandb_cluster::calls::Gossip;
 use trandb_cluster::peer_addresses::PeerAddresses;
 use trandb_cluster::placement::CpuReport;
-use trandb_cluster::table::RoutingTable;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{NodeId, PartitionId, wire};
@@ -119,7 +118,7 @@ impl Actor for RouterActor {
 impl RouterState {
     fn map_changed(&mut self) {
         let system = self.context.system();
-        let mut table = RoutingTable::from_state(&system);
+        let mut table = self.routes.table.followed_by(&system);
         let to_reach = self.context.system_to_reach();
         if to_reach.epoch > system.epoch {
             table.take_rules_from(&to_reach);

@@ -41,6 +41,12 @@ pub struct RoutingTable {
 impl RoutingTable {
     /// The table of a state.
     pub fn from_state(state: &SystemState) -> Self {
+        Self::default().followed_by(state)
+    }
+
+    /// The table of a later state, which shares what has not changed.
+    #[must_use]
+    pub fn followed_by(&self, state: &SystemState) -> Self {
         Self {
             epoch: state.epoch,
             map: state.partition_map(),
@@ -53,7 +59,7 @@ impl RoutingTable {
             limits: state.limits().collect(),
             nodes: state.members().map(|(id, info)| (id, info.clone())).collect(),
             rules: Arc::new(
-                Rules::new(&state.access, &state.keyspaces, &state.keyspace_settings)
+                Rules::new(&state.access, &state.keyspaces, &state.keyspace_settings, &self.rules)
                     .in_version(state.version())
                     .with_read_only(state.jobs.read_only_reason()),
             ),
@@ -62,7 +68,7 @@ impl RoutingTable {
 
     /// Replaces its users and rights with those of a later state.
     pub fn take_rules_from(&mut self, later: &SystemState) {
-        self.rules = Self::from_state(later).rules;
+        self.rules = self.followed_by(later).rules;
     }
 
     /// The epoch that it shows.

@@ -11,6 +11,7 @@ use crate::system::TokenDigest;
 use crate::version::ClusterVersion;
 use crate::wire::KeyOp;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The start of the message with which a read-only cluster refuses a write.
 pub const READ_ONLY: &str = "the cluster is read-only";
@@ -89,27 +90,30 @@ pub struct KeyspaceRules {
     pub is_audited: bool,
 }
 
+/// The part of the rules that follows from the users, roles and tokens.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Principals {
+    users: BTreeMap<UserId, Known>,
+    tokens: BTreeMap<TokenDigest, (UserId, Option<u64>)>,
+    /// Some grant names a keyspace, so a change of the keyspaces may change it too.
+    names_keyspaces: bool,
+}
+
 /// Which users and tokens there are, and what each may do.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Rules {
-    users: BTreeMap<UserId, Known>,
-    tokens: BTreeMap<TokenDigest, (UserId, Option<u64>)>,
+    principals: Arc<Principals>,
     /// Those with rules of their own.
     keyspaces: BTreeMap<KeyspaceId, KeyspaceRules>,
     names: KeyspaceNames,
-    access: Access,
+    access: Arc<Access>,
     version: ClusterVersion,
     /// The reason why clients cannot write.
     read_only: Option<&'static str>,
 }
 
-impl Rules {
-    /// Those of a state.
-    pub fn new(
-        access: &Access,
-        keyspaces: &KeyspaceNames,
-        settings: &BTreeMap<KeyspaceId, KeyspaceSettings>,
-    ) -> Self {
+impl Principals {
+    fn new(access: &Access, keyspaces: &KeyspaceNames) -> Self {
         let allowed = |role: &String| {
             access.grants(role).into_iter().flat_map(|grant| {
                 let on = match &grant.keyspace {
@@ -138,6 +142,24 @@ impl Rules {
             (user.id, known)
         });
         let tokens = access.tokens.values().map(|token| (token.digest, (token.user, token.ends_ms)));
+        let names_keyspaces = access.roles.values().flatten().any(|grant| grant.keyspace.is_some());
+        Self { users: users.collect(), tokens: tokens.collect(), names_keyspaces }
+    }
+}
+
+impl Rules {
+    /// Those of a state. They share what has not changed with `earlier`.
+    pub fn new(
+        access: &Arc<Access>,
+        keyspaces: &KeyspaceNames,
+        settings: &BTreeMap<KeyspaceId, KeyspaceSettings>,
+        earlier: &Self,
+    ) -> Self {
+        let principals = if Arc::ptr_eq(access, &earlier.access) && !earlier.principals.names_keyspaces {
+            earlier.principals.clone()
+        } else {
+            Arc::new(Principals::new(access, keyspaces))
+        };
         let with_rules = settings.iter().filter_map(|(id, settings)| {
             let name = keyspaces.key_of(*id)?;
             let rules =
@@ -145,8 +167,7 @@ impl Rules {
             (rules.is_audited || !rules.rate.is_unlimited()).then_some((*id, rules))
         });
         Self {
-            users: users.collect(),
-            tokens: tokens.collect(),
+            principals,
             keyspaces: with_rules.collect(),
             names: keyspaces.clone(),
             access: access.clone(),
@@ -185,6 +206,11 @@ impl Rules {
         &self.access
     }
 
+    /// Whether both have the same users, roles and privileges, and the same version. It compares pointers, so it may miss equal ones.
+    pub fn has_access_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.access, &other.access) && self.version == other.version
+    }
+
     /// Whether any keyspace belongs to SQL.
     pub fn has_sql_keyspaces(&self) -> bool {
         let names = self.names.seek(|name| name.as_str() < SQL_PREFIX).map(|(name, _)| name);
@@ -204,34 +230,36 @@ impl Rules {
 
     /// Whether everybody may do everything.
     pub fn are_open(&self) -> bool {
-        self.users.is_empty()
+        self.principals.users.is_empty()
     }
 
     /// Whether no request has to be looked at.
     pub fn are_silent(&self) -> bool {
-        self.users.is_empty() && self.keyspaces.is_empty() && self.read_only.is_none()
+        self.principals.users.is_empty() && self.keyspaces.is_empty() && self.read_only.is_none()
     }
 
     /// Who shows a token, if it is good.
     pub fn by_token(&self, token: TokenDigest, now_ms: u64) -> Option<SignedIn> {
-        let (user, _) = self.tokens.get(&token)?;
+        let (user, _) = self.principals.tokens.get(&token)?;
         let signed = SignedIn { user: *user, proof: Proof::Token(token) };
         self.user(signed, now_ms).map(|_| signed)
     }
 
     /// The user of whom somebody else says that it is him, if that counts.
     pub fn by_word(&self, name: &str, ends_ms: Option<u64>) -> Option<SignedIn> {
-        let (user, _) = self.users.iter().find(|(_, user)| user.external && user.name == name)?;
+        let (user, _) = self.principals.users.iter().find(|(_, user)| user.external && user.name == name)?;
         Some(SignedIn { user: *user, proof: Proof::External { ends_ms } })
     }
 
     /// Who it is, if what he has signed in with is still good.
     pub fn user(&self, signed: SignedIn, now_ms: u64) -> Option<UserId> {
-        let user = self.users.get(&signed.user)?;
+        let user = self.principals.users.get(&signed.user)?;
         let lasts = |ends_ms: Option<u64>| ends_ms.is_none_or(|end| now_ms < end);
         let is_good = match signed.proof {
             Proof::Password(mark) => user.password == Some(mark),
-            Proof::Token(token) => self.tokens.get(&token).is_some_and(|(_, ends_ms)| lasts(*ends_ms)),
+            Proof::Token(token) => {
+                self.principals.tokens.get(&token).is_some_and(|(_, ends_ms)| lasts(*ends_ms))
+            }
             Proof::External { ends_ms } => user.external && lasts(ends_ms),
         };
         is_good.then_some(signed.user)
@@ -239,12 +267,12 @@ impl Rules {
 
     /// The restrictions on signing in as a user.
     pub fn login(&self, user: UserId) -> Login {
-        self.users.get(&user).map(|user| user.login).unwrap_or_default()
+        self.principals.users.get(&user).map(|user| user.login).unwrap_or_default()
     }
 
     /// A user's name and limits.
     pub fn about(&self, user: UserId) -> Option<(&str, UserLimits)> {
-        self.users.get(&user).map(|user| (user.name.as_str(), user.limits))
+        self.principals.users.get(&user).map(|user| (user.name.as_str(), user.limits))
     }
 
     /// What is asked of all requests for a keyspace, if anything.
@@ -270,7 +298,7 @@ impl Rules {
         if self.are_open() {
             return Ok(());
         }
-        let Some(allowed) = user.and_then(|user| self.users.get(&user)) else {
+        let Some(allowed) = user.and_then(|user| self.principals.users.get(&user)) else {
             return Err(Error::unauthenticated(
                 "authentication required: provide a user and password, or a token",
             ));
@@ -335,6 +363,10 @@ mod tests {
 
     const OTHER: KeyspaceId = KeyspaceId(5);
 
+    fn rules_of(access: &Access, keyspaces: &KeyspaceNames) -> Rules {
+        Rules::new(&Arc::new(access.clone()), keyspaces, &BTreeMap::new(), &Rules::default())
+    }
+
     fn rules() -> Rules {
         let grant = |rights: &[Right], keyspace: &str, prefix: &str| Grant {
             rights: rights.iter().copied().collect(),
@@ -361,7 +393,7 @@ mod tests {
             ..Access::default()
         };
         let keyspaces = [("default".to_owned(), KeyspaceId::DEFAULT), ("other".to_owned(), OTHER)];
-        Rules::new(&access, &keyspaces.into(), &BTreeMap::new())
+        rules_of(&access, &keyspaces.into())
     }
 
     #[test]
@@ -397,6 +429,15 @@ mod tests {
     }
 
     #[test]
+    fn a_grant_applies_to_a_keyspace_that_is_created_later() {
+        let (earlier, created) = (rules(), KeyspaceId(9));
+        let keyspaces = [("gone".to_owned(), created)].into();
+        let later = Rules::new(&earlier.access, &keyspaces, &BTreeMap::new(), &earlier);
+        let may_alter = |rules: &Rules| rules.check(Some(UserId(5)), &Need::Keyspace(created)).is_ok();
+        assert_eq!([&earlier, &later].map(may_alter), [false, true]);
+    }
+
+    #[test]
     fn a_grant_on_a_table_is_one_on_all_its_keyspaces() {
         let names = ["sql-1.1", "sql-1.7", "sql-12.1", "sql-1", "sql-catalog", "shop", "shop.1"];
         let keyspaces =
@@ -414,7 +455,7 @@ mod tests {
             login: Login::default(),
         };
         let access = Access { users: [("ada".to_owned(), user)].into(), ..Access::default() };
-        let rules = Rules::new(&access, &keyspaces, &BTreeMap::new());
+        let rules = rules_of(&access, &keyspaces);
         let may = |right, id| {
             rules
                 .check(Some(UserId(1)), &Need::Key(&[right], &EncodedKey::from_parts(KeyspaceId(id), b"x")))
@@ -423,7 +464,7 @@ mod tests {
         assert!(!may(Right::Read, 5), "the catalog holds statistics with values");
         assert!(!may(Right::Write, 5) && !may(Right::Read, 1));
 
-        let open = Rules::new(&Access::default(), &keyspaces, &BTreeMap::new());
+        let open = rules_of(&Access::default(), &keyspaces);
         let writable = [1, 2, 3, 4, 5, 6, 7].map(|id| {
             let key = EncodedKey::from_parts(KeyspaceId(id), b"x");
             open.check(None, &Need::Key(&[Right::Write], &key)).is_ok()
@@ -453,7 +494,7 @@ mod tests {
         access.tokens.insert(5, crate::access::UserToken { digest: token, user: one, ends_ms: Some(10) });
         let rules = |access: &Access, user: &User| {
             let users = [("ada".to_owned(), user.clone())].into();
-            Rules::new(&Access { users, ..access.clone() }, &KeyspaceNames::default(), &BTreeMap::new())
+            rules_of(&Access { users, ..access.clone() }, &KeyspaceNames::default())
         };
         let before = rules(&access, &user);
         let by_password = SignedIn { user: one, proof: Proof::Password([1; 8]) };

@@ -13,6 +13,7 @@ use crate::placement;
 use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Why a command is refused: lower case, what is the matter, with which values.
 pub(super) type Refusal = String;
@@ -116,7 +117,7 @@ impl SystemState {
             }
             _ => index,
         };
-        self.access.apply(index, command.clone())?;
+        Arc::make_mut(&mut self.access).apply(index, command.clone())?;
         self.record(MetadataChange::Access(index, command));
         self.epoch = epoch;
         Ok(())

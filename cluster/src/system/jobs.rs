@@ -11,6 +11,7 @@ use crate::keyspace::{NewKeyspace, is_hidden};
 use crate::metadata::MetadataChange;
 use crate::switchover::FenceState;
 use crate::version::ClusterVersion;
+use std::sync::Arc;
 
 /// Jobs that run at once. At the limit a new one is refused.
 const ACTIVE_MAX: usize = 32;
@@ -222,7 +223,7 @@ impl SystemState {
             }
             Some(access) => {
                 let access = if has_version_8 { access.without_tokens_of(&self.access) } else { access };
-                self.access.merge(&access);
+                Arc::make_mut(&mut self.access).merge(&access);
                 self.record(MetadataChange::MergeAccess(access));
             }
             None => {}

@@ -36,7 +36,7 @@ impl SystemState {
     /// The keyspaces and users.
     pub fn metadata(&self) -> Metadata {
         let keyspaces = self.keyspaces.iter().map(|(name, &id)| (id, self.definition(name, id)));
-        Metadata { keyspaces: keyspaces.collect(), access: self.access.clone() }
+        Metadata { keyspaces: keyspaces.collect(), access: (*self.access).clone() }
     }
 
     fn definition(&self, name: &str, id: KeyspaceId) -> NewKeyspace {

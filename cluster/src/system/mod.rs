@@ -30,6 +30,7 @@ use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use trandb_collections::{SharedMap, SharedSet};
 
 /// The number of the newest [`ClusterVersion`] that this release supports, as its nodes report it.
@@ -117,7 +118,7 @@ pub struct SystemState {
     pub invitations: BTreeMap<u64, Invitation>,
     /// Users, roles and tokens.
     #[serde(default)]
-    pub access: Access,
+    pub access: Arc<Access>,
     /// Transactions that began before this may have been decided in a partition that was removed since, together with their outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcomes_lost_before: Option<Timestamp>,

@@ -116,7 +116,7 @@ impl SystemState {
             return self.mirror_access(epoch, id, access.clone(), change);
         }
         if let Ok(next) = after(&self.access, &change) {
-            (self.access, self.epoch) = (next, epoch);
+            (self.access, self.epoch) = (next.into(), epoch);
             self.record(change);
         }
         Ok(())
@@ -134,10 +134,10 @@ impl SystemState {
         let next = self.access.mirroring(previous.as_deref(), &primary);
         let stored = Access { roles: BTreeMap::new(), ..primary };
         self.active_job(id)?.standby.primary_access = Some(Arc::new(stored));
-        if next != self.access {
+        if next != *self.access {
             let is_equivalent = after(&self.access, &change).is_ok_and(|changed| changed == next);
             self.record(if is_equivalent { change } else { MetadataChange::SetAccess(next.clone()) });
-            (self.access, self.epoch) = (next, epoch);
+            (self.access, self.epoch) = (next.into(), epoch);
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ pub(crate) const DEFAULT_USER: &str = "trandb";
 /// A user's authority, with the rules and the identity that it was derived from.
 type Derived = (Arc<Rules>, Option<UserId>, Arc<Authority>);
 
-/// Keeps a user's authority until the rules change or its credentials expire.
+/// Keeps a user's authority until the users or privileges change or its credentials expire.
 #[derive(Clone, Default)]
 pub(crate) struct AuthorityCache(Arc<Mutex<Option<Derived>>>);
 
@@ -26,7 +26,7 @@ impl Source {
         let (rules, user) = self.backend.rules_for(self.user.signed);
         let mut cached = self.authority.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((known, known_user, authority)) = &*cached
-            && Arc::ptr_eq(known, &rules)
+            && known.has_access_of(&rules)
             && *known_user == user
         {
             return authority.clone();
