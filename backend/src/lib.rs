@@ -28,8 +28,8 @@ pub use sql_service::{FIRST_SQL_JOB_ID, SqlJobs, SqlService};
 pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{
-    Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
-    FaultInjection, KeyValue, MemoryReservation, Notifications, OpReply, Place, REQUEST_COPIES, RemoteSql,
-    Resources, SignInMethod, SqlIdentity, wait_for_memory,
+    Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
+    Endpoint, FaultInjection, KeyValue, MemoryReservation, Notifications, OpReply, Place, REQUEST_COPIES,
+    RemoteSql, Resources, SignInMethod, SqlIdentity, wait_for_memory,
 };
 pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

@@ -5,8 +5,9 @@ use crate::forwarding::{ForwardedStatement, Leader};
 use crate::request::RequestContext;
 use crate::session_transaction::{BeginSession, SessionTransaction};
 use crate::traits::{
-    Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
-    FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod, SqlIdentity,
+    Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
+    Endpoint, FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod,
+    SqlIdentity,
 };
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, ready};
@@ -19,6 +20,7 @@ use trandb_cluster::access::{
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::extension::Extension;
 use trandb_cluster::health::Health;
+use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
 use trandb_cluster::txn::{Bounds, TxnRequest, TxnResponse};
@@ -105,6 +107,23 @@ impl KeyValue for Startup {
         _begin: BeginSession,
         _context: RequestContext,
     ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
+        self.refuse()
+    }
+
+    fn ingest(
+        &self,
+        _batches: Vec<SortedBatch>,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<bool, Error>> {
+        self.refuse()
+    }
+
+    fn changed_keys(
+        &self,
+        _start: (KeyspaceId, Bytes),
+        _since: Timestamp,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<ChangedKeys, Error>> {
         self.refuse()
     }
 

@@ -104,6 +104,10 @@ pub enum Planted {
     ApplyWithoutLoad,
     /// A merge discards tombstones, and keeps the versions that they hide.
     MergeDropsTombstones,
+    /// The keys of an ingested batch are counted and cached, but no checkpoint writes them.
+    IngestedBlocksLost,
+    /// An index that was loaded from a snapshot keeps the entries of the rows that have changed since.
+    IndexKeepsOutdatedEntries,
     /// A history scan does not wait for undecided transactions, so a change feed misses their writes.
     FeedIgnoresIntents,
     /// A standby commits the changes of one page in two transactions.
@@ -212,6 +216,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("renewal-overwrites-invalidation", Planted::RenewalOverwritesInvalidation),
     ("apply-without-load", Planted::ApplyWithoutLoad),
     ("merge-drops-tombstones", Planted::MergeDropsTombstones),
+    ("ingested-blocks-lost", Planted::IngestedBlocksLost),
+    ("index-keeps-outdated-entries", Planted::IndexKeepsOutdatedEntries),
     ("feed-ignores-intents", Planted::FeedIgnoresIntents),
     ("standby-splits-transactions", Planted::StandbySplitsTransactions),
     ("reshape-skips-tail", Planted::ReshapeSkipsTail),

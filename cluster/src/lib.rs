@@ -29,6 +29,7 @@ pub mod forming;
 pub mod health;
 pub mod history;
 pub mod ids;
+pub mod ingest;
 pub mod invitations;
 pub mod jobs;
 pub mod key;

@@ -122,6 +122,11 @@ impl<'a> VersionView<'a> {
         Some(stub)
     }
 
+    /// A value without an expiry that a run has.
+    pub(crate) fn loaded(timestamp: Timestamp, value: &'a [u8]) -> Self {
+        Self { timestamp, index: LOADED, value: Some(Value::Packed(value)), ends: None }
+    }
+
     /// Whether there is a value at `time`, if this is the newest version up to then.
     pub(crate) fn lives_at(self, time: Timestamp) -> bool {
         self.value.is_some() && self.ends.is_none_or(|end| time < end)

@@ -33,7 +33,8 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
 
     let sessions = Arc::<Sessions>::default();
     let statement_bytes_max = config.postgres.statement_bytes_max as usize;
-    let options = SqlOptions { statement_bytes_max, scratch: None, clock, random: random.clone() };
+    let bulk_rows = config.postgres.bulk_rows as usize;
+    let options = SqlOptions { statement_bytes_max, bulk_rows, scratch: None, clock, random: random.clone() };
     let mut node = match opened.start(sql_service(sessions.clone(), options.clone())).await {
         Ok(node) => node,
         Err(error) => {

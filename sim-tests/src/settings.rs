@@ -29,6 +29,7 @@ pub struct Settings {
     transport: Transport,
     evicts: bool,
     compaction: CompactionStrategy,
+    bulk_rows: u64,
 }
 
 impl Default for Settings {
@@ -52,6 +53,7 @@ impl Default for Settings {
             transport: config.peer.transport,
             evicts: false,
             compaction: config.storage.compaction,
+            bulk_rows: config.postgres.bulk_rows,
         }
     }
 }
@@ -97,6 +99,11 @@ impl Settings {
         Self { transport, ..self }
     }
 
+    /// The same with this threshold for bulk ingest.
+    pub fn with_bulk_rows(self, bulk_rows: u64) -> Self {
+        Self { bulk_rows, ..self }
+    }
+
     /// What the seed wants.
     pub fn draw(random: &mut StdRng) -> Self {
         let default = Self::default();
@@ -107,6 +114,7 @@ impl Settings {
             evicts: checkpoint_interval_ms != 2_000,
             // Below a second, a group falls asleep at every tick that finds no entry in flight, also under load.
             sleep_after_ms: if checkpoint_interval_ms == 30_000 { 1_500 } else { 1 },
+            bulk_rows: if checkpoint_interval_ms == 30_000 { default.bulk_rows } else { 2 },
             checkpoint_log_bytes: pick(random, &[64 << 10, 1 << 20, default.checkpoint_log_bytes]),
             wal_segment_bytes: pick(random, &[2 << 20, 4 << 20, 16 << 20]),
             history_ms: pick(random, &[1_000, 5_000, default.history_ms]),
@@ -152,6 +160,7 @@ impl Settings {
         config.limits.leader_wait_ms = self.leader_wait_ms;
         config.limits.in_flight_per_connection = self.in_flight_per_connection;
         (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms) = self.raft_ms;
+        config.postgres.bulk_rows = self.bulk_rows;
         config.raft.kept_entries = self.kept_entries;
         config.raft.sleep_after_ms = self.sleep_after_ms;
         config.txn.spill_bytes = self.spill_bytes;
@@ -163,8 +172,16 @@ impl fmt::Display for Settings {
         let Self { checkpoint_interval_ms, checkpoint_log_bytes, wal_segment_bytes, history_ms, .. } = self;
         let Self { peer_heartbeat_ms, calls_in_flight, leader_wait_ms, in_flight_per_connection, .. } = self;
         let (heartbeat, election_min, election_max) = self.raft_ms;
-        let Self { kept_entries, sleep_after_ms, spill_bytes, wal_lz4_bytes, transport, compaction, .. } =
-            self;
+        let Self {
+            kept_entries,
+            bulk_rows,
+            sleep_after_ms,
+            spill_bytes,
+            wal_lz4_bytes,
+            transport,
+            compaction,
+            ..
+        } = self;
         let eviction = if self.evicts { "random" } else { "no" };
         write!(
             f,
@@ -174,7 +191,7 @@ impl fmt::Display for Settings {
              waited for {leader_wait_ms} ms, raft {heartbeat}/{election_min}/{election_max} ms, \
              {kept_entries} entries kept, sleep after {sleep_after_ms} ms, spills at {spill_bytes} bytes, \
              compressed from {wal_lz4_bytes} bytes, {eviction} eviction, compaction {compaction:?}, \
-             transport {transport:?}"
+             ingest from {bulk_rows} rows, transport {transport:?}"
         )
     }
 }

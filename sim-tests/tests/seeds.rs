@@ -207,6 +207,21 @@ fn spilled_transactions_hold() {
     assert!(ok && covered(&report, "staged commits") > 0, "{report}");
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+fn ingested_rows_survive_crashes() {
+    let (ok, report) = simulate(&["--scenario", "ingest", "--seed", "1"]);
+    assert!(ok && covered(&report, "keys ingested") > 0, "{report}");
+}
+
+#[test]
+#[ignore = "long/searches"]
+#[cfg(debug_assertions)]
+fn faults_of_ingest_are_found() {
+    find("ingested-blocks-lost", 1);
+    find("index-keeps-outdated-entries", 1);
+}
+
 /// Almost every seed finds each fault.
 #[test]
 #[ignore = "ci/scenarios"]

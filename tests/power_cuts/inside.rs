@@ -52,7 +52,14 @@ fn record(seed: u64) -> Run {
             Arc::new(move || recorder.now())
         };
         let enough = tokio::time::sleep(settings::load_time());
-        load::run(&node.addresses().native, enough, seed, stamp).await
+        let addresses = node.addresses();
+        load::run(
+            [&addresses.native, addresses.postgres.as_ref().expect("it is configured")],
+            enough,
+            seed,
+            stamp,
+        )
+        .await
         // Nobody ends it in order: it loses its power.
     });
     runtime.shutdown_background();

@@ -33,7 +33,7 @@ async fn start_and_check(options: NodeOptions, history: &History, cut: u64) -> R
     let node = start(options).await.map_err(|error| format!("the node does not start: {error}"))?;
     let checked = tokio::select! {
         biased;
-        checked = read(&node.addresses().native) => checked,
+        checked = read(&node.addresses().native, node.addresses().postgres.clone()) => checked,
         fatal = node.failed() => Err(format!("the node failed: {}", fatal.message)),
     };
     node.shutdown().await;
@@ -47,7 +47,7 @@ async fn start_and_check(options: NodeOptions, history: &History, cut: u64) -> R
 }
 
 /// Everything that the node has; and that it takes writes again.
-async fn read(addr: &str) -> Result<Found, String> {
+async fn read(addr: &str, postgres: Option<String>) -> Result<Found, String> {
     let told = |error: trandb_client::Error| format!("the node refuses: {error}");
     let client = Client::builder().timeout(PATIENCE).connect(addr.to_owned()).await.map_err(told)?;
     let (entries, more) = client.pages(ScanRequest::default()).collect(KEYS_MAX).await.map_err(told)?;
@@ -57,7 +57,10 @@ async fn read(addr: &str) -> Result<Found, String> {
         return Err("a write after the cut cannot be read back".to_owned());
     }
     let text = |key: Bytes| String::from_utf8_lossy(&key).into_owned();
-    Ok(entries.into_iter().map(|entry| (text(entry.key), entry.value)).collect())
+    let postgres = postgres.ok_or("the node does not listen for SQL")?;
+    let tables =
+        tokio::task::spawn_blocking(move || super::tables::read(&postgres)).await.expect("no panic")?;
+    Ok(entries.into_iter().map(|entry| (text(entry.key), entry.value)).chain(tables).collect())
 }
 
 /// Holds what was found against what was asked for until `cut`.

@@ -64,8 +64,13 @@ pub(crate) fn twin(key: &str) -> Option<String> {
     key.strip_prefix("pair/a").map(|rest| format!("pair/b{rest}"))
 }
 
-/// Runs the load against a node until it is `enough`.
-pub(crate) async fn run(addr: &str, enough: impl Future<Output = ()>, seed: u64, stamp: Stamp) -> History {
+/// Runs the load against a node's native and PostgreSQL addresses until it is `enough`.
+pub(crate) async fn run(
+    [addr, postgres]: [&str; 2],
+    enough: impl Future<Output = ()>,
+    seed: u64,
+    stamp: Stamp,
+) -> History {
     let client = Client::builder()
         .timeout(Duration::from_secs(60))
         .connect(addr.to_owned())
@@ -85,9 +90,11 @@ pub(crate) async fn run(addr: &str, enough: impl Future<Output = ()>, seed: u64,
         tokio::spawn(writer.run(over.clone()))
     });
     let writers: Vec<_> = writers.collect();
+    let (postgres, is_over) = (postgres.to_owned(), over.clone());
+    let loader = tokio::task::spawn_blocking(move || super::tables::load(&postgres, &is_over, &stamp));
     tokio::join!(enough, reshape(&client));
     over.store(true, Ordering::Relaxed);
-    let mut history = History::new();
+    let mut history = loader.await.expect("no panic");
     for writer in writers {
         history.extend(writer.await.expect("no panic"));
     }

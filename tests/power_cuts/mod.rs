@@ -41,6 +41,7 @@ mod read_only;
 mod recorder;
 mod reserve;
 mod settings;
+mod tables;
 mod trace_file;
 
 pub(crate) use full::Mount;

@@ -54,8 +54,12 @@ fn record_once(engine: EngineKind, cipher: &str, seed: u64, fault: Option<&str>)
     node.wait_ready();
     let micros = || SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_micros() as u64;
     let runtime = Runtime::new().expect("a runtime");
-    let mut history =
-        runtime.block_on(load::run(&node.ports.native, is_checkpointed(&node), seed, Arc::new(micros)));
+    let mut history = runtime.block_on(load::run(
+        [&node.ports.native, &node.ports.postgres],
+        is_checkpointed(&node),
+        seed,
+        Arc::new(micros),
+    ));
     node.kill9();
     let trace = trace_file::read_when_done(&trace, &home)?;
     for attempt in history.values_mut().flatten() {

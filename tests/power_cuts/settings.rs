@@ -53,6 +53,7 @@ pub(crate) fn config(dir: &Path) -> Config {
     config.native.addr = "127.0.0.1:0".into();
     config.peer.addr = "127.0.0.1:0".into();
     config.http.addr = "127.0.0.1:0".into();
+    config.postgres.addr = "127.0.0.1:0".into();
     config.raft.kept_entries = KEPT_ENTRIES;
     config.storage.checkpoint_interval_ms = CHECKPOINT_INTERVAL_MS;
     config.storage.checkpoint_log_bytes = SEGMENT_BYTES;

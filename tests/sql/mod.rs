@@ -11,6 +11,7 @@ mod explain;
 mod first_table_lock;
 mod forwarding;
 mod functions;
+mod ingest;
 pub(crate) mod large_schemas;
 mod large_values;
 mod migrations;

@@ -1,5 +1,6 @@
 //! Requests of clients: done if whoever asks may, within his limits, and told to the audit log where a keyspace wants that.
 
+use super::ingest::pause_after;
 use super::{Database, OpReply, RequestContext, refuse_all};
 use crate::context::Whose;
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use trandb_backend::{KeyLocks, SessionOp, SessionReply};
 use trandb_cluster::access::{Need, Rules, UserId};
 use trandb_cluster::feed::FeedChange;
+use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::KEYSPACE_BYTES_MAX;
 use trandb_cluster::system::DEFAULT_KEYSPACE;
@@ -253,6 +255,32 @@ impl Database {
         let rules = self.current_rules()?;
         let allowed = rules.check(self.user(&rules, context), &Need::SignedIn);
         allowed.inspect_err(|error| _ = self.note_refusal(context, "transaction", Some(error), String::new))
+    }
+
+    /// Applies sorted batches for SQL. Each counts as one request, and waits for the rate limits.
+    pub(super) async fn ingest_allowed(
+        &self,
+        batches: Vec<SortedBatch>,
+        context: &RequestContext,
+    ) -> Result<bool, Error> {
+        self.allow_session(context)?;
+        let rules = self.rules();
+        rules.check_writable()?;
+        let asked = |batch: &SortedBatch| Asked {
+            keyspace: batch.keyspace(),
+            action: "ingest",
+            key: batch.bounds()[0].user_key(),
+            bytes: batch.weight(),
+        };
+        let asked: Vec<Asked> = batches.iter().map(asked).collect();
+        while let Err(error) = self.pay(&rules, self.user(&rules, context), &asked) {
+            pause_after(error, context).await?;
+        }
+        let result = self.ingest_batches(batches, context).await;
+        for asked in &asked {
+            self.note_asked(&rules, context, asked, result.as_ref().err());
+        }
+        result
     }
 
     /// The checks of [`Self::txn_allowed`] that precede an operation of an SQL session. None if no rule applies.

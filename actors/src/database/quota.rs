@@ -76,7 +76,12 @@ impl Database {
     }
 
     /// Checks that a keyspace may replace `removed` by `added`.
-    fn check_growth(&self, keyspace: KeyspaceId, added: Usage, removed: Usage) -> Result<(), Error> {
+    pub(super) fn check_growth(
+        &self,
+        keyspace: KeyspaceId,
+        added: Usage,
+        removed: Usage,
+    ) -> Result<(), Error> {
         let routes = self.routes.borrow().clone();
         let Some(limits) = routes.table.limits().get(&keyspace) else { return Ok(()) };
         let usage = routes.usage.get(&keyspace).copied().unwrap_or_default();

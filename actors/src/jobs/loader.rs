@@ -7,12 +7,14 @@
 //! the attempt, so that the writes of a superseded one end within a lease of the takeover.
 
 use super::run::{PATIENCE, PAUSE, Run, is_transient, request};
+use crate::database::{Ingestion, may_repeat_ingest};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::{Instant, sleep};
 use trandb_cluster::access::{Access, is_sql_keyspace};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::history::KeyVersion;
+use trandb_cluster::ingest::{BatchBuilder, SortedBatch};
 use trandb_cluster::jobs::{Following, JobStep, Publication, staged_prefix};
 use trandb_cluster::keyspace::{NewKeyspace, STAGED_TABLE_SUFFIX};
 use trandb_cluster::settings::Settings;
@@ -26,6 +28,9 @@ const STAGED_AT_ONCE: usize = 64;
 
 /// Writes that are sent together.
 const WRITES_AT_ONCE: usize = 4096;
+
+/// Sorted batches are sent together until they have so many bytes, or are so many.
+const INGESTED_AT_ONCE: (usize, usize) = (2 << 20, 256);
 
 /// How long after it is sent a write may still be applied.
 const WRITE_LEASE_MS: u64 = 5000;
@@ -121,7 +126,12 @@ impl<'a> Loader<'a> {
 
     /// Writes versions of distinct keys, with new timestamps and their original expiry. Those of other keyspaces are skipped.
     pub(super) async fn write(&self, versions: impl Iterator<Item = KeyVersion>) -> Result<(), Error> {
-        let mut writes = versions.filter_map(|KeyVersion { key, value, expires, .. }| {
+        let can_ingest = self.run.context.cluster_version() >= ClusterVersion::V10;
+        let (plain, others): (Vec<_>, Vec<_>) =
+            versions.partition(|version| can_ingest && version.value.is_some() && version.expires.is_none());
+        self.ingest(plain).await?;
+
+        let mut writes = others.into_iter().filter_map(|KeyVersion { key, value, expires, .. }| {
             let key = EncodedKey::from_parts(*self.targets.get(&key.keyspace())?, &key.user_key());
             let lifetime = value.as_ref().map(|_| expires.map_or(Lifetime::Unlimited, Lifetime::Until));
             Some(Write { lifetime, ..Write::new(key, value, Condition::Any) })
@@ -132,6 +142,48 @@ impl<'a> Loader<'a> {
                 return Ok(());
             }
             self.write_batch(batch).await?;
+        }
+    }
+
+    /// Writes values without an expiry in sorted batches.
+    async fn ingest(&self, mut versions: Vec<KeyVersion>) -> Result<(), Error> {
+        versions.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        let mut builder = BatchBuilder::default();
+        for KeyVersion { key, value, .. } in versions {
+            if let (Some(&target), Some(value)) = (self.targets.get(&key.keyspace()), value) {
+                builder.add(target, &key.into_user_key(), &value, false)?;
+            }
+        }
+
+        let (mut together, mut bytes) = (Vec::new(), 0);
+        let mut batches = builder.finish()?.into_iter();
+        while let Some(batch) = batches.next() {
+            bytes += batch.weight();
+            together.push(batch);
+            if bytes >= INGESTED_AT_ONCE.0 || together.len() == INGESTED_AT_ONCE.1 || batches.len() == 0 {
+                self.ingest_batches(std::mem::take(&mut together)).await?;
+                bytes = 0;
+            }
+        }
+        Ok(())
+    }
+
+    async fn ingest_batches(&self, batches: Vec<SortedBatch>) -> Result<(), Error> {
+        let (database, until) = (&self.run.database, Instant::now() + PATIENCE);
+        let mut ingestion = Ingestion::new(batches, self.run.now().await?);
+        loop {
+            let mut result = database.route_ingest(&mut ingestion, &request()).await;
+            if result.is_ok() {
+                let before = self.lease_start(self.run.now().await?).await?.plus_millis(WRITE_LEASE_MS);
+                result = database.send_ingest(&mut ingestion, before, &request()).await;
+                if result.as_ref().is_err_and(|error| error.code == ErrorCode::Unknown) {
+                    self.unsettled.fetch_max(before.0, Ordering::Relaxed);
+                }
+            }
+            match result {
+                Err(error) if may_repeat_ingest(&error) && Instant::now() < until => sleep(PAUSE).await,
+                result => return result,
+            }
         }
     }
 

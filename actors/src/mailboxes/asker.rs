@@ -99,6 +99,7 @@ pub(crate) fn ends_at(step: &TxnStep) -> (&'static str, &'static str) {
         TxnStep::Prepare(_) => ("prepare-taken", "prepare-applied"),
         TxnStep::Resolve { .. } => ("resolve-taken", "resolve-applied"),
         TxnStep::Finish { .. } => ("finish-taken", "finish-applied"),
+        TxnStep::Ingest(_) => ("ingest-taken", "ingest-applied"),
         TxnStep::Abort { .. }
         | TxnStep::Extend { .. }
         | TxnStep::Push { .. }

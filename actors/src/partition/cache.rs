@@ -54,13 +54,16 @@ struct Eviction {
 }
 
 impl Partition {
-    /// Starts loads from the runs of the last checkpoint. Unless its number is in `required`, a large one fails if memory has no room for it.
+    /// Starts loads from the runs of the last checkpoint, and from the blocks that were ingested since.
+    /// Unless its number is in `required`, a large one fails if memory has no room for it.
     pub(super) fn start_loads(&self, loads: Vec<(u64, Arc<Load>)>, required: &[u64]) {
         if loads.is_empty() {
             return;
         }
-        let runs: Arc<[_]> =
-            self.replica.checkpointed_runs().map(|last| last.readable()).unwrap_or_default().into();
+        // In this order, a checkpoint in between hides no block.
+        let ingested = self.state(|state| state.ingested_run());
+        let stored = self.replica.checkpointed_runs().map(|last| last.readable()).unwrap_or_default();
+        let runs: Arc<[_]> = stored.into_iter().chain(ingested).collect();
         let is_small = |(_, load): &(u64, Arc<Load>)| matches!(&**load, Load::Keys(keys) if keys.len() == 1);
         let (small, large): (Vec<_>, Vec<_>) = loads.into_iter().partition(is_small);
         let (paced, large): (Vec<_>, Vec<_>) = large.into_iter().partition(|(_, load)| self.is_paced(load));

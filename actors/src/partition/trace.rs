@@ -36,6 +36,7 @@ pub(crate) fn of_step(step: &TxnStep) -> &'static str {
         TxnStep::Finish { .. } => "partition finish",
         TxnStep::Inquire { .. } => "partition inquire",
         TxnStep::DropKeys { .. } => "partition drop keys",
+        TxnStep::Ingest(_) => "partition ingest",
         TxnStep::Reshape(..) => "partition reshape",
     }
 }

@@ -5,6 +5,7 @@ use crate::session_transaction::{BeginSession, SessionTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_cluster::access::SignedIn;
+use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{KeyOp, KeyResult, PackedPage, Page, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
@@ -16,6 +17,15 @@ pub struct OpReply {
     pub result: Result<KeyResult, Error>,
     /// It was done on another node.
     pub forwarded: bool,
+}
+
+/// A page of [`KeyValue::changed_keys`].
+#[derive(Debug)]
+pub struct ChangedKeys {
+    /// In order. There may be none although more pages follow.
+    pub keys: Vec<Bytes>,
+    /// Where the next page starts; none after the last one.
+    pub next: Option<Bytes>,
 }
 
 /// Reads, writes and transactions.
@@ -58,6 +68,22 @@ pub trait KeyValue {
         begin: BeginSession,
         context: RequestContext,
     ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>>;
+
+    /// Applies batches with distinct keys, outside of any transaction. Returns whether a key that had to be new was not. Only for SQL,
+    /// from cluster version 10 on.
+    fn ingest(
+        &self,
+        batches: Vec<SortedBatch>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<bool, Error>>;
+
+    /// The first keys of a keyspace, from `start` on, that were written or deleted after `since`. Only for SQL.
+    fn changed_keys(
+        &self,
+        start: (KeyspaceId, Bytes),
+        since: Timestamp,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<ChangedKeys, Error>>;
 
     /// Whether this node leads the partitions of all these keys.
     fn leads(&self, keyspace: &str, keys: &[Bytes]) -> bool;

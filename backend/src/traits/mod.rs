@@ -21,7 +21,7 @@ pub use authorization::Authorization;
 pub use catalog_leases::CatalogLeases;
 pub use cluster_status::{ClusterStatus, Endpoint};
 pub use fault_injection::FaultInjection;
-pub use key_value::{KeyValue, OpReply};
+pub use key_value::{ChangedKeys, KeyValue, OpReply};
 pub use notifications::Notifications;
 pub use remote_sql::RemoteSql;
 pub use resources::{MemoryReservation, REQUEST_COPIES, Resources, wait_for_memory};

@@ -49,6 +49,7 @@ impl<C: Caller> Replica<C> {
     /// Applies committed entries until one needs a load. Returns whether any was applied.
     pub(crate) fn apply_backlog(&mut self, now: &Now, effects: &mut Effects<C>) -> bool {
         let before = effects.applied.len();
+        self.state.set_spare_memory(now.has_spare_memory);
         while let Some(first) = self.backlog.ready(now.time) {
             if effects.logged_bytes >= TURN_BYTES_MAX {
                 effects.more = true;

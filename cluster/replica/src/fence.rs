@@ -27,6 +27,10 @@ impl<C> Batch<C> {
                 }
             }
             Self::Steps(steps) => {
+                let is_fenced = |step: &TxnStep| matches!(step, TxnStep::Ingest(ingest) if !fence.admits(ingest.batch.keyspace()));
+                for queued in steps.extract_if(.., |queued| is_fenced(&queued.step)) {
+                    queued.refuse(&Refusal::Failed(Error::denied(reason.clone())), effects);
+                }
                 for queued in steps {
                     if let TxnStep::Commit { txn, participants, effects, is_replicated: false, .. } =
                         &queued.step

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use trandb_cluster::error::Error;
 use trandb_cluster::key::EncodedKey;
-use trandb_cluster::partition::{DiskScan, KeyLoad, Load, Loaded};
+use trandb_cluster::partition::{DiskScan, KeyLoad, Load, LoadStart, Loaded};
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 
@@ -74,7 +74,7 @@ pub(crate) enum Purpose<C> {
 #[derive(Debug)]
 struct Running<C> {
     load: Arc<Load>,
-    begun: u64,
+    begun: LoadStart,
     purpose: Purpose<C>,
 }
 

@@ -26,12 +26,23 @@ pub(super) struct Cache {
     /// The memory floor: history up to here may leave memory.
     pub(super) floor: Timestamp,
     pinned: BTreeSet<KeyspaceId>,
+    /// Ingested keys are cached.
+    pub(super) has_room: bool,
     /// Running loads, counted by the index of the checkpoint that they read. Later versions stay in memory until they finish.
     loads: BTreeMap<u64, usize>,
     /// Where eviction continues.
     hand: Box<[u8]>,
     /// Where warm-up continues.
     warm_from: Box<[u8]>,
+}
+
+/// The state at which a load began.
+#[derive(Debug, Clone, Copy)]
+pub struct LoadStart {
+    /// The log index of the last checkpoint.
+    checkpoint: u64,
+    /// The number of ingested blocks.
+    blocks: u64,
 }
 
 impl Cache {
@@ -51,20 +62,26 @@ impl PartitionState {
         self.cache.floor = floor;
     }
 
+    /// Sets whether memory has room for keys that no request has read.
+    pub fn set_spare_memory(&mut self, has_room: bool) {
+        self.cache.has_room = has_room;
+    }
+
     /// Sets the keyspaces that are never evicted.
     pub fn set_pinned(&mut self, pinned: BTreeSet<KeyspaceId>) {
         self.cache.pinned = pinned;
     }
 
     /// Registers a load from the last checkpoint's runs, or from later ones. Returns the argument for [`Self::finish_load`].
-    pub fn begin_load(&mut self) -> u64 {
-        let index = self.checkpoints.committed();
-        *self.cache.loads.entry(index).or_default() += 1;
-        index
+    pub fn begin_load(&mut self) -> LoadStart {
+        let checkpoint = self.checkpoints.committed();
+        *self.cache.loads.entry(checkpoint).or_default() += 1;
+        LoadStart { checkpoint, blocks: self.ingested.added() }
     }
 
-    /// Caches the result of a load, unless it failed, and ends it.
-    pub fn finish_load(&mut self, begun: u64, load: &Load, loaded: Option<&Loaded>) {
+    /// Caches the result of a load, unless it failed or may have missed an ingested block, and ends it.
+    pub fn finish_load(&mut self, start: LoadStart, load: &Load, loaded: Option<&Loaded>) {
+        let (begun, loaded) = (start.checkpoint, loaded.filter(|_| start.blocks == self.ingested.added()));
         match (load, loaded) {
             (Load::Keys(keys), Some(Loaded::Keys(versions))) => {
                 for (load, version) in keys.iter().zip(versions) {

@@ -340,5 +340,6 @@ impl PartitionState {
             self.holdings.stages.flushed(self.checkpoints.committed());
         }
         self.ends.index.end_flush(committed);
+        self.ingested.release(self.checkpoints.committed());
     }
 }

@@ -80,6 +80,20 @@ impl Counters {
         }
     }
 
+    /// Keys that had no value were ingested.
+    pub(super) fn ingested(&mut self, keyspace: KeyspaceId, added: Usage, digest: Digest, is_cached: bool) {
+        let totals = self.keyspaces.entry(keyspace).or_default();
+        totals.usage += added;
+        totals.digest.add(digest);
+        self.digest.add(digest);
+        self.live_keys += added.keys;
+        self.live_bytes += added.bytes;
+        if is_cached {
+            totals.resident.add(digest);
+            self.resident.add(digest);
+        }
+    }
+
     /// A key entered the map.
     pub(super) fn key_added(&mut self, key: &[u8]) {
         self.bytes += (key.len() + KEY_OVERHEAD_BYTES) as u64;

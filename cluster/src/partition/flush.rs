@@ -8,6 +8,7 @@
 
 use super::counters::KeyspaceTotals;
 use super::expiry::index::IndexFlush;
+use super::ingested::IngestedEntries;
 use super::key_list::KeyList;
 use super::open::Manifest;
 use super::txn::records;
@@ -34,6 +35,8 @@ pub struct Flush {
     remaining: Vec<usize>,
     /// The last key's versions from this timestamp on were handed out.
     before: Timestamp,
+    /// Each is older than the versions that memory has of its key.
+    ingested: IngestedEntries,
     /// Records of undecided transactions, which follow all other keys.
     held: std::vec::IntoIter<StoredVersion>,
     /// The changes of the expiry index, which follow these.
@@ -69,6 +72,7 @@ impl PartitionState {
             keys,
             remaining: Vec::new(),
             before: Timestamp::MAX,
+            ingested: self.ingested.entries(),
             held: held.into_iter(),
             expiry,
         }
@@ -111,6 +115,9 @@ impl Flush {
     pub fn next(&mut self, state: &PartitionState, bytes_max: usize) -> Option<BlockBuilder> {
         let mut entries = BlockBuilder::default();
         if self.remaining.is_empty() {
+            if !self.ingested.move_to(&mut entries, None, bytes_max) {
+                return Some(entries);
+            }
             for StoredVersion { key, version } in self.held.by_ref() {
                 entries.add(Entry::of(key.as_bytes(), &version.view()));
                 if entries.bytes() >= bytes_max {
@@ -126,6 +133,9 @@ impl Flush {
             let Some((key, _)) = self.remaining.last().and_then(|&offset| self.keys.at(offset)) else {
                 break;
             };
+            if !self.ingested.move_to(&mut entries, Some(key), bytes_max) {
+                break;
+            }
             let versions = state
                 .keys
                 .get(key)

@@ -138,6 +138,32 @@ impl Keys {
         chains.insert(nth, chain);
     }
 
+    /// Adds ascending keys to a range that has none. Many fill whole leaves.
+    pub(super) fn insert_sorted(&mut self, chains: Vec<Chain>) {
+        if chains.len() < LEAF_MAX {
+            return chains.into_iter().for_each(|chain| self.insert(self.place(chain.key()), chain));
+        }
+        let mut rest = chains.into_iter();
+        while let Some(first) = rest.as_slice().first() {
+            let mut place = self.place(first.key());
+            if let Some(later) = self.leaves[place.leaf].chains.get(place.nth) {
+                self.split(place, later.key().into());
+            } else if place.nth == LEAF_MAX {
+                self.split(place, first.key().into());
+                place = Place { leaf: place.leaf + 1, nth: 0 };
+            }
+
+            let end = self.leaves.get(place.leaf + 1).map(|next| &*next.from);
+            let fitting = rest.as_slice().iter().take(LEAF_MAX - place.nth);
+            let count = fitting.take_while(|chain| end.is_none_or(|end| chain.key() < end)).count();
+            let Leaf { tags, chains, .. } = &mut *self.leaves[place.leaf];
+            tags.reserve_exact(count);
+            tags.extend(rest.as_slice()[..count].iter().map(|chain| tag(chain.key())));
+            chains.reserve_exact(count);
+            chains.extend(rest.by_ref().take(count));
+        }
+    }
+
     /// Splits a leaf before that place. The new leaf begins at `from`.
     fn split(&mut self, Place { leaf, nth }: Place, from: Box<[u8]>) {
         let lower = &mut self.leaves[leaf];

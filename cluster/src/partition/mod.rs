@@ -47,6 +47,8 @@ mod flush;
 mod gc;
 mod heads;
 mod history;
+mod ingest;
+mod ingested;
 mod key_list;
 mod keys;
 mod lifecycle;
@@ -67,6 +69,7 @@ mod txn;
 mod versions;
 
 pub use base::BaseBuilder;
+pub use cache::LoadStart;
 pub use check::Checked;
 pub use counters::KeyspaceTotals;
 pub use dropped::DROP_KEYS_MAX;
@@ -97,6 +100,7 @@ use dropped::Dropped;
 use expiry::Ends;
 use gc::Garbage;
 use history::History;
+use ingested::Ingested;
 use keys::Keys;
 use needs::Reserved;
 use serde::{Deserialize, Serialize};
@@ -156,6 +160,7 @@ pub struct PartitionState {
     ends: Ends,
     purged: dropped::Purged,
     cache: Cache,
+    ingested: Ingested,
     reserved: Reserved,
     recent: Option<recent::Recent>,
     lifecycle: Lifecycle,
@@ -241,7 +246,11 @@ impl PartitionState {
 
     /// About how many bytes of memory the data takes: keys, values, and the overheads that [`crate::mvcc`] names.
     pub fn bytes(&self) -> u64 {
-        self.counters.bytes + self.garbage.bytes() + self.holdings.bytes() + self.ends.index.bytes()
+        self.counters.bytes
+            + self.garbage.bytes()
+            + self.holdings.bytes()
+            + self.ends.index.bytes()
+            + self.ingested.bytes()
     }
 
     fn header(&self) -> PartitionHeader {

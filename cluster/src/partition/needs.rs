@@ -9,9 +9,11 @@
 //! | the expiry of values | the first entries of the expiry index |
 //! | the outcome of an old transaction, or packing outcomes | a few pages of outcomes |
 //! | a drop of keys with tombstones | the next keys of the keyspace |
+//! | a sorted batch | whether its range holds a key; if so, the newest version of each of its keys |
 
 use super::PartitionState;
 use super::dropped::{DROP_KEYS_MAX, bounds_of, keyspaces_in};
+use super::ingest::IngestNeed;
 use super::load::{ChangedSince, KeyLoad, Load};
 use super::txn::mark_of;
 use crate::command::{Command, Write};
@@ -193,6 +195,12 @@ impl PartitionState {
             if let TxnStep::Reshape(_, ReshapeStep::Ingest(versions)) = step {
                 versions.iter().for_each(|version| visit(&version.key, Need::Version(version.timestamp)));
             }
+            if let TxnStep::Ingest(ingest) = step
+                && let IngestNeed::Keys = self.ingest_need(&ingest.batch)
+            {
+                let keys = ingest.batch.puts().map(|put| EncodedKey::copied(put.key));
+                keys.for_each(|key| visit(&key, Need::Version(Timestamp::MAX)));
+            }
             let at = match step {
                 TxnStep::Commit { .. } => entry.timestamp,
                 TxnStep::Resolve { committed: Some(at), .. } => *at,
@@ -219,7 +227,7 @@ impl PartitionState {
         }
     }
 
-    /// The ranges that the command validates or drops.
+    /// The ranges that the command validates, drops or ingests.
     fn ranges_of<'a>(&'a self, command: &'a Command) -> impl Iterator<Item = ChangedSince> + 'a {
         let steps = command.txn_entry().map_or(&[][..], |entry| &entry.steps[..]);
         let read = steps.iter().filter_map(effects_of).flat_map(|effects| &effects.ranges);
@@ -231,6 +239,7 @@ impl PartitionState {
         });
         let dropped = steps.iter().filter_map(|step| match step {
             TxnStep::DropKeys { keyspace, at_once: false, .. } => Some(bounds_of(*keyspace)),
+            TxnStep::Ingest(ingest) => Some(ingest.batch.range()),
             _ => None,
         });
         read.chain(dropped.map(|(start, end)| ChangedSince { start, end, since: Timestamp::MAX }))
@@ -277,6 +286,9 @@ impl PartitionState {
         }
         if let Some(load) = self.ranges_of(command).find_map(|range| self.expiry_search(range)) {
             return Some(load);
+        }
+        if let Some(probe) = self.ingest_probe(&entry.steps) {
+            return Some(probe);
         }
         let drops = entry.steps.iter().filter_map(|step| match step {
             TxnStep::DropKeys { keyspace, at_once: false, .. } => Some(*keyspace),

@@ -103,7 +103,7 @@ impl Block {
 
     /// The entry at that position; none past the end.
     #[inline]
-    pub(super) fn get(&self, nth: usize) -> Option<Entry<'_>> {
+    pub(crate) fn get(&self, nth: usize) -> Option<Entry<'_>> {
         if nth >= self.len {
             return None;
         }
@@ -186,6 +186,12 @@ impl BlockBuilder {
             .iter()
             .zip(ends)
             .map_while(|(&start, end)| Entry::parse(&self.bytes[start as usize..end]))
+    }
+
+    /// The block, without a trailer. There must be an entry.
+    pub(crate) fn into_block(mut self) -> Block {
+        let (offsets, len) = (self.bytes.len(), self.offsets.len());
+        Block { bytes: self.finish(&[]).into(), offsets, len }
     }
 
     /// Returns the encoded block and starts an empty one.

@@ -19,6 +19,7 @@ mod census;
 mod compaction;
 mod cursor;
 mod filter;
+mod in_memory;
 mod merge;
 mod read;
 mod slice;

@@ -25,6 +25,7 @@
 use super::TxnId;
 use crate::history::KeyVersion;
 use crate::ids::{KeyspaceId, PartitionId};
+use crate::ingest::Ingest;
 use crate::key::EncodedKey;
 use crate::reshape::{ReshapeStatus, ReshapeStep};
 use crate::times::Lifetime;
@@ -132,13 +133,15 @@ pub enum TxnStep {
     },
     /// No step of a transaction either: one of the split or merge with this ID.
     Reshape(u64, ReshapeStep),
+    /// Nor is this: a sorted batch of a bulk load. Requires cluster version 10.
+    Ingest(Box<Ingest>),
 }
 
 impl TxnStep {
     /// The transaction that it is about.
     pub fn txn(&self) -> TxnId {
         match self {
-            Self::DropKeys { .. } | Self::Reshape(..) => TxnId::default(),
+            Self::DropKeys { .. } | Self::Reshape(..) | Self::Ingest(_) => TxnId::default(),
             Self::Prepare(prepare) => prepare.txn,
             Self::Commit { txn, .. }
             | Self::Extend { txn, .. }
@@ -160,11 +163,12 @@ impl TxnStep {
             Self::Reshape(_, ReshapeStep::Ingest(versions)) => {
                 versions.iter().map(KeyVersion::weight).sum::<usize>() + 96
             }
+            Self::Ingest(ingest) => ingest.batch.weight() + 96,
             _ => 96,
         }
     }
 
-    /// The keys that it reads or writes by themselves.
+    /// The keys that it reads or writes by themselves. Of a sorted batch, only the first and the last.
     pub fn keys(&self) -> impl Iterator<Item = &EncodedKey> {
         let (reads, writes) = match self {
             Self::Commit { effects, .. } | Self::Prepare(Prepare { effects, .. }) => {
@@ -172,13 +176,15 @@ impl TxnStep {
             }
             _ => (&[][..], &[][..]),
         };
-        reads.iter().map(|read| &read.key).chain(writes.iter().map(|write| &write.key))
+        let bounds = if let Self::Ingest(ingest) = self { &ingest.batch.bounds()[..] } else { &[] };
+        reads.iter().map(|read| &read.key).chain(writes.iter().map(|write| &write.key)).chain(bounds)
     }
 
     /// How many keys it writes or deletes.
     pub fn writes(&self) -> usize {
         match self {
             Self::Commit { effects, .. } | Self::Prepare(Prepare { effects, .. }) => effects.writes.len(),
+            Self::Ingest(ingest) => ingest.batch.count(),
             _ => 0,
         }
     }
@@ -187,6 +193,9 @@ impl TxnStep {
     pub fn puts(&self) -> (usize, usize) {
         if let Self::Reshape(_, ReshapeStep::Ingest(versions)) = self {
             return (versions.len(), self.weight());
+        }
+        if let Self::Ingest(ingest) = self {
+            return (ingest.batch.count(), self.weight());
         }
         let (Self::Commit { effects, .. } | Self::Prepare(Prepare { effects, .. })) = self else {
             return (0, 0);
@@ -368,6 +377,11 @@ pub enum TxnApplied {
     Reshaped(Box<ReshapeStatus>),
     /// Answers [`TxnStep::Inquire`] instead of [`Self::Committed`] while the result of that commit is retained.
     CommittedWith(Timestamp, Bytes),
+    /// A sorted batch was applied.
+    Ingested {
+        /// A key that had to be new has a value, which was kept.
+        has_duplicates: bool,
+    },
 }
 
 /// Why a transaction's part was refused.

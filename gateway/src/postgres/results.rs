@@ -87,7 +87,7 @@ impl Client for Wire {
         Box::pin(async move {
             loop {
                 match self.next().await?.ok_or(End::DISCONNECTED)? {
-                    Message::CopyData(data) => return Ok(CopyInput::Data(data.data)),
+                    Message::CopyData(data) => return Ok(CopyInput::Data(self.with_copy_data(data.data))),
                     Message::CopyDone(_) => return Ok(CopyInput::Done),
                     Message::CopyFail(fail) => return Ok(CopyInput::Fail(fail.message)),
                     // Drivers send these after the statement, before they know that it expects rows.

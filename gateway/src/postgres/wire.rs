@@ -4,7 +4,7 @@ use super::large::{LargeMessages, make_room};
 use super::output::Output;
 use crate::connection::{Closed, farewell};
 use crate::listen::BoxedStream;
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
 use std::borrow::Cow;
@@ -102,6 +102,25 @@ impl Wire {
     /// Whether the next message is there already, and of this type.
     pub(super) fn is_next(&self, kind: u8) -> bool {
         self.input.first() == Some(&kind)
+    }
+
+    /// Appends the data of the CopyData messages that have arrived completely. Many clients send one for each row.
+    pub(super) fn with_copy_data(&mut self, first: Bytes) -> Bytes {
+        let (mut joined, mut rest) = (Vec::new(), &self.input[..]);
+        while let Some((&[b'd', length @ ..], _)) = rest.split_first_chunk::<5>()
+            && let Some(data) = rest.get(5..=u32::from_be_bytes(length) as usize)
+        {
+            if joined.is_empty() {
+                joined.reserve(first.len() + rest.len());
+                joined.extend_from_slice(&first);
+            }
+            joined.extend_from_slice(data);
+            rest = &rest[5 + data.len()..];
+        }
+        let taken = self.input.len() - rest.len();
+        self.input.advance(taken);
+        self.input.reserve(AHEAD_BYTES_MAX);
+        if taken == 0 { first } else { joined.into() }
     }
 
     /// Whether bytes have arrived that are not decoded yet.

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use tokio::sync::broadcast;
 use trandb_backend::{
     Activity, Administration, Audit, Authentication, Authorization, Backend, BeginSession, CatalogLease,
-    CatalogLeases, ClusterStatus, Endpoint, FaultInjection, ForwardedStatement, KeyValue, Leader,
-    Notifications, OpReply, Place, RemoteSql, RequestContext, Resources, SessionRequest, SessionTransaction,
-    SignInMethod, SqlIdentity,
+    CatalogLeases, ChangedKeys, ClusterStatus, Endpoint, FaultInjection, ForwardedStatement, KeyValue,
+    Leader, Notifications, OpReply, Place, RemoteSql, RequestContext, Resources, SessionRequest,
+    SessionTransaction, SignInMethod, SqlIdentity,
 };
 use trandb_cluster::access::{
     AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Grant, Hidden, Login, Proof, Rules,
@@ -18,6 +18,7 @@ use trandb_cluster::access::{
 };
 use trandb_cluster::extension::Extension;
 use trandb_cluster::health::{Health, PartitionsHealth};
+use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse, InvitationView, MadeInvitation};
 use trandb_cluster::keyspace::{
     KeyKind, KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, Placement,
@@ -93,6 +94,23 @@ impl KeyValue for FakeDatabase {
         _context: RequestContext,
     ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
         Box::pin(std::future::ready(Err(Error::invalid("this database runs no SQL"))))
+    }
+
+    fn ingest(
+        &self,
+        _batches: Vec<SortedBatch>,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<bool, Error>> {
+        Box::pin(std::future::ready(Err(Error::denied("the fake database has no SQL"))))
+    }
+
+    fn changed_keys(
+        &self,
+        _start: (KeyspaceId, Bytes),
+        _since: Timestamp,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<ChangedKeys, Error>> {
+        Box::pin(std::future::ready(Err(Error::denied("the fake database has no SQL"))))
     }
 
     fn leads(&self, _keyspace: &str, _keys: &[Bytes]) -> bool {

@@ -346,6 +346,7 @@ impl Config {
             ("txn.idle_timeout_ms", txn.idle_timeout_ms, 100, TXN_LIFE_MS_MAX),
             ("txn.open_max", txn.open_max.into(), 1, COUNT_MAX),
             ("postgres.statement_bytes_max", self.postgres.statement_bytes_max, 1 << 20, BYTES_MAX),
+            ("postgres.bulk_rows", self.postgres.bulk_rows, 1, 1000),
             ("postgres.disk_bytes_max", self.postgres.disk_bytes_max, 0, BYTES_MAX),
             ("txn.ops_max", txn.ops_max, 0, BYTES_MAX),
             ("txn.bytes_max", txn.in_memory_limits().1, 1 << 20, BYTES_MAX),

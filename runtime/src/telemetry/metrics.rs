@@ -95,6 +95,12 @@ pub const METRICS: &[Metric] = &[
     ),
     // Backups and jobs.
     row(
+        "trandb_ingested_keys_total",
+        Counter,
+        &[],
+        "Keys that this node has sent to partitions in sorted batches.",
+    ),
+    row(
         "trandb_reshapes_total",
         Counter,
         &["outcome"],

@@ -16,6 +16,7 @@ mod followers_restart_in_lease;
 mod forwarding;
 mod gather;
 mod hot_rows;
+mod ingest;
 mod late_catalog_renewal;
 mod leader_disk_full;
 mod leadership_transfer;
@@ -77,6 +78,7 @@ pub const SCENARIOS: &[Scenario] = &[
     round_trips::SPREAD,
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
+    ingest::SCENARIO,
     forwarding::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,

@@ -67,10 +67,16 @@ impl Table {
 /// in a keyspace whose rows have never changed their keys.
 #[inline]
 pub fn split(table: &Table, key: &[u8], row: Bytes, salt: &dyn Fn() -> Option<u64>) -> Result<Encoded> {
-    if row.len() <= INLINE_BYTES_MIN || row.len() <= table.inline_bytes_max() {
+    if !may_split(table, &row) {
         return Ok(Encoded { row, writes: Vec::new() });
     }
     move_values(table, key, row, salt())
+}
+
+/// False if [`split`] leaves a row as it is.
+#[inline]
+pub fn may_split(table: &Table, row: &[u8]) -> bool {
+    row.len() > INLINE_BYTES_MIN && row.len() > table.inline_bytes_max()
 }
 
 fn move_values(table: &Table, key: &[u8], row: Bytes, salt: Option<u64>) -> Result<Encoded> {

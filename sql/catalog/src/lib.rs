@@ -10,6 +10,7 @@
 //! | `row_version` | the versions of rows |
 //! | `stored` | the stored rows of a table |
 //! | `large` | values that are stored out of line |
+//! | `rewritten` | bulk passes over stored rows |
 //! | `index` | index kinds |
 //! | `columnar` | compressed batches of a hypertable |
 //! | `advisor` | index selection |
@@ -27,6 +28,7 @@ pub mod encoding;
 pub mod index;
 pub mod large;
 pub mod privileges;
+pub mod rewritten;
 pub mod row_version;
 pub mod statistics;
 pub mod store;

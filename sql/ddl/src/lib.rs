@@ -56,7 +56,10 @@ mod view;
 pub use analyze::sample_table;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
-pub use index::{ROWS_AT_ONCE, duplicate, fill_next, write_entries};
+pub use index::{
+    Backfill, ROWS_AT_ONCE, duplicate, fill_next, has_expressions, indexed_columns, limit_rows,
+    new_index_keyspace, push_entries, rows_from, scan_indexed, write_entries,
+};
 pub use overloads::Overloads;
 pub use renames::follow_renames;
 pub use statement::Fill;
@@ -146,16 +149,26 @@ pub(crate) fn keyspace_of_table(id: ObjectId) -> String {
     format!("sql-{id}")
 }
 
+/// The name of a table's keyspace with this number. The first one of an index has the index's number.
+pub fn keyspace_name(table: ObjectId, number: ObjectId) -> String {
+    format!("{}.{number}", keyspace_of_table(table))
+}
+
+/// A number for a new object or keyspace.
+async fn next_id(database: &dyn Database) -> Result<ObjectId> {
+    let number = database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
+    // The three highest bits mark derived OIDs: those of constraints, row types and access records.
+    u32::try_from(number)
+        .ok()
+        .and_then(|number| number.checked_add(FIRST_ID))
+        .filter(|id| id >> 29 == 0)
+        .ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
+}
+
 impl Schema<'_> {
     /// A number for a new object.
     async fn next_id(&self) -> Result<ObjectId> {
-        let number = self.database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
-        // The three highest bits mark derived OIDs: those of constraints, row types and access records.
-        u32::try_from(number)
-            .ok()
-            .and_then(|number| number.checked_add(FIRST_ID))
-            .filter(|id| id >> 29 == 0)
-            .ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
+        next_id(self.database).await
     }
 
     /// The schema of a new table or view, and its name.
@@ -238,7 +251,7 @@ impl Schema<'_> {
         if table.schema == TEMPORARY {
             return Ok(temporary_keyspace(id));
         }
-        let name = format!("{}.{id}", keyspace_of_table(table.id));
+        let name = keyspace_name(table.id, id);
         self.create_keyspace(&name, placement).await?;
         self.keyspaces.made.push(name.clone());
         Ok(name.into())

@@ -109,6 +109,7 @@ impl Schema<'_> {
             parent: None,
             is_building: false,
             only_deletes: false,
+            load_state: Default::default(),
             ..copy
         })
     }

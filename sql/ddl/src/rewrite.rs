@@ -2,20 +2,26 @@
 
 use super::Schema;
 use super::errors::{missing_schema, wrong_object};
+use super::index::{BULK_PAGE_ROWS, duplicate, rows_from};
 use super::names::Target;
-use super::validation::refuse_null;
+use super::validation::contains_nulls;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Object, ObjectId, Sequence, Table};
-use trandb_sql_catalog::large::split;
-use trandb_sql_catalog::store::{Amendment, Reading, Taken};
+use trandb_sql_catalog::catalog::{LoadState, Object, ObjectId, Sequence, Table};
+use trandb_sql_catalog::large::{Encoded, may_split, split};
+use trandb_sql_catalog::rewritten::RowRewriter;
+use trandb_sql_catalog::store::{Amendment, Page, Range, Reading, Taken};
 use trandb_sql_catalog::stored::row_key;
+use trandb_sql_exec::kv::SortedLoad;
 use trandb_sql_exec::kv::large::salt;
+use trandb_sql_exec::kv::rows::scan_rows;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::budget::{STEP, spend};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{ObjectKind, QualifiedName};
 use trandb_sql_types::types::Modifier;
 use trandb_sql_types::value::Value;
@@ -27,6 +33,28 @@ pub(super) enum Source {
     Expr(Box<Expr>),
     /// The next value of a sequence that the statement has created, which the session does not know yet.
     Sequence(Arc<Sequence>),
+}
+
+/// After a row of this size, a load does not wait for the end of the page.
+const LARGE_ROW_BYTES: usize = 1 << 10;
+
+/// A rewriter that decodes the columns which these expressions read.
+fn rewriter<'t>(
+    before: &Table,
+    table: &'t Table,
+    new: &[(usize, Source)],
+    generated: &[(usize, Expr)],
+) -> Result<RowRewriter<'t>> {
+    let sources = new.iter().filter_map(|(_, source)| match source {
+        Source::Expr(expr) => Some(&**expr),
+        Source::Sequence(_) => None,
+    });
+    let mut read = BTreeSet::new();
+    for expr in sources.chain(generated.iter().map(|(_, expr)| expr)) {
+        expr.columns(0, &mut |place| _ = read.insert(place));
+    }
+    let changed = new.iter().map(|(place, _)| *place).chain(generated.iter().map(|(place, _)| *place));
+    RowRewriter::new(before, table, &changed.collect(), read)
 }
 
 impl Schema<'_> {
@@ -55,48 +83,106 @@ impl Schema<'_> {
         self.drop_automatic_indexes(table);
         table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
         self.replace_batches(table).await?;
-        let mut generated = trandb_sql_planner::bind::rules(table, self.environment)?.generated;
-        if before.has_primary_key() && !table.has_primary_key() {
-            generated.push((before.columns.len(), of_row(table, "row_id()", None, self.environment)?));
-        }
-        let environment = self.environment_for(table);
-        let (mut next, mut is_first_page) = (Some(Bytes::new()), true);
-        while let Some(rows) = self.next_rows(before, &mut next, Reading::Checked).await? {
-            if std::mem::take(&mut is_first_page) && next.is_some() {
-                self.store.amend(Amendment::ExpectBulk).await?;
-            }
-            for mut row in rows {
-                row.values.resize(table.columns.len(), Value::Null);
-                self.convert_row(&mut row.values, new, &generated, &environment).await?;
-                if before.rows.columns != table.rows.columns {
-                    self.sequences.row_ids.assign(table, &mut row.values, self.environment);
-                }
-                refuse_null(table, &row.values)?;
-                let key = row_key(table, &row.values);
-                let encoded = split(table, &key, row.value(table)?, &|| salt(self.database))?;
-                let name = table.rows.name.clone();
-                let taken: Taken = Box::new(move || {
-                    let message = format!("could not create unique index \"{name}\"");
-                    SqlError::new(state::UNIQUE_VIOLATION, message).detail("A key is duplicated.")
-                });
-                self.store.put(&table.rows.keyspace, key, Some(encoded.row), Some(taken)).await?;
-                for (key, value) in encoded.writes {
-                    self.store.put(&table.rows.keyspace, key, value, None).await?;
-                }
-            }
-        }
-        self.store.flush().await?;
+        self.copy_rows(before, table, new).await?;
         // What an index has says where the rows were.
         for place in 0..table.indexes.len() {
             let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;
             table.indexes[place].keyspace = keyspace;
-            // One that this transaction has begun is filled after it.
-            if !self.unfilled.contains(&(table.id, table.indexes[place].id)) {
-                self.fill_here(table, &table.indexes[place]).await?;
+            // One that this transaction has begun is filled after it, and one that is being loaded is loaded again.
+            let index = &table.indexes[place];
+            if !self.unfilled.contains(&(table.id, index.id)) && index.load_state == LoadState::None {
+                self.fill_here(table, index).await?;
             }
         }
         table.statistics = None;
         Ok(())
+    }
+
+    /// Converts all rows of `before`, and writes them to the keyspace of `table`.
+    async fn copy_rows(&mut self, before: &Table, table: &Table, new: &[(usize, Source)]) -> Result<()> {
+        let mut generated = trandb_sql_planner::bind::rules(table, self.environment)?.generated;
+        if before.has_primary_key() && !table.has_primary_key() {
+            generated.push((before.columns.len(), of_row(table, "row_id()", None, self.environment)?));
+        }
+        let (environment, mut rewriter) =
+            (self.environment_for(table), rewriter(before, table, new, &generated)?);
+        let (keyspace, has_new_key) = (&table.rows.keyspace, before.rows.columns != table.rows.columns);
+        let duplicate = Arc::new(duplicate(table, &table.rows));
+
+        let (mut page, mut load) = (self.old_rows(before, Bytes::new()).await?, None);
+        if self.is_bulk(&page) {
+            load = self.store.begin_load(keyspace, &duplicate);
+            if load.is_none() {
+                self.store.amend(Amendment::ExpectBulk).await?;
+            }
+        }
+        loop {
+            for (key, old) in &page.entries {
+                rewriter.row.read(key, old)?;
+                let row = &mut rewriter.row.values;
+                if !new.is_empty() || !generated.is_empty() {
+                    self.convert_row(row, new, &generated, &environment).await?;
+                }
+                if has_new_key {
+                    self.sequences.row_ids.assign(table, row, self.environment);
+                }
+                if let Some(column) = rewriter.null_column() {
+                    return Err(contains_nulls(table, &column.name));
+                }
+
+                let (key, value) = (row_key(table, &rewriter.row.values), rewriter.value(old)?);
+                match &mut load {
+                    Some(load) if !may_split(table, value) => load.push(&key, value, true),
+                    load => {
+                        let encoded =
+                            split(table, &key, Bytes::copy_from_slice(value), &|| salt(self.database))?;
+                        self.put_row(keyspace, (key, encoded), &duplicate, load.as_mut()).await?;
+                    }
+                }
+                // New values may be far larger than the page that they come from.
+                if let Some(load) = load.as_mut().filter(|_| value.len() >= LARGE_ROW_BYTES) {
+                    self.advance_load(load, false).await?;
+                }
+            }
+            if let Some(load) = &mut load {
+                self.advance_load(load, page.next.is_none()).await?;
+            }
+            let Some(start) = page.next else { return self.store.flush().await };
+            page = self.old_rows(before, start).await?;
+        }
+    }
+
+    /// Adds a row and its large values to the load, if there is one, or else to the transaction.
+    async fn put_row(
+        &mut self,
+        keyspace: &Arc<str>,
+        (key, Encoded { row, writes }): (Bytes, Encoded),
+        duplicate: &Arc<SqlError>,
+        load: Option<&mut SortedLoad>,
+    ) -> Result<()> {
+        if let Some(load) = load {
+            load.push(&key, &row, true);
+            for (key, value) in &writes {
+                value.iter().for_each(|value| load.push(key, value, false));
+            }
+            return Ok(());
+        }
+
+        let duplicate = duplicate.clone();
+        let taken: Taken = Box::new(move || SqlError::clone(&duplicate));
+        self.store.put(keyspace, key, Some(row), Some(taken)).await?;
+        for (key, value) in writes {
+            self.store.put(keyspace, key, value, None).await?;
+        }
+        Ok(())
+    }
+
+    /// A page of the rows that are rewritten, which must not change before the commit.
+    async fn old_rows(&mut self, table: &Table, start: Bytes) -> Result<Page> {
+        let range = Range { how: Reading::Checked, ..rows_from(table, start, BULK_PAGE_ROWS) };
+        let page = scan_rows(&mut *self.store, table, range).await?;
+        spend(page.entries.len() * STEP)?;
+        Ok(page)
     }
 
     async fn convert_row(

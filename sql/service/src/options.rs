@@ -10,6 +10,8 @@ use trandb_runtime::scratch::Scratch;
 pub struct SqlOptions {
     /// Bytes of rows that one statement may hold in memory.
     pub statement_bytes_max: usize,
+    /// Rows from which a load, a rewrite or an index build uses bulk ingest.
+    pub bulk_rows: usize,
     /// Temporary files for the rows beyond that, if there is a disk.
     pub scratch: Option<Arc<Scratch>>,
     /// The node's clock.

@@ -71,7 +71,11 @@ impl Session {
             store = self.temporary.store(store, self.shared.statement_bytes_max);
         }
         if begin.once.is_none() && self.shared.database.can_ingest() {
-            store = Box::new(Ingesting::new(store, self.shared.database.clone()));
+            store = Box::new(Ingesting::new(
+                store,
+                self.shared.database.clone(),
+                self.shared.statement_bytes_max,
+            ));
         }
         self.adopt(store, begin, catalog, is_implicit);
         Ok(())

@@ -4,12 +4,15 @@
 //! look for duplicates ─▶ commit: all nodes remove entries ─▶ all add entries, too ─▶ fill it, page by page ─▶ queries read it
 //! ```
 //!
+//! The index of a large table is [loaded from a snapshot](super::index_load) instead.
+//!
 //! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and the job `index_build` fills
 //! the index from the start. The lock only saves work: two builders write the same entries.
 
+use super::index_load::is_worth_loading;
 use super::{Answer, Prepared, Session};
-use trandb_sql_catalog::catalog::{Catalog, Index, Mark, Object, ObjectId, Table};
-use trandb_sql_ddl::{ROWS_AT_ONCE, duplicate, fill_next};
+use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Mark, Object, ObjectId, Table};
+use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, duplicate, fill_next};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
@@ -26,9 +29,53 @@ use trandb_sql_types::parse::ast::Statement;
 const READERS_MICROS: u64 = 250_000;
 
 /// A table and one of its indexes.
-type Build = (ObjectId, ObjectId);
+pub(super) type Build = (ObjectId, ObjectId);
 
-fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
+/// A session's work on one build.
+pub(super) struct Claim<'a> {
+    pub(super) build: Build,
+    /// The transaction that holds the builder's lock.
+    locks: &'a mut dyn KvTransaction,
+    /// The session has created the index.
+    pub(super) is_creator: bool,
+    /// Another session has held the lock.
+    has_rival: bool,
+}
+
+/// The number of rows in a builder's next transaction.
+pub(super) struct PageSize {
+    pub(super) rows: usize,
+    rows_max: usize,
+}
+
+impl Default for PageSize {
+    fn default() -> Self {
+        Self { rows: ROWS_AT_ONCE, rows_max: ROWS_AT_ONCE }
+    }
+}
+
+impl PageSize {
+    /// Takes the result of a transaction. None if that is to be repeated with fewer rows.
+    pub(super) fn adapt<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Ok(done) => {
+                self.rows = self.rows_max.min(2 * self.rows);
+                return Ok(Some(done));
+            }
+            // A client has locked one of the rows, or the outcome is unknown.
+            Err(error) if error.is_retryable() || error.is_open() => {}
+            // The entries of large documents may exceed the size of a transaction.
+            Err(error) if error.state() == state::PROGRAM_LIMIT_EXCEEDED && self.rows > 1 => {
+                self.rows_max = self.rows.div_ceil(4)
+            }
+            Err(error) => return Err(error),
+        }
+        self.rows = self.rows.div_ceil(4);
+        Ok(None)
+    }
+}
+
+pub(super) fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
     let table = catalog.table(table)?;
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
 }
@@ -88,10 +135,15 @@ impl Session {
         let Some(open) = &mut self.open else { return Ok(()) };
         let catalog = open.catalog.clone();
         open.unfilled.retain(|&build| find(&catalog, build).is_some());
+        let mut loaded = Vec::new();
         for build in open.unfilled.clone() {
-            let Some((table, index)) = find(&catalog, build).filter(|(_, index)| index.is_unique) else {
+            let Some((table, index)) = find(&catalog, build) else { continue };
+            let is_loaded = is_worth_loading(&*self.shared.database, table).await?;
+            loaded.extend(is_loaded.then_some(build));
+            // A load finds duplicates by itself.
+            if !index.is_unique || is_loaded && self.adds_only(table, index) {
                 continue;
-            };
+            }
             let environment = self.unrestricted(catalog.clone());
             let text = trandb_sql_planner::bind::Stored::Query
                 .for_statement(&duplicates_query(&catalog, table, index), &environment);
@@ -102,11 +154,20 @@ impl Session {
                 return Err(duplicate(table, index));
             }
         }
-        self.enter_first_state().await
+        self.enter_first_state(&loaded).await
+    }
+
+    /// Whether the transaction does nothing but add this index, so that removing the index undoes all of it.
+    fn adds_only(&self, table: &Table, index: &Index) -> bool {
+        let Some(open) = &self.open else { return false };
+        let Some(before) = open.written_by.table(table.id) else { return false };
+        let mut without = Table { dependencies: before.dependencies.clone(), ..table.clone() };
+        without.indexes.retain(|other| other.id != index.id);
+        open.store.is_single_statement() && open.changed.len() == 1 && without == **before
     }
 
     /// The transaction has written its own rows to its new indexes. It commits the indexes without entries: see [`Index::only_deletes`].
-    async fn enter_first_state(&mut self) -> Result<()> {
+    async fn enter_first_state(&mut self, loaded: &[Build]) -> Result<()> {
         let Some(open) = &mut self.open else { return Ok(()) };
         for &build in &open.unfilled {
             let Some((table, index)) = find(&open.catalog, build).filter(|(_, index)| index.is_building)
@@ -116,6 +177,9 @@ impl Session {
             open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
             let mut table = table.clone();
             change_index(&mut table, index.id, |index| index.only_deletes = true);
+            if loaded.contains(&build) {
+                change_index(&mut table, index.id, |index| index.load_state = LoadState::Loading);
+            }
             let table = Object::Table(Arc::new(table));
 
             Arc::make_mut(&mut open.catalog).put(table);
@@ -123,19 +187,25 @@ impl Session {
         Ok(())
     }
 
-    /// Has all writers add entries, once all of them remove entries.
-    async fn enter_second_state(&self, builds: &[Build]) -> Result<()> {
+    /// Has all writers add entries, once all of them remove entries. Returns the indexes that were left out because they must be loaded.
+    pub(super) async fn enter_second_state(&self, builds: &[Build]) -> Result<Vec<Build>> {
         self.wait_for_writers().await?;
-        let catalog = self.shared.catalog(true).await?;
+        let (catalog, mut loaded) = (self.shared.catalog(true).await?, Vec::new());
         for &(table, index) in builds {
-            if find(&catalog, (table, index)).is_some_and(|(_, index)| index.only_deletes) {
+            let Some((_, current)) = find(&catalog, (table, index)) else { continue };
+            if current.load_state != LoadState::None {
+                loaded.push((table, index));
+            } else if current.only_deletes {
                 self.change_table(table, |table| {
                     change_index(table, index, |index| index.only_deletes = false)
                 })
                 .await?;
             }
         }
-        self.wait_for_writers().await
+        if loaded.len() < builds.len() {
+            self.wait_for_writers().await?;
+        }
+        Ok(loaded)
     }
 
     /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
@@ -146,11 +216,13 @@ impl Session {
             let mut locks = self.shared.database.begin(Begin::default()).await?;
             // The client waits for the outcome, so this session builds with or without the locks.
             drop(claim(&mut *locks, &unfilled).await);
-            let ready = waited.insert(self.enter_second_state(&unfilled).await);
+            let ready = self.enter_second_state(&unfilled).await;
+            waited = Some(ready.clone().map(drop));
             for build in unfilled.iter().copied() {
-                built = built.and(match ready.clone() {
-                    Ok(()) => self.build(build, &mut *locks, |_| true).await,
-                    failed => self.end_build(build, failed).await,
+                let claim = Claim { build, locks: &mut *locks, is_creator: true, has_rival: false };
+                built = built.and(match &ready {
+                    Ok(loaded) => self.build(claim, loaded.contains(&build), |_| true).await,
+                    Err(error) => self.end_build(build, Err(error.clone())).await,
                 });
             }
             locks.abort().await;
@@ -214,42 +286,57 @@ impl Session {
         if !claim(locks, &[build]).await? {
             return Ok(());
         }
-        self.enter_second_state(&[build]).await?;
+        let must_load = !self.enter_second_state(&[build]).await?.is_empty();
         // Only errors about the rows are final. After others, the next run tries again.
         let is_final =
             |error: &SqlError| matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0");
-        self.build(build, locks, is_final).await
+        self.build(Claim { build, locks, is_creator: false, has_rival: false }, must_load, is_final).await
     }
 
     /// Fills an index and publishes it. If that fails with an error that `is_final`, the index is removed.
     async fn build(
         &mut self,
-        build: Build,
-        locks: &mut dyn KvTransaction,
+        mut claim: Claim<'_>,
+        must_load: bool,
         is_final: fn(&SqlError) -> bool,
     ) -> Result<()> {
-        let built = match self.fill_pages(build, locks).await {
-            Err(error) if !is_final(&error) => Err(error),
-            filled => self.end_build(build, filled).await,
+        let loaded = if must_load { Box::pin(self.load_index(&mut claim)).await } else { Ok(false) };
+        let filled = match loaded {
+            Ok(false) => self.fill_pages(&mut claim, Backfill::Rows).await,
+            other => other.map(drop),
         };
-        self.shared.of_node.builds.all().remove(&build.1);
+        let built = match filled {
+            Err(error) if !is_final(&error) => Err(error),
+            filled => self.end_build(claim.build, filled).await,
+        };
+        self.shared.of_node.builds.all().remove(&claim.build.1);
         built
     }
 
-    async fn fill_pages(&self, build: Build, locks: &mut dyn KvTransaction) -> Result<()> {
+    /// Between two steps of a build: keeps its lock, and returns the environment for the table's rows.
+    pub(super) async fn continue_build(&self, own: &mut Claim<'_>, is_fresh: bool) -> Result<Environment> {
+        self.go_on().await?;
+        // A lock ends with its partition's leader, and another builder may take it then.
+        own.has_rival |= !claim(own.locks, &[own.build]).await.unwrap_or(false);
+        let catalog = self.shared.of_database(self.shared.catalog(is_fresh).await?, self.database.as_ref());
+        let mut environment = self.environment(catalog);
+        environment.authority = environment.authority.for_maintenance(own.build.0, &environment.catalog);
+        Ok(environment)
+    }
+
+    /// Does the work on all rows, page by page.
+    pub(super) async fn fill_pages(
+        &self,
+        claim: &mut Claim<'_>,
+        work: fn(Bytes, usize) -> Backfill,
+    ) -> Result<()> {
         let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
-        let (mut rows, mut rows_max, mut has_rival) = (ROWS_AT_ONCE, ROWS_AT_ONCE, false);
+        let mut size = PageSize::default();
         loop {
-            self.go_on().await?;
-            // A lock ends with its partition's leader, and another builder may take it then.
-            has_rival |= !claim(locks, &[build]).await.unwrap_or(false);
-            let catalog =
-                self.shared.of_database(self.shared.catalog(done == 0).await?, self.database.as_ref());
-            let mut environment = self.environment(catalog);
-            environment.authority = environment.authority.for_maintenance(build.0, &environment.catalog);
-            let Some((table, index)) = find(&environment.catalog, build) else {
+            let environment = self.continue_build(claim, done == 0).await?;
+            let Some((table, index)) = find(&environment.catalog, claim.build) else {
                 // Without a rival, only `DROP` can have removed it.
-                return if has_rival { Err(removed_during_build()) } else { Ok(()) };
+                return if claim.has_rival { Err(removed_during_build()) } else { Ok(()) };
             };
             if !index.is_building {
                 return Ok(());
@@ -259,27 +346,21 @@ impl Session {
                 (keyspace, start, done) = (Some(index.keyspace.clone()), Bytes::new(), 0);
             }
             self.shared.of_node.builds.all().insert(index.id, (table.id, done));
-            match self.fill_page(table, index, (start.clone(), rows), &environment).await {
-                Ok(Some(next)) => (start, done, rows) = (next, done + rows, rows_max.min(2 * rows)),
-                Ok(None) => return Ok(()),
-                // A client has locked one of the rows, or the outcome is unknown: once more, with fewer rows.
-                Err(error) if error.is_retryable() || error.is_open() => rows = rows.div_ceil(4),
-                // The entries of large documents may exceed the size of a transaction.
-                Err(error) if error.state() == state::PROGRAM_LIMIT_EXCEEDED && rows > 1 => {
-                    rows_max = rows.div_ceil(4);
-                    rows = rows_max;
-                }
-                Err(error) => return Err(error),
+            let rows = size.rows;
+            match size.adapt(self.fill_page(table, index, work(start.clone(), rows), &environment).await)? {
+                Some(Some(next)) => (start, done) = (next, done + rows),
+                Some(None) => return Ok(()),
+                None => {}
             }
         }
     }
 
     /// User-defined functions in index expressions run in a read-only transaction of their own.
-    async fn fill_page(
+    pub(super) async fn fill_page(
         &self,
         table: &Table,
         index: &Index,
-        page: (Bytes, usize),
+        page: Backfill,
         environment: &Environment,
     ) -> Result<Option<Bytes>> {
         let database = &*self.shared.database;

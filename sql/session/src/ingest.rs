@@ -6,12 +6,18 @@
 //! The first write decides. A large batch starts ingest; a small one makes the keyspace an ordinary one, whose writes cost no sync each.
 //! After a savepoint, ingest keeps an undo log of the values that it overwrites.
 //!
+//! Writes that cannot be refused are deferred to a [`SortedLoad`], which ends with the statement, or before the keyspace is read. That includes
+//! new keys above all earlier ones. Other writes are sent at once.
+//!
 //! The rows have timestamps before the commit. [`Table::is_ingested`] keeps a snapshot from in between from reading part of them.
+
+mod loads;
 
 use super::Session;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::collections::BTreeMap;
+use loads::Loads;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Object, Table};
@@ -19,13 +25,15 @@ use trandb_sql_catalog::store::{
     Amendment, Begin, Lease, Lock, LockAhead, LockedAhead, Once, Page, Put, Range, Reading, Snapshot,
     TransactionList, Values,
 };
-use trandb_sql_exec::kv::{Database, KvTransaction, lock_latest, scan_each};
+use trandb_sql_exec::kv::{Database, KvTransaction, SortedLoad, lock_latest, scan_each};
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// A first batch with so many writes, or so many bytes, starts ingest.
-const BULK_WRITES: usize = 1000;
+/// A first batch with so many bytes starts ingest, however few its writes are.
 const BULK_BYTES: usize = 1 << 20;
+
+/// The size of a key, and of a whole write, that can be deferred. A larger one may exceed a limit, which must be reported at once.
+const DEFERRED_BYTES_MAX: (usize, usize) = (8 << 10, 1 << 20);
 
 /// The size of the undo log, with an allowance for each entry.
 const UNDO_BYTES_MAX: usize = 1 << 30;
@@ -39,6 +47,15 @@ struct Private {
     is_ingested: bool,
     /// The savepoints that are older than the keyspace. Rolling back to one of them drops it.
     savepoints: usize,
+    /// No written key is above this. None after a load that the transaction has handed out.
+    highest_key: Option<Vec<u8>>,
+}
+
+impl Private {
+    /// Whether a key is above all that were written.
+    fn is_beyond(&self, key: &[u8]) -> bool {
+        self.highest_key.as_deref().is_some_and(|highest| highest < key)
+    }
 }
 
 /// See the [module](self).
@@ -46,6 +63,7 @@ pub(super) struct Ingesting {
     inner: Box<dyn KvTransaction>,
     database: Arc<dyn Database>,
     private: BTreeMap<Arc<str>, Private>,
+    loads: Loads,
     /// Writes that restore the earlier values, oldest first.
     undo: Vec<Put>,
     undo_bytes: usize,
@@ -63,10 +81,15 @@ fn interrupted() -> SqlError {
 }
 
 impl Ingesting {
-    pub(super) fn new(inner: Box<dyn KvTransaction>, database: Arc<dyn Database>) -> Self {
+    pub(super) fn new(
+        inner: Box<dyn KvTransaction>,
+        database: Arc<dyn Database>,
+        statement_bytes_max: usize,
+    ) -> Self {
         let (private, undo, savepoints) = Default::default();
         Self {
             inner,
+            loads: Loads::new(database.clone(), statement_bytes_max),
             database,
             private,
             undo,
@@ -82,12 +105,16 @@ impl Ingesting {
         if self.private.get(keyspace).is_none_or(|private| !private.is_ingested) {
             return Ok(None);
         }
+        self.loads.flush(keyspace, &mut *self.inner).await?;
         self.inner.keep_alive().await;
         let begin = Begin { read_only: true, once: Some(Once::Key), ..Begin::default() };
         self.database.begin(begin).await.map(Some)
     }
 
     async fn get_private(&mut self, keyspace: &Arc<str>, keys: Vec<Bytes>) -> Result<Values> {
+        if self.private.get(keyspace).is_some_and(|private| keys.iter().all(|key| private.is_beyond(key))) {
+            return Ok(vec![None; keys.len()]);
+        }
         match self.reader(keyspace).await? {
             Some(mut reader) => reader.get_all(keyspace, keys, Reading::Snapshot).await,
             None => Ok(vec![None; keys.len()]),
@@ -103,7 +130,7 @@ impl Ingesting {
     /// Decides how the keyspaces are written that this batch is the first to write.
     fn classify(&mut self, puts: &[Put]) {
         let is_bulk = std::mem::take(&mut self.expects_bulk)
-            || puts.len() >= BULK_WRITES
+            || puts.len() >= self.database.bulk_rows()
             || puts.iter().map(Put::bytes).sum::<usize>() >= BULK_BYTES;
         for Put { keyspace, .. } in puts {
             match self.private.get_mut(keyspace).filter(|private| !private.is_ingested) {
@@ -116,16 +143,50 @@ impl Ingesting {
         }
     }
 
+    /// The ingested keyspaces that these puts write at once: one of their puts may be refused, or undone, or is a delete.
+    fn immediate_keyspaces(&mut self, puts: &[Put]) -> BTreeSet<Arc<str>> {
+        let (mut immediate, can_defer) = (BTreeSet::new(), self.database.can_ingest_sorted());
+        for put in puts {
+            let Some(private) = self.private.get_mut(&put.keyspace) else { continue };
+            let is_absent = private.is_beyond(&put.key);
+            if let Some(highest) = private.highest_key.as_mut().filter(|_| is_absent) {
+                put.key[..].clone_into(highest);
+            }
+            let is_plain = put.value.is_some() && (is_absent || !put.is_new);
+            let is_small = put.key.len() <= DEFERRED_BYTES_MAX.0 && put.bytes() <= DEFERRED_BYTES_MAX.1;
+            let is_deferred =
+                can_defer && is_plain && is_small && private.savepoints >= self.savepoints.len();
+            if !is_deferred && !immediate.contains(&put.keyspace) {
+                immediate.insert(put.keyspace.clone());
+            }
+        }
+        immediate
+    }
+
     async fn write_mixed(&mut self, puts: Vec<Put>) -> Result<usize> {
         self.classify(&puts);
-        let count = puts.len();
-        let (direct, buffered): (Vec<_>, Vec<_>) =
-            puts.into_iter().enumerate().partition(|(_, put)| self.private.contains_key(&put.keyspace));
+        let (count, immediate) = (puts.len(), self.immediate_keyspaces(&puts));
+        let (mut buffered, mut direct, mut deferred) = (Vec::new(), Vec::new(), Vec::with_capacity(count));
+        for (place, put) in puts.into_iter().enumerate() {
+            if !self.private.contains_key(&put.keyspace) {
+                buffered.push((place, put));
+            } else if immediate.contains(&put.keyspace) {
+                direct.push((place, put));
+            } else {
+                deferred.push(put);
+            }
+        }
         let (direct_places, direct): (Vec<usize>, Vec<Put>) = direct.into_iter().unzip();
         let (buffered_places, buffered): (Vec<usize>, Vec<Put>) = buffered.into_iter().unzip();
 
         // Even without writes, this keeps the transaction from timing out as idle.
         let buffered_done = self.inner.write_all(buffered).await?;
+        if !deferred.is_empty() {
+            self.loads.write(deferred, &mut *self.inner).await?;
+        }
+        for keyspace in &immediate {
+            self.loads.flush(keyspace, &mut *self.inner).await?;
+        }
         self.log_undo(&direct).await?;
         let direct_done = self.write_direct(direct).await?;
         let refused = [buffered_places.get(buffered_done), direct_places.get(direct_done)];
@@ -175,6 +236,10 @@ impl Ingesting {
 
     async fn roll_back(&mut self) -> Result<()> {
         let Some(&mark) = self.savepoints.last() else { return Ok(()) };
+        let (private, savepoints) = (&self.private, self.savepoints.len());
+        self.loads.discard(|keyspace| {
+            private.get(keyspace).is_some_and(|private| private.savepoints >= savepoints)
+        });
         while self.undo.len() > mark {
             let from = mark.max(self.undo.len().saturating_sub(UNDO_BATCH));
             // A batch is written in any order, so each key gets only its oldest value.
@@ -208,6 +273,23 @@ impl KvTransaction for Ingesting {
         self.private.get(keyspace).is_some_and(|private| private.is_ingested)
     }
 
+    fn begin_load(&mut self, keyspace: &Arc<str>, duplicate: &SqlError) -> Option<SortedLoad> {
+        let private = self.private.get_mut(keyspace).filter(|private| !private.is_ingested)?;
+        if private.savepoints < self.savepoints.len() || !self.database.can_ingest_sorted() {
+            return None;
+        }
+        (private.is_ingested, private.highest_key) = (true, None);
+        Some(self.loads.create(keyspace, duplicate.clone()))
+    }
+
+    fn is_loading(&self) -> bool {
+        !self.loads.is_empty()
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.loads.flush_all(&mut *self.inner))
+    }
+
     fn try_lock<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -234,7 +316,11 @@ impl KvTransaction for Ingesting {
                 Amendment::Create(keyspace) => {
                     self.private.insert(
                         keyspace.clone(),
-                        Private { is_ingested: false, savepoints: self.savepoints.len() },
+                        Private {
+                            is_ingested: false,
+                            savepoints: self.savepoints.len(),
+                            highest_key: Some(Vec::new()),
+                        },
                     );
                     return Ok(());
                 }
@@ -246,6 +332,9 @@ impl KvTransaction for Ingesting {
                     return Ok(());
                 }
                 &Amendment::Savepoints(count) => {
+                    if count > self.savepoints.len() {
+                        self.loads.flush_all(&mut *self.inner).await?;
+                    }
                     self.savepoints.resize(count, self.undo.len());
                     self.private
                         .values_mut()
@@ -359,13 +448,17 @@ impl KvTransaction for Ingesting {
         self.inner.set_lease(lease);
     }
 
-    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {
-        if !self.is_broken {
+    fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        if self.private.is_empty() && !self.is_broken {
             return self.inner.commit();
         }
         Box::pin(async move {
-            self.inner.abort().await;
-            Err(interrupted())
+            let flushed = if self.is_broken { Err(interrupted()) } else { self.flush().await };
+            if flushed.is_err() {
+                self.inner.abort().await;
+                return flushed;
+            }
+            self.inner.commit().await
         })
     }
 
@@ -379,6 +472,8 @@ impl Session {
     pub(super) async fn mark_ingested_tables(&mut self) -> Result<()> {
         let Some(open) = &mut self.open else { return Ok(()) };
         open.store.flush().await?;
+        // Loads end before the catalog is locked.
+        open.store.flush_statement().await?;
         for &id in open.changed.iter() {
             let Some(table) = open.catalog.table(id) else { continue };
             if std::iter::once(&table.rows)

@@ -33,6 +33,7 @@ pub mod forwarding;
 mod grants;
 mod hypertables;
 mod identity;
+mod index_load;
 mod ingest;
 mod jobs;
 mod large_copy;

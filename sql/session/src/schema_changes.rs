@@ -25,9 +25,9 @@ use trandb_sql_types::error::{Result, SqlError};
 /// How often a waiting schema change looks for a cancellation, in microseconds.
 const LOOK_MICROS: u64 = 200_000;
 
-/// The indexes of a table that a later definition lacks.
+/// The indexes of a table that a later definition lacks, or has in another keyspace.
 fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a Index> {
-    table.indexes.iter().filter(|index| later.indexes.iter().all(|other| other.id != index.id))
+    table.indexes.iter().filter(|index| later.indexes.iter().all(|other| other.keyspace != index.keyspace))
 }
 
 /// Whether the rows that were written to these keyspaces under `then` can be committed unchanged under `now`, apart from automatic indexes.

@@ -8,15 +8,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use trandb_sql::encoding::{LARGE_VALUES, Loaded};
 use trandb_sql::kv::{
-    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
-    KvTransaction, Resources, Runtime, Scratch, Transactions, VersionGates,
+    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd,
+    Keyspaces, KvTransaction, Resources, Runtime, Scratch, Transactions, VersionGates,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{
-    Amendment, Begin, Lease, Lock, Notification, Page, Placement, Put, Range, Reading, Values,
+    Amendment, Begin, Lease, Lock, Notification, PackedPuts, Page, Placement, Put, Range, Reading, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -451,6 +451,24 @@ impl Transactions for Memory {
             }
         }
         ready(Ok(first_refused))
+    }
+
+    fn can_ingest_sorted(&self) -> bool {
+        !self.is_old
+    }
+
+    fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
+        assert!(puts.iter().map(|(_, put)| put.key).is_sorted_by(|one, other| one < other));
+        let (mut state, keyspace) = (self.state(), Arc::<str>::from(keyspace));
+        let (values, mut has_duplicates) = (Arc::make_mut(&mut state.values), false);
+        for (_, put) in puts.iter() {
+            let key = (keyspace.clone(), Bytes::copy_from_slice(put.key));
+            match put.is_new && values.contains_key(&key) {
+                true => has_duplicates = true,
+                false => drop(values.insert(key, Bytes::copy_from_slice(put.value))),
+            }
+        }
+        Box::pin(std::future::ready(Ok(has_duplicates)))
     }
 }
 

@@ -3,8 +3,9 @@
 use crate::database::Database;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use trandb_backend::{BeginSession, KeyValue, OpReply, RequestContext, SessionTransaction};
+use trandb_backend::{BeginSession, ChangedKeys, KeyValue, OpReply, RequestContext, SessionTransaction};
 use trandb_cluster::access::SignedIn;
+use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{KeyOp, PackedPage, Page, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
@@ -58,6 +59,28 @@ impl KeyValue for Database {
         context: RequestContext,
     ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
         Box::pin(async move { self.begin_for_session(begin, &context).await })
+    }
+
+    fn ingest(
+        &self,
+        batches: Vec<SortedBatch>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<bool, Error>> {
+        let database = self.clone();
+        Box::pin(async move { database.ingest_allowed(batches, &context).await })
+    }
+
+    fn changed_keys(
+        &self,
+        start: (KeyspaceId, Bytes),
+        since: Timestamp,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<ChangedKeys, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            database.allow_session(&context)?;
+            database.list_changed_keys(start, since, &context).await
+        })
     }
 
     /// Needs no right: it reads no data.

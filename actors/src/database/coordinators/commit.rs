@@ -195,7 +195,9 @@ fn dead() -> Failed {
 /// The result of a step at a partition that was removed with its keyspace.
 fn at_removed_partition(step: &TxnStep) -> TxnApplied {
     match step {
-        TxnStep::Prepare(_) | TxnStep::Extend { .. } => TxnApplied::Refused(Conflict::Dropped),
+        TxnStep::Prepare(_) | TxnStep::Extend { .. } | TxnStep::Ingest(_) => {
+            TxnApplied::Refused(Conflict::Dropped)
+        }
         // An anchor is removed only after the other partitions have resolved its commits.
         TxnStep::Push { .. } => TxnApplied::Aborted(Conflict::Dropped.to_string()),
         TxnStep::Resolve { .. } | TxnStep::Finish { .. } => TxnApplied::Resolved,

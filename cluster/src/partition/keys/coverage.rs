@@ -147,6 +147,14 @@ impl Keys {
         self.join_small(leaves.start.saturating_sub(1));
     }
 
+    /// Notes that a range has new versions, up to `floor`, that are not in memory.
+    pub(in crate::partition) fn set_uncached(&mut self, start: &[u8], end: &[u8], floor: Timestamp) {
+        self.set_complete(start, end, false);
+        for leaf in self.leaves_in(start, end) {
+            self.raise_floor(Place { leaf, nth: 0 }, floor);
+        }
+    }
+
     fn leaves_in(&self, start: &[u8], end: &[u8]) -> Range<usize> {
         self.leaves_between(self.place(start), self.place(end), end)
     }

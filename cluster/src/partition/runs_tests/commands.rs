@@ -1,9 +1,10 @@
-//! Generates log entries: writes, steps of transactions in any order, and drops.
+//! Generates log entries: writes, steps of transactions in any order, sorted batches, and drops.
 
 use super::super::PartitionState;
 use crate::change::{Append, Change};
 use crate::command::{Command, Condition, Write, WriteBatch};
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
+use crate::ingest::{BatchBuilder, Ingest};
 use crate::key::EncodedKey;
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
@@ -112,7 +113,33 @@ impl Commands {
         Write { change, lifetime, ..Write::new(key, value, condition) }
     }
 
+    /// A batch among the keys that other commands write, or among further ones, whose ranges are often empty.
+    fn ingest(&self, dice: &mut Dice) -> TxnStep {
+        let first = dice.key();
+        let (keyspace, mut builder) = (first.keyspace(), BatchBuilder::default());
+        let mut keys = dice.several(12, |dice| dice.key_in(keyspace).user_key().to_vec());
+        if dice.below(4) > 0 {
+            let (base, count) =
+                ([&first.user_key()[..], &[1 + dice.below(20) as u8]].concat(), dice.below(12) as u8);
+            keys = (0..=count).map(|number| [&base[..], &[number]].concat()).collect();
+        }
+        if keys.is_empty() || dice.below(4) == 0 {
+            keys = vec![first.user_key().to_vec()];
+        }
+        keys.sort();
+        keys.dedup();
+        for key in keys {
+            builder.add(keyspace, &key, &dice.value().unwrap_or_default(), dice.below(2) == 0).unwrap();
+        }
+        let (since, before) =
+            (Timestamp(self.now.0.saturating_sub(dice.below(50))), self.now.plus(dice.below(40)));
+        TxnStep::Ingest(Box::new(Ingest { batch: builder.finish().unwrap().remove(0), since, before }))
+    }
+
     fn step(&mut self, dice: &mut Dice) -> TxnStep {
+        if dice.below(5) == 0 {
+            return self.ingest(dice);
+        }
         let txn = TxnId { begin: self.now, node: NodeId(dice.below(1 << 30)) };
         let open = (!self.prepared.is_empty()).then(|| dice.below(self.prepared.len() as u64) as usize);
         let effects = self.effects(dice);

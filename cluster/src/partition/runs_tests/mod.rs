@@ -188,12 +188,14 @@ fn run(seed: u64, steps: usize) -> Bench {
 #[test]
 fn eviction_and_compaction_change_no_result() {
     let seeds = std::env::var("TRANDB_SEEDS").map_or(16, |seeds| seeds.parse().unwrap());
-    let mut loads = 0;
+    let (mut loads, mut blocks) = (0, 0);
     for seed in 0..seeds {
         let bench = std::panic::catch_unwind(|| run(seed, 1500)).unwrap_or_else(|_| panic!("seed {seed}"));
         loads += bench.subject.loads;
+        blocks += bench.subject.blocks + bench.subject.state.ingested.added();
     }
     assert!(loads > 100 * seeds, "only {loads} loads");
+    assert!(blocks > 10 * seeds, "only {blocks} ingested blocks");
 }
 
 #[test]

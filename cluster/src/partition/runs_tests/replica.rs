@@ -1,6 +1,6 @@
 //! A partition's state with its runs, and the background work that its actor does.
 
-use super::super::{Checked, Flush, Load, Manifest, PartitionHeader, PartitionState, Retention};
+use super::super::{Checked, Flush, Load, LoadStart, Manifest, PartitionHeader, PartitionState, Retention};
 use super::commands::{Dice, KEYSPACES};
 use crate::ids::KeyspaceId;
 use crate::run::{
@@ -40,7 +40,7 @@ pub(super) fn store(builder: RunBuilder) -> (Option<RunInfo>, Option<Arc<Run>>) 
 
 /// A load that has begun, and the runs that it reads.
 pub(super) struct Pending {
-    pub(super) begun: u64,
+    pub(super) begun: LoadStart,
     pub(super) load: Load,
     pub(super) runs: Vec<Arc<Run>>,
 }
@@ -49,6 +49,8 @@ pub(super) struct Pending {
 pub(super) struct Subject {
     pub(super) state: PartitionState,
     pub(super) loads: u64,
+    /// The blocks that were ingested before the last restart.
+    pub(super) blocks: u64,
     header: Option<PartitionHeader>,
     manifest: Manifest,
     runs: Vec<Arc<Run>>,
@@ -63,10 +65,12 @@ pub(super) struct Subject {
 impl Subject {
     pub(super) fn begin_load(&mut self, load: Load) -> Pending {
         self.loads += 1;
-        Pending { begun: self.state.begin_load(), load, runs: self.runs.clone() }
+        let runs = self.runs.iter().cloned().chain(self.state.ingested_run()).collect();
+        Pending { begun: self.state.begin_load(), load, runs }
     }
 
     pub(super) fn restart(&mut self) {
+        self.blocks += self.state.ingested.added();
         let open = |header| PartitionState::open(header, &self.manifest, &self.runs).unwrap();
         self.state = self.header.as_ref().map(open).unwrap_or_default();
         (self.flush, self.is_committed) = (None, false);
@@ -96,6 +100,7 @@ impl Subject {
                     .is_none_or(|checked| checked == Checked::Sound)
             ),
             _ => {
+                self.state.set_spare_memory(dice.below(2) == 0);
                 self.state.set_pinned(KEYSPACES.into_iter().filter(|_| dice.below(10) == 0).collect());
                 self.state.evict_step(dice.below(20) as usize);
             }

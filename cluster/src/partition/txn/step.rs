@@ -1,6 +1,7 @@
 //! Applying steps of transactions, and what reads see of those that are undecided.
 
 use super::super::dropped::closed;
+use super::super::ingest::reads_own_batches;
 use super::super::{NotInMemory, PartitionState};
 use super::outcome::Outcome;
 use super::{Held, Unresolved};
@@ -35,8 +36,9 @@ impl PartitionState {
         self.last_timestamp = entry.timestamp.plus(used - 1);
         let mut now = entry.timestamp;
         let mut answers = Vec::with_capacity(entry.steps.len());
+        let must_cache = reads_own_batches(&entry.steps);
         for step in entry.steps {
-            answers.push(self.apply_step(now, step));
+            answers.push(self.apply_step(now, step, must_cache));
             now = now.plus(1);
         }
         Applied::Txns(answers)
@@ -53,12 +55,16 @@ impl PartitionState {
                 self.last_timestamp = self.last_timestamp.max(at);
             }
             // Values that expired by the applied timestamp may have left memory, so every check must see them as expired.
-            answers.push(self.apply_step(entry.timestamp.max(self.last_timestamp), step));
+            answers.push(self.apply_step(entry.timestamp.max(self.last_timestamp), step, true));
         }
         Applied::Txns(answers)
     }
 
-    fn apply_step(&mut self, now: Timestamp, step: TxnStep) -> TxnApplied {
+    /// `must_cache` is for [`Self::apply_ingest`].
+    fn apply_step(&mut self, now: Timestamp, step: TxnStep, must_cache: bool) -> TxnApplied {
+        if let TxnStep::Ingest(ingest) = &step {
+            return self.apply_ingest(ingest, now, must_cache);
+        }
         if let TxnStep::Reshape(id, step) = step {
             return TxnApplied::Reshaped(Box::new(self.apply_reshape(id, step, now)));
         }
@@ -109,7 +115,9 @@ impl PartitionState {
                 TxnApplied::Resolved
             }
             TxnStep::Inquire { txn } => self.inquire(txn, now),
-            TxnStep::DropKeys { .. } | TxnStep::Reshape(..) => unreachable!("it was done above"),
+            TxnStep::DropKeys { .. } | TxnStep::Reshape(..) | TxnStep::Ingest(_) => {
+                unreachable!("it was done above")
+            }
         }
     }
 
@@ -256,6 +264,16 @@ impl PartitionState {
             }
         }
         Ok([before, needed_until].into_iter().flatten().min())
+    }
+
+    /// The conflict with an undecided transaction that writes in a range.
+    pub(in crate::partition) fn intent_conflict(
+        &self,
+        start: &EncodedKey,
+        end: &EncodedKey,
+    ) -> Option<Conflict> {
+        let (key, by) = self.holdings.writer_in(start, Bound::Excluded(end), None)?;
+        Some(self.blocked_by(&key, by, true))
     }
 
     /// Whether a key has a value and keeps one. If so, when that ends by itself.

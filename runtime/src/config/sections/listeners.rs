@@ -92,11 +92,18 @@ pub struct PostgresConfig {
     pub statement_bytes_max: u64,
     /// Bytes on disk that all statements together may use for what they sort or group beyond that.
     pub disk_bytes_max: u64,
+    /// Rows from which a load, a rewrite or an index build uses bulk ingest.
+    pub bulk_rows: u64,
 }
 
 impl Default for PostgresConfig {
     fn default() -> Self {
-        Self { addr: String::new(), statement_bytes_max: 256 << 20, disk_bytes_max: 16 << 30 }
+        Self {
+            addr: String::new(),
+            statement_bytes_max: 256 << 20,
+            disk_bytes_max: 16 << 30,
+            bulk_rows: 1000,
+        }
     }
 }
 

@@ -29,6 +29,9 @@ pub struct Index {
     /// it deletes the row.
     #[serde(default)]
     pub only_deletes: bool,
+    /// The progress of its load from a snapshot, while [`Self::only_deletes`] is set. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub load_state: LoadState,
     /// It has only rows for which this column is true: a hidden one with the condition.
     #[serde(default)]
     pub only_if: Option<u32>,
@@ -44,6 +47,18 @@ pub struct Index {
     /// Set for a deferrable unique constraint. Its entries may be equal, so `is_unique` is false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deferral: Deferral,
+}
+
+/// The progress of an index that is loaded from a snapshot of its table.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LoadState {
+    /// Each of its entries belongs to a current row.
+    #[default]
+    None,
+    /// Only its builder writes it.
+    Loading,
+    /// It may have entries of rows that have changed since the snapshot.
+    Cleaning,
 }
 
 impl Index {

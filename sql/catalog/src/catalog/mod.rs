@@ -37,7 +37,7 @@ mod triggers;
 mod types;
 mod version_gate;
 
-pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange};
+pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, LoadState, OnChange};
 pub use dependencies::{Dependency, Dependent};
 pub use footprint::{Footprint, Resource};
 pub use hypertable::{Compression, Hypertable, TimeSpan};

@@ -164,9 +164,8 @@ impl Table {
     /// Whether writers by this definition treat an index as a later definition wants.
     #[inline]
     pub fn maintains(&self, index: &Index) -> bool {
-        self.indexes
-            .iter()
-            .any(|known| known.keyspace == index.keyspace && known.only_deletes == index.only_deletes)
+        let state = |index: &Index| (index.only_deletes, index.load_state);
+        self.indexes.iter().any(|known| known.keyspace == index.keyspace && state(known) == state(index))
     }
 
     /// Whether it has all rules for rows that a later definition has.

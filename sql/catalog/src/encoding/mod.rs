@@ -10,5 +10,5 @@ pub use row::pointers::{
     LARGE_VALUES, Loaded, Pointer, Wanted, has_pointers, missing_value, pointers, requests, resolve,
     rows_per_page, unloaded_bytes, wanted_pointers, without_values,
 };
-pub(crate) use row::pointers::{is_part_of_pointers, move_out};
+pub(crate) use row::pointers::{copy_cells, is_part_of_pointers, move_out};
 pub use row::{Cell, decode_columns, decode_decimal, decode_int, decode_row, decode_value, encode_row};

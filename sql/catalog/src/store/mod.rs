@@ -5,6 +5,7 @@ mod automatic;
 mod lease;
 mod lock;
 mod notification;
+mod packed;
 mod snapshot;
 
 pub use activity::{
@@ -15,6 +16,7 @@ pub use automatic::{AutomaticWrites, TransactionSize};
 pub use lease::{Lease, Renew};
 pub use lock::{AdvisoryMode, Lock, LockAhead, LockMode, LockTimeout, LockedAhead};
 pub use notification::{Notification, check_notification};
+pub use packed::{PackedPut, PackedPuts};
 pub use snapshot::{ReadAt, Snapshot};
 
 use crate::encoding::LARGE_VALUES;

@@ -2,33 +2,31 @@
 
 use crate::{Schema, SchemaHost};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::large::encode_update;
-use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Range, Reading};
+use trandb_sql_catalog::rewritten::SparseRow;
+use trandb_sql_catalog::store::{Page, Put, Range, Reading};
 use trandb_sql_catalog::stored::read_row;
-use trandb_sql_exec::kv::large::{load, puts_of};
+use trandb_sql_exec::kv::large::puts_of;
 use trandb_sql_exec::kv::rows::scan_stored;
-use trandb_sql_exec::kv::{Database, KvTransaction};
+use trandb_sql_exec::kv::{KvTransaction, SortedLoad};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::computed;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Rows that are put into an index by one transaction.
 pub const ROWS_AT_ONCE: usize = 500;
 
+/// Rows that a bulk pass reads together.
+pub const BULK_PAGE_ROWS: usize = 4096;
+
 /// A batch of entries for an index of the transaction's own table. Either size starts bulk ingest.
 const BATCH_ENTRIES: usize = 4096;
 const BATCH_BYTES: usize = 2 << 20;
-
-/// How long the builder waits in the queue of one row before it looks for a cancellation.
-const ROW_WAIT: Duration = Duration::from_secs(2);
-
-/// The pause after a page that failed.
-const PAUSE_MICROS: u64 = 2000;
 
 pub fn duplicate(table: &Table, index: &Index) -> SqlError {
     let message = format!("could not create unique index \"{}\"", index.name);
@@ -40,10 +38,10 @@ pub fn duplicate(table: &Table, index: &Index) -> SqlError {
 }
 
 /// The session that runs the user-defined functions of index expressions, if there are any.
-type Functions<'a> = Option<&'a mut dyn SchemaHost>;
+pub(super) type Functions<'a> = Option<&'a mut dyn SchemaHost>;
 
 /// The numbers of the columns whose large values [`entries_of`] needs.
-fn needed_columns(table: &Table, index: &Index, environment: &Environment) -> Result<Vec<u32>> {
+pub(super) fn needed_columns(table: &Table, index: &Index, environment: &Environment) -> Result<Vec<u32>> {
     let mut needed: Vec<u32> = index.needs().collect();
     for (place, expr) in computed(table, environment)? {
         needed.push(table.columns[place].id);
@@ -52,11 +50,11 @@ fn needed_columns(table: &Table, index: &Index, environment: &Environment) -> Re
     Ok(needed)
 }
 
-/// The entries of rows in an index, and the rows whose computed columns were missing.
-async fn entries_of(
+/// The entries of rows in an index, if there is one, and the rows whose computed columns were missing.
+pub(super) async fn entries_of(
     rows: Vec<(Bytes, Bytes)>,
     table: &Table,
-    index: &Index,
+    index: Option<&Index>,
     environment: &Environment,
     mut functions: Functions<'_>,
 ) -> Result<Vec<Put>> {
@@ -82,8 +80,9 @@ async fn entries_of(
                 encode_update(table, &before, (&row.key[..], &row.values[..], row.version), &|| None)?;
             puts.extend(puts_of(table, row.key.clone(), encoded, false));
         }
-        for entry in trandb_sql_catalog::index::entries(table, index, &row.values, &row.key) {
-            trandb_sql_types::budget::reserve(size_of::<Put>() + entry.key.len())?;
+        let Some(index) = index else { continue };
+        for entry in entries(table, index, &row.values, &row.key) {
+            reserve(size_of::<Put>() + entry.key.len())?;
             let is_new = entry.is_unique();
             puts.push(Put {
                 keyspace: index.keyspace.clone(),
@@ -125,93 +124,121 @@ pub async fn write_entries(
     Ok(())
 }
 
-fn rows_from(table: &Table, start: Bytes, limit: usize) -> Range {
+/// A page of a table's rows, at the statement's snapshot.
+pub fn rows_from(table: &Table, start: Bytes, limit: usize) -> Range {
     Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit, how: Reading::Snapshot }
 }
 
-/// Fills in a page under its rows' locks, so that no client's commit fails because of it. Answers where the next page begins.
+/// Whether an index needs hidden columns, which the rows may not store yet.
+pub fn has_expressions(table: &Table, index: &Index) -> bool {
+    index.needs().filter_map(|id| table.column(id)).any(|column| column.is_computed())
+}
+
+/// A reader of the columns that an index is made of.
 ///
-/// The builder never waits while it holds a lock, because a client might lose the deadlock. So it waits only for a page of one row.
-async fn fill_locked(
+/// # Errors
+/// `XX001` where the catalog has a value that cannot be read.
+pub fn indexed_columns(table: &Table, index: &Index) -> Result<SparseRow> {
+    SparseRow::new(table, index.needs().filter_map(|id| table.place(id)).collect())
+}
+
+/// A page of a bulk pass, with the large values that an index is made of.
+///
+/// # Errors
+/// Those of the store.
+pub async fn scan_indexed(
     store: &mut dyn KvTransaction,
     table: &Table,
     index: &Index,
-    (start, limit): (Bytes, usize),
-    environment: &Environment,
-    functions: Functions<'_>,
-) -> Result<Option<Bytes>> {
-    let busy = || SqlError::new(state::SERIALIZATION_FAILURE, "a row is locked");
-    let needed = needed_columns(table, index, environment)?;
-    let mut page = store.scan(rows_from(table, start, limit)).await?;
-    page.limit_values(false, &|column| needed.contains(&column))?;
-    let keys: Vec<Bytes> = page.entries.into_iter().map(|(key, _)| key).collect();
-    let wait = if limit == 1 { ROW_WAIT } else { Duration::ZERO };
-    let mut values = store
-        .try_lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Update), wait)
-        .await?
-        .ok_or_else(busy)?;
-    let is_wanted = |_, column| needed.contains(&column);
-    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), Reading::Current, &is_wanted).await?;
-    let rows = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
-    let puts = entries_of(rows, table, index, environment, functions).await?;
-    if index.is_unique {
-        let keys: Vec<Bytes> = puts.iter().filter(|put| put.is_new).map(|put| put.key.clone()).collect();
-        store
-            .try_lock(&index.keyspace, &keys, Lock::Any(LockMode::Update), Duration::ZERO)
-            .await?
-            .ok_or_else(busy)?;
+    start: Bytes,
+) -> Result<Page> {
+    let needed: Vec<u32> = index.needs().collect();
+    scan_stored(store, rows_from(table, start, BULK_PAGE_ROWS), &|column| needed.contains(&column)).await
+}
+
+/// Adds the entries of stored rows to a load. `row` comes from [`indexed_columns`].
+///
+/// # Errors
+/// `XX001`, and those of the statement's budget.
+pub fn push_entries(
+    rows: &[(Bytes, Bytes)],
+    row: &mut SparseRow,
+    (table, index): (&Table, &Index),
+    load: &mut SortedLoad,
+) -> Result<()> {
+    for (key, value) in rows {
+        row.read(key, value)?;
+        for entry in entries(table, index, &row.values, key) {
+            reserve(entry.key.len() + entry.value.len())?;
+            load.push(&entry.key, &entry.value, entry.is_unique());
+        }
     }
-    write_entries(store, puts, table, index).await?;
-    Ok(page.next)
+    Ok(())
 }
 
 impl Schema<'_> {
     /// Fills an index within the transaction.
     pub(crate) async fn fill_here(&mut self, table: &Table, index: &Index) -> Result<()> {
+        let rows = if index.options.method.is_inverted() { ROWS_AT_ONCE } else { BULK_PAGE_ROWS };
         let environment = self.environment_for(table);
-        let rows = if index.options.method.is_inverted() { ROWS_AT_ONCE } else { BATCH_ENTRIES };
         let needed = needed_columns(table, index, &environment)?;
-        let (mut next, mut puts, mut bytes) = (Some(Bytes::new()), Vec::new(), 0);
-        while let Some(start) = next {
-            let page = scan_stored(&mut *self.store, rows_from(table, start, rows), &|column| {
-                needed.contains(&column)
-            })
-            .await?;
+        let is_wanted = |column: u32| needed.contains(&column);
+        let mut page =
+            scan_stored(&mut *self.store, rows_from(table, Bytes::new(), rows), &is_wanted).await?;
+        if self.is_bulk(&page)
+            && !has_expressions(table, index)
+            && let Some(load) = self.store.begin_load(&index.keyspace, &duplicate(table, index))
+        {
+            return self.load_here(table, index, page, load).await;
+        }
+
+        let (mut puts, mut bytes) = (Vec::new(), 0);
+        loop {
             let entries =
-                entries_of(page.entries, table, index, &environment, Some(&mut *self.store.0)).await?;
+                entries_of(page.entries, table, Some(index), &environment, Some(&mut *self.store.0)).await?;
             bytes += entries.iter().map(Put::bytes).sum::<usize>();
             puts.extend(entries);
-            next = page.next;
-            if next.is_none() || puts.len() >= BATCH_ENTRIES || bytes >= BATCH_BYTES {
+            if page.next.is_none() || puts.len() >= BATCH_ENTRIES || bytes >= BATCH_BYTES {
                 write_entries(&mut *self.store, std::mem::take(&mut puts), table, index).await?;
                 bytes = 0;
             }
+            let Some(start) = page.next else { return Ok(()) };
+            page = scan_stored(&mut *self.store, rows_from(table, start, rows), &is_wanted).await?;
+        }
+    }
+
+    /// Ingests the entries of the rows from this page on.
+    async fn load_here(
+        &mut self,
+        table: &Table,
+        index: &Index,
+        mut page: Page,
+        mut load: SortedLoad,
+    ) -> Result<()> {
+        let mut row = indexed_columns(table, index)?;
+        loop {
+            push_entries(&page.entries, &mut row, (table, index), &mut load)?;
+            self.advance_load(&mut load, page.next.is_none()).await?;
+            let Some(start) = page.next else { return Ok(()) };
+            page = scan_indexed(&mut *self.store, table, index, start).await?;
+        }
+    }
+
+    /// Whether the table of this first page is worth a sorted load.
+    pub(crate) fn is_bulk(&self, first: &Page) -> bool {
+        first.next.is_some() || first.entries.len() >= self.database.bulk_rows()
+    }
+
+    /// Does the work of a load that is due, or all of it after the last page.
+    pub(crate) async fn advance_load(&mut self, load: &mut SortedLoad, is_last: bool) -> Result<()> {
+        if is_last {
+            load.flush();
+        }
+        // A rewrite may read a keyspace of its own, and then sends no request to its coordinator.
+        self.store.keep_alive().await;
+        while load.advance().await? {
+            self.store.keep_alive().await;
         }
         Ok(())
     }
-}
-
-/// Puts a page of rows into an index that all nodes write already, in a transaction of its own. Answers where the next page begins.
-///
-/// # Errors
-/// `23505` where two rows have one key, `40001` if a client has locked a row, and those of the database.
-pub fn fill_next<'f>(
-    database: &'f dyn Database,
-    table: &'f Table,
-    index: &'f Index,
-    page: (Bytes, usize),
-    environment: &'f Environment,
-    functions: Functions<'f>,
-) -> BoxFuture<'f, Result<Option<Bytes>>> {
-    Box::pin(async move {
-        let mut store = database.begin(Begin::default()).await?;
-        match fill_locked(&mut *store, table, index, page, environment, functions).await {
-            Ok(next) => store.commit().await.map(|()| next),
-            Err(error) => {
-                store.abort().await;
-                database.sleep(PAUSE_MICROS).await;
-                Err(error)
-            }
-        }
-    })
 }

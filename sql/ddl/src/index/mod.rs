@@ -3,20 +3,28 @@
 //! An index of a table that others write to is filled after the commit. `session::building` takes it through its states.
 
 mod automatic;
+mod backfill;
 mod fill;
 mod options;
 
-pub use fill::{ROWS_AT_ONCE, duplicate, fill_next, write_entries};
+pub use backfill::{Backfill, fill_next, limit_rows};
+pub use fill::{
+    BULK_PAGE_ROWS, ROWS_AT_ONCE, duplicate, has_expressions, indexed_columns, push_entries, rows_from,
+    scan_indexed, write_entries,
+};
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 
-use super::Schema;
 use super::constraint::names_of;
 use super::table::plain_column;
+use super::{Schema, keyspace_name, next_id};
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
-    Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, OperatorClass, Relation, TEMPORARY, Table,
+    Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, OperatorClass, Relation,
+    TEMPORARY, Table,
 };
 use trandb_sql_catalog::store::Placement;
+use trandb_sql_exec::kv::Database;
 use trandb_sql_planner::bind::{Stored, check_collation};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Expr};
@@ -203,6 +211,27 @@ impl Schema<'_> {
         });
         Ok(id)
     }
+}
+
+/// Creates an empty keyspace that is placed like that of an index. It is dropped as an orphan unless the catalog soon refers to it.
+///
+/// # Errors
+/// Those of the database.
+pub fn new_index_keyspace<'f>(
+    database: &'f dyn Database,
+    catalog: &'f Catalog,
+    table: &'f Table,
+    index: &'f Index,
+) -> BoxFuture<'f, Result<Arc<str>>> {
+    Box::pin(async move {
+        let name = keyspace_name(table.id, next_id(database).await?);
+        let placement = database.placement(&index.keyspace)?;
+        let neighbor = [&*index.keyspace, &*table.rows.keyspace]
+            .into_iter()
+            .find(|keyspace| matches!(database.placement(keyspace), Ok(Placement::Column)));
+        database.create_keyspace(&name, placement, catalog.placement_id(), neighbor).await?;
+        Ok(name.into())
+    })
 }
 
 pub(super) fn not_immutable() -> SqlError {

@@ -3,10 +3,13 @@
 use super::{CatalogEpoch, Fault, KvTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
-use trandb_sql_catalog::store::{Activity, Begin, Notification, Placement, Put, Signal, TransactionSize};
+use trandb_sql_catalog::store::{
+    Activity, Begin, Notification, PackedPuts, Page, Placement, Put, Signal, Snapshot, TransactionSize,
+};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The cluster.
@@ -65,7 +68,35 @@ pub trait Transactions: Send + Sync {
     fn ingest(&self, _puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(std::future::ready(Err(SqlError::internal("this database does not support bulk ingest"))))
     }
+    /// The number of rows from which a load, a rewrite or an index build uses bulk ingest.
+    fn bulk_rows(&self) -> usize {
+        1000
+    }
+    /// Whether [`Self::ingest_sorted`] can be used.
+    fn can_ingest_sorted(&self) -> bool {
+        false
+    }
+    /// Starts to write strictly ascending keys in the background, outside of any transaction.
+    fn ingest_sorted(&self, _keyspace: &str, _puts: PackedPuts) -> BatchInFlight {
+        Box::pin(std::future::ready(Err(SqlError::internal("this database does not support sorted batches"))))
+    }
+    /// Whether an index can be loaded from a snapshot while its table is written. That takes sorted batches and [`Self::changed_keys`].
+    fn can_load_indexes(&self) -> bool {
+        false
+    }
+    /// The first keys from `start` on that were written or deleted after a snapshot, without values.
+    fn changed_keys<'a>(
+        &'a self,
+        _keyspace: &'a str,
+        _start: Bytes,
+        _since: Snapshot,
+    ) -> BoxFuture<'a, Result<Page>> {
+        Box::pin(std::future::ready(Err(SqlError::internal("this database has no history"))))
+    }
 }
+
+/// A sorted batch in flight. Its result is whether a key that had to be new was not.
+pub type BatchInFlight = Pin<Box<dyn Future<Output = Result<bool>> + Send + Sync>>;
 
 /// The keyspaces of tables and indexes.
 pub trait Keyspaces: Send + Sync {

@@ -7,6 +7,8 @@ use trandb_sql_catalog::catalog::Index;
 pub enum Fault {
     /// An update leaves the entries of an inverted index as they are.
     InvertedIndexIgnoresUpdates,
+    /// An index that was loaded from a snapshot keeps the entries of the rows that have changed since.
+    IndexKeepsOutdatedEntries,
     /// `AFTER` triggers do not fire for deleted rows.
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.

@@ -7,14 +7,16 @@ mod epoch;
 mod fault;
 pub mod jobs;
 pub mod large;
+mod load;
 pub mod rows;
 mod transaction;
 
 pub use database::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, GuardedAdd, Keyspaces,
-    Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, counter_value,
+    AccessControl, BatchInFlight, CatalogInvalidation, ClusterSessions, Counters, Database, GuardedAdd,
+    Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, counter_value,
     repeat_if_unknown,
 };
 pub use epoch::CatalogEpoch;
 pub use fault::Fault;
+pub use load::SortedLoad;
 pub use transaction::{KvTransaction, lock_latest, scan_each};

@@ -1,5 +1,6 @@
 //! The key-value transaction in which statements run.
 
+use super::SortedLoad;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::slice::from_ref;
@@ -163,6 +164,15 @@ pub trait KvTransaction: Send + Sync {
     fn set_lease(&mut self, _: Lease) {}
     /// Whether it has written to this keyspace with [`super::Transactions::ingest`].
     fn has_ingested(&self, _keyspace: &str) -> bool {
+        false
+    }
+    /// Returns a load for a keyspace that it has created and not written yet, if bulk ingest is possible. The caller must complete the load
+    /// or fail its statement. `duplicate` is the error for a key that had to be new.
+    fn begin_load(&mut self, _keyspace: &Arc<str>, _duplicate: &SqlError) -> Option<SortedLoad> {
+        None
+    }
+    /// Whether [`Self::flush`] has ingested writes to wait for.
+    fn is_loading(&self) -> bool {
         false
     }
     /// Its work on automatic indexes. Only the transaction of a session counts that.

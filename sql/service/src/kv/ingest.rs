@@ -1,16 +1,18 @@
-//! Bulk ingest for SQL: batches of plain writes to keyspaces that only one transaction knows, and the list for dropping orphans.
+//! Bulk ingest for SQL: sorted batches and plain writes for keyspaces that only one transaction knows, and the list for dropping orphans.
 
 use super::store::{REQUEST_MAX, Source, translated, unexpected};
+use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::ErrorCode;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::ingest::BatchBuilder;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, SQL_PREFIX};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::wire::{KeyOp, KeyResult};
-use trandb_sql::Result;
-use trandb_sql::kv::TableKeyspaces;
-use trandb_sql::store::Put;
+use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_sql::kv::{BatchInFlight, TableKeyspaces};
+use trandb_sql::store::{PackedPuts, Page, Put};
+use trandb_sql::{Result, SqlError};
 
 /// Before writes are repeated that a partition has refused.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -24,7 +26,50 @@ fn is_of_table(name: &str) -> bool {
     numbers.is_some_and(|(table, number)| table.parse::<u32>().is_ok() && number.parse::<u32>().is_ok())
 }
 
+/// Whatever became of the batch, the load has no effect.
+fn load_error(error: Error) -> SqlError {
+    match error.code {
+        ErrorCode::Unknown => {
+            translated(Error::conflict(format!("a bulk load was interrupted: {}", error.message)))
+        }
+        _ => translated(error),
+    }
+}
+
 impl Source {
+    /// See `Transactions::ingest_sorted`.
+    pub(super) fn start_ingest(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
+        let (backend, context) = (self.backend.clone(), self.user.context(REQUEST_MAX));
+        let keyspace = backend.keyspace(Some(keyspace));
+        let task = tokio::spawn(async move {
+            let (keyspace, mut builder) = (keyspace?, BatchBuilder::default());
+            puts.iter().try_for_each(|(_, put)| builder.add(keyspace, put.key, put.value, put.is_new))?;
+            drop(puts);
+            backend.ingest(builder.finish()?, context).await
+        });
+        Box::pin(async move {
+            task.await
+                .map_err(|error| SqlError::internal(format!("a bulk load has failed: {error}")))?
+                .map_err(load_error)
+        })
+    }
+
+    /// See `Transactions::changed_keys`.
+    pub(super) async fn list_changed_keys(
+        &self,
+        keyspace: &str,
+        start: Bytes,
+        since: Timestamp,
+    ) -> Result<Page> {
+        let keyspace = self.backend.keyspace(Some(keyspace)).map_err(translated)?;
+        let list = |context| self.backend.changed_keys((keyspace, start.clone()), since, context);
+        let changed = self.ask(REQUEST_MAX, list).await.map_err(translated)?;
+        // Large values follow all rows, and never change without theirs.
+        let is_row = |key: &Bytes| !key.starts_with(trandb_sql::encoding::LARGE_VALUES);
+        let entries = changed.keys.into_iter().filter(is_row).map(|key| (key, Bytes::new())).collect();
+        Ok(Page { entries, next: changed.next.filter(is_row) })
+    }
+
     /// See `Transactions::ingest`.
     pub(super) async fn write_batch(&self, puts: Vec<Put>) -> Result<usize> {
         let mut first_refused = puts.len();

@@ -27,12 +27,14 @@ use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::kv::{
-    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Keyspaces, KvTransaction,
-    Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, repeat_if_unknown,
+    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Keyspaces,
+    KvTransaction, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
+    repeat_if_unknown,
 };
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, Notification, Placement, Put, ReadAt, Signal, Snapshot, TransactionSize,
+    Activity, Begin, CATALOG, Notification, PackedPuts, Page, Placement, Put, ReadAt, Signal, Snapshot,
+    TransactionSize,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -283,6 +285,31 @@ impl Transactions for Source {
     fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(self.write_batch(puts))
     }
+
+    fn bulk_rows(&self) -> usize {
+        self.options.bulk_rows
+    }
+
+    fn can_ingest_sorted(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V10
+    }
+
+    fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
+        self.start_ingest(keyspace, puts)
+    }
+
+    fn can_load_indexes(&self) -> bool {
+        self.can_ingest_sorted()
+    }
+
+    fn changed_keys<'a>(
+        &'a self,
+        keyspace: &'a str,
+        start: Bytes,
+        since: Snapshot,
+    ) -> BoxFuture<'a, Result<Page>> {
+        Box::pin(self.list_changed_keys(keyspace, start, Timestamp(since.0)))
+    }
 }
 
 impl Keyspaces for Source {
@@ -494,6 +521,7 @@ impl Runtime for Source {
         is_planted(match fault {
             Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
             Fault::UpdatesFreeKeptValues => Planted::UpdatesFreeKeptValues,
+            Fault::IndexKeepsOutdatedEntries => Planted::IndexKeepsOutdatedEntries,
             Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
             Fault::TableLocksIgnored => Planted::TableLocksIgnored,
             Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,

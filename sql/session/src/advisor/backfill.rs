@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::advisor::SECOND;
 use trandb_sql_catalog::catalog::auto_index::{Decision, State};
 use trandb_sql_catalog::catalog::{Catalog, Index, Mark, Object, ObjectId, Table};
-use trandb_sql_ddl::{ROWS_AT_ONCE, fill_next};
+use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, fill_next};
 use trandb_sql_types::error::Result;
 
 /// How long one step fills an index.
@@ -113,7 +113,9 @@ impl Session {
             // The key has no expressions, so those of other indexes need not run, and no row is written.
             let mut plain = Table::clone(table);
             plain.columns.iter_mut().for_each(|column| column.generated = None);
-            match fill_next(database, &plain, index, (start.clone(), rows), &environment, None).await {
+            match fill_next(database, &plain, index, Backfill::Rows(start.clone(), rows), &environment, None)
+                .await
+            {
                 Ok(None) => return Ok(true),
                 Ok(Some(next)) => {
                     backfills.positions().insert(index.keyspace.clone(), next.clone());

@@ -9,9 +9,9 @@ use trandb_sql_catalog::store::{
     Amendment, AutomaticWrites, Lease, Lock, LockAhead, LockedAhead, Page, Put, Range, Reading, Snapshot,
     Taken, Values,
 };
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{KvTransaction, SortedLoad};
 use trandb_sql_expr::pushdown::{Answers, Fragment};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 
 impl KvTransaction for WriteBuffer {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
@@ -253,6 +253,12 @@ impl KvTransaction for WriteBuffer {
     }
 
     fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        if self.inner.is_loading() && !self.views.is_in_function() {
+            return Box::pin(async move {
+                self.flush().await?;
+                self.inner.flush().await
+            });
+        }
         match self.is_one_write() {
             true => Box::pin(std::future::ready(Ok(()))),
             false => self.flush_inserts(),
@@ -261,6 +267,10 @@ impl KvTransaction for WriteBuffer {
 
     fn has_ingested(&self, keyspace: &str) -> bool {
         self.inner.has_ingested(keyspace)
+    }
+
+    fn begin_load(&mut self, keyspace: &Arc<str>, duplicate: &SqlError) -> Option<SortedLoad> {
+        self.inner.begin_load(keyspace, duplicate)
     }
 
     fn automatic_writes(&mut self) -> Option<&mut AutomaticWrites> {

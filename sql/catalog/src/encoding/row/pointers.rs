@@ -118,6 +118,22 @@ pub(crate) fn is_part_of_pointers((marked, cell): &(u64, Bytes)) -> bool {
     *marked == HEADER_MARK || is_pointer(*marked, cell)
 }
 
+/// Appends the cells of a row whose column numbers pass a test, without decoding them. Their large values must have been loaded.
+pub(crate) fn copy_cells(mut row: &[u8], is_copied: impl Fn(u32) -> bool, out: &mut Vec<u8>) -> Result<()> {
+    while !row.is_empty() {
+        let whole = row;
+        let (marked, cell) = take_cell(&mut row)?;
+        if marked == HEADER_MARK || !is_copied((marked >> 1) as u32) {
+            continue;
+        }
+        if is_pointer(marked, cell) {
+            return Err(SqlError::internal("a large value was not loaded"));
+        }
+        out.extend_from_slice(&whole[..whole.len() - row.len()]);
+    }
+    Ok(())
+}
+
 /// The pointers of a stored row that a reader must follow.
 pub fn wanted_pointers(row: &[u8], is_wanted: Wanted<'_>) -> Result<Vec<Pointer>> {
     let mut wanted = if has_pointers(row) { pointers(row)? } else { Vec::new() };

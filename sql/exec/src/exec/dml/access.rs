@@ -46,7 +46,7 @@ pub(in crate::exec) trait TableAccess: Sync {
     /// Whether every row can be read under its key in the table's keyspace.
     fn stores_rows_by_key(&self, table: &Table) -> bool;
 
-    /// Whether large inserts without constraints may bypass the write buffer.
+    /// Whether large inserts without constraints may bypass the write buffer, even if other sessions can write the table.
     fn allows_append(&self) -> bool;
 
     /// Queues the checks of a written row that its index entries do not enforce. Runs them if the queue is full.

@@ -1,16 +1,19 @@
-//! A fast path for bulk inserts into a table without indexes, triggers or constraints other than `NOT NULL`.
+//! A fast path for bulk inserts into a table without triggers or constraints other than `NOT NULL` and unique keys.
 //!
-//! Its keys are always new and the statement reads nothing, so the rows need neither the `Writer` nor the session's write buffer.
+//! The statement reads nothing, and its keys need no locks: either the table has no unique key, or it is being ingested. So the rows need
+//! neither the `Writer` nor the session's write buffer.
 
 use super::insert::whole_row;
 use super::part::Part;
 use super::write;
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use crate::kv::large::{puts_of, salt};
+use trandb_sql_catalog::catalog::{Deferral, Index};
+use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::large::split;
 use trandb_sql_catalog::store::Put;
 use trandb_sql_catalog::stored::{row_key, versioned_value};
-use trandb_sql_expr::plan::{ChangeKind, Plan};
+use trandb_sql_expr::plan::{ChangeKind, Expr, Plan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -28,53 +31,81 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
         Plan::Values(rows) => rows.iter().flatten().all(|value| !value.needs_database()),
         other => matches!(other, Plan::Named { .. }),
     };
-    let is_bare = !table.has_primary_key()
-        && table.indexes.is_empty()
-        && table.triggers.is_empty()
-        && table.foreign_keys.is_empty();
-    let computes_nothing =
-        defaults.is_empty() && change.rules.generated.is_empty() && change.returning.is_none();
-    let has_no_conditions =
-        part.filter.is_none() && change.checks.is_empty() && change.rules.checks.is_empty();
-    let is_outermost = part.is_whole_statement && exec.environment.frame.depth == 0;
-    table_access(table).allows_append()
-        && is_bare
-        && computes_nothing
-        && has_no_conditions
-        && is_outermost
-        && reads_nothing()
+    let is_plain =
+        |index: &Index| !index.is_building && !index.is_automatic && index.deferral == Deferral::Never;
+    let needs_no_locks = match exec.store.has_ingested(&table.rows.keyspace) {
+        true => {
+            let is_unchecked = !table.has_primary_key() && table.indexes.is_empty();
+            table.indexes.iter().all(is_plain) && (is_unchecked || table.hypertable.is_none())
+        }
+        false => table_access(table).allows_append() && !table.has_primary_key() && table.indexes.is_empty(),
+    };
+    let is_bare = table.triggers.is_empty() && table.foreign_keys.is_empty();
+    let computes_little = defaults.iter().all(|(_, default)| !default.needs_database())
+        && change.rules.generated.is_empty()
+        && change.returning.is_none();
+    let has_no_conditions = part.filter.is_none()
+        && change.checks.is_empty()
+        && change.rules.checks.is_empty()
+        && change.rules.partition.is_none();
+    let is_outermost = part.is_whole_statement && !change.has_overlap && exec.environment.frame.depth == 0;
+    needs_no_locks && is_bare && computes_little && has_no_conditions && is_outermost && reads_nothing()
 }
 
 pub(super) async fn append(
     part: &mut Part<'_>,
     rows: Vec<Row>,
-    places: &[usize],
+    (places, defaults): (&[usize], &[(usize, Expr)]),
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let (table, mut rows) = (&part.change.table, rows.into_iter());
-    let version = write::written_version(exec);
+    let (version, has_key) = (write::written_version(exec), table.has_primary_key());
+    let is_ingested = exec.store.has_ingested(&table.rows.keyspace);
     part.changed.count += rows.len() as u64;
     while rows.len() > 0 {
-        let (mut puts, mut bytes) = (Vec::with_capacity(rows.len().min(BATCH)), 0);
+        // For the error of a duplicate key: the rows, and the row and the index of each put.
+        let (mut written, mut origins) = (Vec::new(), Vec::new());
+        let (mut puts, mut bytes, mut checked) = (Vec::with_capacity(rows.len().min(BATCH)), 0, Ok(()));
         while puts.len() < BATCH
             && bytes < REQUEST_BYTES
             && let Some(given) = rows.next()
         {
             let mut row = whole_row(given, places, table.columns.len());
+            for (place, default) in defaults {
+                row[*place] = exec.of_row(default, &[]).await?;
+            }
             exec.sequences.row_ids.assign(table, &mut row, exec.environment);
-            write::check(table, &part.change.rules, &row, exec).await?;
+            checked = write::check(table, &part.change.rules, &row, exec).await;
+            if checked.is_err() {
+                break;
+            }
             WRITE_OBSERVERS.iter().for_each(|observer| observer.row_written(table, &row, exec));
 
             let (key, value) = (row_key(table, &row), versioned_value(table, &row, &[], version)?);
-            bytes += key.len() + value.len();
-            let encoded = split(table, &key, value, &|| salt(&*exec.database))?;
-            puts.extend(puts_of(table, key, encoded, false));
+            let (first, encoded) = (puts.len(), split(table, &key, value, &|| salt(&*exec.database))?);
+            puts.extend(puts_of(table, key, encoded, has_key));
+            origins.resize(puts.len(), (written.len(), &table.rows));
+            for index in &table.indexes {
+                for entry in entries(table, index, &row, &puts[first].key) {
+                    let (keyspace, is_new) = (index.keyspace.clone(), entry.is_unique());
+                    puts.push(Put { keyspace, key: entry.key, value: Some(entry.value), is_new });
+                    origins.push((written.len(), index));
+                }
+            }
+            bytes += puts[first..].iter().map(Put::bytes).sum::<usize>();
+            written.push(row);
         }
 
-        // The session learns from its buffer which tables it has written.
-        let last = puts.pop_if(|_| rows.len() == 0);
-        exec.pause(puts.len()).await?;
-        exec.store.write_all(puts).await?;
+        // The session learns from its buffer which shared tables it has written.
+        let last = puts.pop_if(|_| rows.len() == 0 && !is_ingested);
+        let count = puts.len();
+        exec.pause(count).await?;
+        let done = exec.store.write_all(puts).await?;
+        // The first of two errors counts.
+        if let Some(&(row, index)) = origins[..count].get(done) {
+            return Err(write::duplicate(table, index, &written[row]));
+        }
+        checked?;
         if let Some(Put { keyspace, key, value, .. }) = last {
             exec.store.put(&keyspace, key, value, None).await?;
         }

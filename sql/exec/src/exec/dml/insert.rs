@@ -76,7 +76,7 @@ async fn insert_all(
     let (mut appends, mut conflicts) = (None, conflict.map(Conflicts::new));
     while let Some(mut rows) = next {
         if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
-            Box::pin(append::append(part, std::mem::take(&mut rows), places, exec)).await?;
+            Box::pin(append::append(part, std::mem::take(&mut rows), (places, defaults), exec)).await?;
         }
         if let Some(conflicts) =
             conflicts.as_mut().filter(|conflicts| conflicts.looks_ahead && rows.len() > 1)

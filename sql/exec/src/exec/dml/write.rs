@@ -6,7 +6,7 @@ use crate::kv::Fault;
 use crate::kv::large::salt;
 use bytes::Bytes;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::catalog::{Index, LoadState, Table};
 use trandb_sql_catalog::index::{Entry, entries, remove_common};
 use trandb_sql_catalog::large::{Encoded, encode_update, split};
 use trandb_sql_catalog::row_version::RowVersion;
@@ -184,6 +184,9 @@ async fn insert_entries(
 }
 
 async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
+    if index.load_state == LoadState::Loading {
+        return Ok(());
+    }
     for entry in entries {
         if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
             continue;

@@ -1,0 +1,224 @@
+//! Builds a large index from a snapshot of its table, in sorted batches, while writers continue.
+//!
+//! | state | writers | builder |
+//! |---|---|---|
+//! | [`LoadState::Loading`] | ignore the index | stores the values of index expressions, then ingests the entries of a snapshot |
+//! | [`LoadState::Cleaning`] | remove entries | removes the snapshot's entries of the rows that have changed since |
+//! | [`LoadState::None`] | remove and add entries | adds the entries of the rows that have changed since the snapshot |
+//!
+//! Only the builder knows the snapshot, so a keyspace is loaded once, by its creator. Any other attempt begins with a new keyspace.
+
+use super::Session;
+use super::building::{Claim, PageSize, find};
+use bytes::Bytes;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Table};
+use trandb_sql_catalog::store::{Begin, Isolation, Once, Reading};
+use trandb_sql_ddl::{
+    Backfill, duplicate, has_expressions, indexed_columns, keyspace_name, limit_rows, new_index_keyspace,
+    push_entries, rows_from, scan_indexed,
+};
+use trandb_sql_exec::kv::{Database, Fault, KvTransaction, SortedLoad, large};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// After so many loads into new keyspaces, the index is filled in small transactions, which need no old snapshot.
+const RESTARTS_MAX: usize = 1;
+
+/// An attempt to load an index.
+struct Attempt<'a> {
+    table: &'a Table,
+    index: &'a Index,
+    /// Reads the snapshot, and keeps the history since then.
+    snapshot: Box<dyn KvTransaction>,
+}
+
+fn superseded() -> SqlError {
+    SqlError::new(state::SERIALIZATION_FAILURE, "the index was replaced or dropped during its load")
+}
+
+/// Whether a new index of this table is worth loading from a snapshot.
+pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> Result<bool> {
+    if !database.can_load_indexes() {
+        return Ok(false);
+    }
+    // A scan by the transaction itself would make its migrations conflict with writers.
+    let mut reader =
+        database.begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() }).await?;
+    let page = reader.scan(rows_from(table, Bytes::new(), database.bulk_rows())).await?;
+    Ok(page.next.is_some() || page.entries.len() >= database.bulk_rows())
+}
+
+impl Session {
+    /// Takes an index to the state in which writers add entries. Returns whether it then has those of all rows.
+    pub(super) async fn load_index(&self, claim: &mut Claim<'_>) -> Result<bool> {
+        let (build, mut restarts) = (claim.build, 0);
+        let mut own: Option<Arc<str>> = claim.is_creator.then(|| keyspace_name(build.0, build.1).into());
+        loop {
+            let catalog = self.continue_build(claim, true).await?.catalog;
+            let Some((table, index)) =
+                find(&catalog, build).filter(|(_, index)| index.load_state != LoadState::None)
+            else {
+                return self.enter_second_state(&[build]).await.map(|_| false);
+            };
+            if own.take().as_ref() != Some(&index.keyspace) {
+                let state = if restarts < RESTARTS_MAX { LoadState::Loading } else { LoadState::None };
+                own = Some(self.restart_load(&catalog, (table, index), state).await?);
+                restarts += 1;
+                continue;
+            }
+            match self.load_snapshot(table, index, claim).await {
+                Err(error) if error.is_retryable() || error.is_open() => {}
+                result => return result.map(|()| true),
+            }
+        }
+    }
+
+    /// Gives an index an empty keyspace, unless another builder was faster. Returns that keyspace.
+    async fn restart_load(
+        &self,
+        catalog: &Catalog,
+        (table, index): (&Table, &Index),
+        state: LoadState,
+    ) -> Result<Arc<str>> {
+        let database = &*self.shared.database;
+        let keyspace = new_index_keyspace(database, catalog, table, index).await?;
+        let replace = |index: &mut Index| (index.keyspace, index.load_state) = (keyspace.clone(), state);
+        let replaced = self.change_loaded_index(table, index, &replace).await?;
+
+        self.wait_for_writers().await?;
+        let is_replaced = replaced.is_some_and(|index| index.keyspace == keyspace);
+        // If this fails, the keyspace is dropped as an orphan.
+        drop(database.drop_keyspace(if is_replaced { &index.keyspace } else { &keyspace }).await);
+        Ok(keyspace)
+    }
+
+    /// Changes an index if it is still being loaded in the same keyspace. Returns its definition afterwards.
+    async fn change_loaded_index(
+        &self,
+        table: &Table,
+        index: &Index,
+        change: &(dyn Fn(&mut Index) + Send + Sync),
+    ) -> Result<Option<Index>> {
+        self.change_table(table.id, |table| {
+            for other in &mut table.indexes {
+                if other.keyspace == index.keyspace && other.load_state != LoadState::None {
+                    change(other);
+                }
+            }
+        })
+        .await?;
+        let catalog = self.shared.catalog(true).await?;
+        Ok(find(&catalog, (table.id, index.id)).map(|(_, index)| index.clone()))
+    }
+
+    async fn load_snapshot(&self, table: &Table, index: &Index, claim: &mut Claim<'_>) -> Result<()> {
+        if has_expressions(table, index) {
+            self.fill_pages(claim, Backfill::Expressions).await?;
+        }
+        let begin = Begin { isolation: Isolation::RepeatableRead, read_only: true, ..Begin::default() };
+        let mut attempt = Attempt { table, index, snapshot: self.shared.database.begin(begin).await? };
+        let result = self.pass_states(&mut attempt, claim).await;
+        attempt.snapshot.abort().await;
+        result
+    }
+
+    async fn pass_states(&self, attempt: &mut Attempt<'_>, claim: &mut Claim<'_>) -> Result<()> {
+        self.ingest_entries(attempt, claim).await?;
+        for state in [LoadState::Cleaning, LoadState::None] {
+            let enter = |index: &mut Index| {
+                (index.load_state, index.only_deletes) = (state, state != LoadState::None)
+            };
+            let changed = self.change_loaded_index(attempt.table, attempt.index, &enter).await?;
+            if changed.is_none_or(|changed| changed.keyspace != attempt.index.keyspace) {
+                return Err(superseded());
+            }
+            self.wait_for_writers().await?;
+
+            let removes = state == LoadState::Cleaning;
+            if !removes || !self.shared.database.is_planted(Fault::IndexKeepsOutdatedEntries) {
+                self.follow_changed_rows(attempt, claim, removes).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// [`Self::continue_build`] for an attempt. Fails if the index has another keyspace by now.
+    async fn continue_load(&self, attempt: &mut Attempt<'_>, claim: &mut Claim<'_>) -> Result<Environment> {
+        attempt.snapshot.keep_alive().await;
+        let environment = self.continue_build(claim, false).await?;
+        let is_current = find(&environment.catalog, claim.build)
+            .is_some_and(|(_, index)| index.keyspace == attempt.index.keyspace);
+        if is_current { Ok(environment) } else { Err(superseded()) }
+    }
+
+    async fn ingest_entries(&self, attempt: &mut Attempt<'_>, claim: &mut Claim<'_>) -> Result<()> {
+        let (table, index, shared) = (attempt.table, attempt.index, &self.shared);
+        let (keyspace, error) = (index.keyspace.clone(), duplicate(table, index));
+        let mut load = SortedLoad::new(shared.database.clone(), keyspace, shared.statement_bytes_max, error);
+        let (mut row, mut next, mut done) = (indexed_columns(table, index)?, Some(Bytes::new()), 0);
+        while let Some(start) = next {
+            self.continue_load(attempt, claim).await?;
+            shared.of_node.builds.all().insert(index.id, (table.id, done));
+            let page = scan_indexed(&mut *attempt.snapshot, table, index, start).await?;
+            push_entries(&page.entries, &mut row, (table, index), &mut load)?;
+            (next, done) = (page.next, done + page.entries.len());
+            if next.is_none() {
+                load.flush();
+            }
+            while load.advance().await? {
+                self.continue_load(attempt, claim).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// For the rows that have changed since the snapshot: removes the entries that they had then, or adds those that they have now.
+    async fn follow_changed_rows(
+        &self,
+        attempt: &mut Attempt<'_>,
+        claim: &mut Claim<'_>,
+        removes: bool,
+    ) -> Result<()> {
+        let (rows, since) = (attempt.table.rows.keyspace.clone(), attempt.snapshot.snapshot().await?);
+        let (mut next, mut size) = (Some(Bytes::new()), PageSize::default());
+        while let Some(start) = next {
+            self.continue_load(attempt, claim).await?;
+            let page = self.shared.database.changed_keys(&rows, start, since).await?;
+            let mut rest = &page.entries[..];
+            while !rest.is_empty() {
+                let environment = self.continue_load(attempt, claim).await?;
+                let (table, index) = find(&environment.catalog, claim.build).ok_or_else(superseded)?;
+                let mut keys: Vec<Bytes> = rest.iter().take(size.rows).map(|(key, _)| key.clone()).collect();
+                let mut later = rest.get(keys.len()).map(|(key, _)| key.clone());
+                let work = match removes {
+                    false => Backfill::Keys(keys),
+                    true => {
+                        let (snapshot, needed) = (&mut *attempt.snapshot, Vec::from_iter(index.needs()));
+                        let mut values = snapshot.get_all(&rows, keys.clone(), Reading::Snapshot).await?;
+                        later = limit_rows(&mut keys, &mut values, &needed)?.or(later);
+                        let is_wanted = |_: usize, column: u32| needed.contains(&column);
+                        large::load(
+                            snapshot,
+                            &rows,
+                            (&keys[..], &mut values[..]),
+                            Reading::Snapshot,
+                            &is_wanted,
+                        )
+                        .await?;
+                        let old = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+                        Backfill::Outdated(old.collect())
+                    }
+                };
+                if let Some(left) = size.adapt(self.fill_page(table, index, work, &environment).await)? {
+                    let done = left
+                        .or(later)
+                        .map_or(rest.len(), |next| rest.partition_point(|(key, _)| *key < next));
+                    rest = &rest[done..];
+                }
+            }
+            next = page.next;
+        }
+        Ok(())
+    }
+}
