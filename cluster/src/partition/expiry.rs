@@ -118,8 +118,12 @@ impl PartitionState {
         }
         // The command first removes the entries of the keys that it writes.
         let steps = command.txn_entry().map_or(&[][..], |entry| &entry.steps[..]);
-        let drops = steps.iter().filter(|step| matches!(step, TxnStep::DropKeys { at_once: false, .. }));
-        let mut wanted = ENDED_MAX + drops.count() * DROP_KEYS_MAX;
+        let unvisited = |step: &TxnStep| match step {
+            TxnStep::DropKeys { at_once: false, .. } => DROP_KEYS_MAX,
+            TxnStep::Ingest(ingest) => ingest.batch.count(),
+            _ => 0,
+        };
+        let mut wanted = ENDED_MAX + steps.iter().map(unvisited).sum::<usize>();
         self.visit_needs(command, &mut |_, _| wanted += 1);
 
         let is_doomed = |keyspace| steps.iter().any(|step| may_purge(step, keyspace));

@@ -24,7 +24,10 @@ fn indexed() -> Bench {
 
 fn put(keyspace: KeyspaceId, number: usize, end: Option<Timestamp>) -> Write {
     let key = EncodedKey::from_parts(keyspace, &number.to_be_bytes());
-    Write { lifetime: end.map(Lifetime::Until), ..Write::new(key, Some(vec![7; 100].into()), Condition::Any) }
+    Write {
+        lifetime: end.map(Lifetime::Until),
+        ..Write::new(key, Some(vec![7; 1000].into()), Condition::Any)
+    }
 }
 
 impl Bench {
@@ -71,9 +74,12 @@ fn evicted_values_expire_like_those_in_memory_and_free_their_space() {
     (0..3).for_each(|_| bench.write_at(END, Vec::new()));
     assert_eq!((bench.subject.state.live_keys(), bench.subject.state.next_end()), (20, None));
 
+    // Compaction leaves up to 64 KiB of garbage.
     bench.subject.checkpoint();
     while bench.subject.merge_levels() {}
-    assert!(bench.subject.stored_bytes() < 20 * 200, "{} bytes", bench.subject.stored_bytes());
+    assert!(bench.subject.stored_bytes() < 100_000, "{} bytes", bench.subject.stored_bytes());
+    bench.subject.settle();
+    assert_eq!(bench.subject.stored_keyspaces(), [KEYSPACES[0]]);
 }
 
 #[test]

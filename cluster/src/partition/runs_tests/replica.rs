@@ -185,7 +185,9 @@ impl Subject {
     /// Does all background work until none is left.
     pub(super) fn settle(&mut self) {
         self.checkpoint();
-        self.merge(&Compaction::of(0..self.runs.len(), Tier::Warm));
+        if !self.runs.is_empty() {
+            self.merge(&Compaction::of(0..self.runs.len(), Tier::Warm));
+        }
         while let Some(load) = self.state.warm_up(true) {
             let begun = self.state.begin_load();
             self.state.finish_load(begun, &load, Some(&load.read(&self.runs).unwrap()));
