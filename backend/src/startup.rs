@@ -29,7 +29,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
     Announcement, CheckpointReport, ClusterView, KeyOp, PackedPage, Page, ScanRequest, Topology, VerifyReport,
 };
-use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
+use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_runtime::password::scram::Proof;
 
 /// The progress of a node that does not serve yet. Clones share it.

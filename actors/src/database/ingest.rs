@@ -12,9 +12,9 @@ use trandb_backend::{ChangedKeys, LARGE_BYTES};
 use trandb_cluster::history::{HistoryPage, HistoryScan, ScanPosition};
 use trandb_cluster::ingest::{Ingest, SortedBatch};
 use trandb_cluster::keyspace::Usage;
-use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Timestamp};
+use trandb_replica::keyspace_dropped;
 
 /// How long after it is sent a batch may still be applied. It doubles whenever a batch has waited longer in a partition's queue.
 const LEASE_MS: u64 = 4000;

@@ -5,7 +5,7 @@ use super::errors::column_error;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{Column, Table};
+use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_catalog::stored::{RowReader, StoredRow, read_row};
 use trandb_sql_expr::eval::{Context, eval};
@@ -25,17 +25,6 @@ pub(super) fn contains_nulls(table: &Table, name: &str) -> SqlError {
         .table(&table.name)
         .in_schema(table.schema)
         .column(name)
-}
-
-pub(super) fn refuse_null(table: &Table, values: &[Value]) -> Result<()> {
-    let is_missing =
-        |(column, value): &(&Column, &Value)| column.not_null && value.is_null() && !column.is_dropped;
-    table
-        .columns
-        .iter()
-        .zip(values)
-        .find(is_missing)
-        .map_or(Ok(()), |(column, _)| Err(contains_nulls(table, &column.name)))
 }
 
 pub(super) fn evaluate(expr: &Expr, row: &[Value], environment: &Environment) -> Result<Value> {

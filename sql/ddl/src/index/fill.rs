@@ -22,7 +22,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 pub const ROWS_AT_ONCE: usize = 500;
 
 /// Rows that a bulk pass reads together.
-pub const BULK_PAGE_ROWS: usize = 4096;
+pub(crate) const BULK_PAGE_ROWS: usize = 4096;
 
 /// A batch of entries for an index of the transaction's own table. Either size starts bulk ingest.
 const BATCH_ENTRIES: usize = 4096;

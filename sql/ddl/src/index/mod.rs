@@ -8,9 +8,10 @@ mod fill;
 mod options;
 
 pub use backfill::{Backfill, fill_next, limit_rows};
+pub(crate) use fill::BULK_PAGE_ROWS;
 pub use fill::{
-    BULK_PAGE_ROWS, ROWS_AT_ONCE, duplicate, has_expressions, indexed_columns, push_entries, rows_from,
-    scan_indexed, write_entries,
+    ROWS_AT_ONCE, duplicate, has_expressions, indexed_columns, push_entries, rows_from, scan_indexed,
+    write_entries,
 };
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 
