@@ -74,7 +74,9 @@ fn indexes_are_loaded_beside_a_writer_and_survive_a_crash() {
     const ROWS: u64 = 6000;
     let mut cluster = start(1);
     let [mut builder, mut writer] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
-    let rows = format!("SELECT n AS id, md5(n::text) AS v, n % 50 AS k FROM generate_series(1, {ROWS}) n");
+    let large = "CASE WHEN n % 10 = 0 AND n <= 200 THEN repeat(md5(n::text), 300) END AS large";
+    let rows =
+        format!("SELECT n AS id, md5(n::text) AS v, n % 50 AS k, {large} FROM generate_series(1, {ROWS}) n");
     run(&mut builder, &format!("CREATE TABLE t AS {rows}; ALTER TABLE t ADD PRIMARY KEY (id)"));
     assert_eq!(ask(&mut builder, "CREATE UNIQUE INDEX t_k ON t (k)"), "23505");
     assert_eq!(ask(&mut builder, "SELECT count(*) FROM pg_indexes WHERE tablename = 't'"), "1");
@@ -85,7 +87,8 @@ fn indexes_are_loaded_beside_a_writer_and_survive_a_crash() {
             for id in (1..ROWS).take_while(|_| !is_built.load(Ordering::Relaxed)) {
                 // The second row takes the unique value that the first one had in the snapshot.
                 let moved = format!("INSERT INTO t VALUES (-{id}, md5('{id}'), 7)");
-                run(&mut writer, &format!("UPDATE t SET v = v || 'x', k = k + 1 WHERE id = {id}; {moved}"));
+                let changes = "v = v || 'x', k = k + 1, large = reverse(large)";
+                run(&mut writer, &format!("UPDATE t SET {changes} WHERE id = {id}; {moved}"));
                 std::thread::sleep(std::time::Duration::from_millis(5));
             }
         });
@@ -99,6 +102,7 @@ fn indexes_are_loaded_beside_a_writer_and_survive_a_crash() {
     let check = |client: &mut Client| {
         check_index(client, "t_v", "v >= ''");
         check_index(client, "t_k", "k * 2 >= 0 AND k > 5");
+        assert_eq!(ask(client, "SELECT sum(length(large)) FROM t"), (20 * 32 * 300).to_string());
     };
     check(&mut builder);
     cluster.nodes[0].kill9();
