@@ -218,10 +218,12 @@ impl KvTransaction for WriteBuffer {
             let known = (keyspace.clone(), key.clone());
             let place = self.places.get(&known).copied();
             self.views.note_write(keyspace, &key, place.map(|place| &self.waiting[place].0.value));
+            // A key that the transaction has just deleted is free, and others cannot take it before the commit.
             if let Some(place) = place
                 && let (waiting, None) = &mut self.waiting[place]
-                && taken.is_none()
+                && (taken.is_none() || waiting.value.is_none())
             {
+                self.bytes += value.as_ref().filter(|_| waiting.value.is_none()).map_or(0, Bytes::len);
                 waiting.value = value;
                 return Ok(());
             }
