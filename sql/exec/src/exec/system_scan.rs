@@ -41,6 +41,8 @@ impl SystemRows {
 /// How much of the catalog an operator is going to read. A join runs its narrower input first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Breadth {
+    /// The rows of some schemas themselves. They narrow a search by name, which matters with a schema per tenant.
+    Namespaces,
     /// Objects that are given by name or OID.
     Objects,
     /// It is no scan of a system table.
@@ -85,9 +87,12 @@ impl<'p> SystemScan<'p> {
         let keys = filtered
             .chain(self.join_keys.iter().map(|(column, _)| *column))
             .filter_map(|column| self.key(column));
-        keys.map(|key| if key.is_wide() { Breadth::Schemas } else { Breadth::Objects })
-            .min()
-            .unwrap_or(Breadth::All)
+        let breadth_of = |key| match key {
+            Key::Namespace => Breadth::Namespaces,
+            Key::Schema => Breadth::Schemas,
+            _ => Breadth::Objects,
+        };
+        keys.map(breadth_of).min().unwrap_or(Breadth::All)
     }
 
     /// Evaluates its restrictions. Those by constants come last, because they tend to be the least selective.

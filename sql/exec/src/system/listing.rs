@@ -96,7 +96,7 @@ pub(crate) enum Key {
 
 impl Key {
     /// Whether one value stands for a whole schema.
-    pub(crate) fn is_wide(self) -> bool {
+    fn is_wide(self) -> bool {
         matches!(self, Self::Schema | Self::Namespace)
     }
 }

@@ -32,6 +32,9 @@ impl<'p> JoinState<'p> {
     pub(in crate::exec) fn breadth(&self) -> Breadth {
         let Left::Plan(left) = &self.left else { return Breadth::Unknown };
         let (left, right) = (left.breadth(), self.unread.as_ref().map_or(Breadth::All, Operator::breadth));
+        // Joined with other tables, a schema stands for all of its objects.
+        let [left, right] =
+            [left, right].map(|side| if side == Breadth::Namespaces { Breadth::Schemas } else { side });
         match (self.join.kind.preserves_left(), self.join.kind.preserves_right()) {
             (false, false) => left.min(right),
             (true, false) => left,
