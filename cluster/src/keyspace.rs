@@ -409,9 +409,13 @@ pub struct NewKeyspace {
     /// The first keys of its partitions but the first, where they are in order.
     #[serde(default)]
     pub bounds: Vec<Bytes>,
-    /// The rest.
-    #[serde(default)]
+    /// The rest. Default settings are omitted, because they would double the size of a list of definitions.
+    #[serde(default, skip_serializing_if = "are_default")]
     pub settings: KeyspaceSettings,
+}
+
+fn are_default(settings: &KeyspaceSettings) -> bool {
+    *settings == KeyspaceSettings::default()
 }
 
 /// What is asked about keyspaces.

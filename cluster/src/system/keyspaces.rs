@@ -482,6 +482,47 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "raft")]
+    fn the_most_tables_and_a_full_journal_fit_in_one_message() {
+        let node = crate::system::NodeInfo {
+            instance: Default::default(),
+            addresses: Default::default(),
+            removed: false,
+        };
+        let mut state = SystemState {
+            cluster_id: Some(ClusterId(1)),
+            replication: 1,
+            nodes: [(NodeId(1), node)].into(),
+            active_version: ClusterVersion::V10,
+            ..SystemState::default()
+        };
+        state.layout.colocation.by_default = Some(true);
+        state.set_hold(1, "backup".to_owned(), None, 1000).unwrap();
+        for number in 1_000_000..1_000_000 + KEYSPACES_MAX {
+            let new = NewKeyspace {
+                name: format!("sql-{}.{number}", number / 3 * 3),
+                placement: Placement::Column,
+                keys: KeyKind::Bytes,
+                compression: Compression::None,
+                bounds: Vec::new(),
+                settings: KeyspaceSettings::default(),
+            };
+            state.jobs.now = state.jobs.now.plus_millis(7);
+            state.make_keyspace(Epoch(1), new).unwrap();
+        }
+        assert_eq!(
+            state.jobs.journal.since(0).map(Iterator::count),
+            Some(KEYSPACES_MAX),
+            "the hold covers them"
+        );
+
+        let applied = crate::stored::Applied { state, at: Default::default() };
+        let snapshot = applied.to_snapshot();
+        assert!(snapshot.len() < crate::limits::ENTRY_BYTES_MAX / 2, "{}", snapshot.len());
+        assert!(crate::stored::Applied::from_snapshot(&snapshot).unwrap().state == applied.state);
+    }
+
+    #[test]
     fn the_last_keyspace_fits_and_one_more_does_not() {
         for (active_version, limit) in [(ClusterVersion::V9, 10_000), (ClusterVersion::V10, 100_000)] {
             let known = (1..limit).map(|number| (format!("k{number}"), KeyspaceId(number)));
