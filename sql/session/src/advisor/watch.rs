@@ -124,8 +124,13 @@ pub(super) async fn first_marker(store: &mut dyn KvTransaction, index: &Index) -
 }
 
 /// The cost of a bound statement, with a hypothetical index if there is one.
-fn cost_with(mut bound: Planned, candidate: Option<&Candidate>, optimizer: &Optimizer<'_>) -> Option<f64> {
-    each_scan_mut(bound.rows_mut()?, &mut |scan| {
+fn cost_with(
+    mut bound: Planned,
+    candidate: Option<&Candidate>,
+    optimizer: &Optimizer<'_>,
+    environment: &Environment,
+) -> Option<f64> {
+    each_scan_mut(bound.rows_mut()?, environment, &mut |scan| {
         if let Some(candidate) = candidate.filter(|candidate| candidate.table == scan.table.id) {
             Arc::make_mut(&mut scan.table).indexes.push(Index::automatic(&candidate.key));
         }
@@ -221,10 +226,10 @@ impl Session {
         let candidates = Some(candidates(plan)).filter(|all| !all.is_empty())?;
 
         let (allowance, bound) = (Allowance::of(TURN), self.bind_again(execution).ok()?);
-        let cost = cost_with(bound.clone(), None, &optimizer)?;
+        let cost = cost_with(bound.clone(), None, &optimizer, execution.environment)?;
         let tried = candidates.into_iter().take_while(|_| allowance.is_left());
         let alternatives = tried.filter_map(|candidate| {
-            cost_with(bound.clone(), Some(&candidate), &optimizer)
+            cost_with(bound.clone(), Some(&candidate), &optimizer, execution.environment)
                 .filter(|lower| *lower < cost)
                 .map(|lower| (candidate, lower))
         });

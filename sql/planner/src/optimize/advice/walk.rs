@@ -1,6 +1,8 @@
 //! Visits all nodes of a plan, including those of its subqueries and data-modifying parts.
 
+use crate::optimize::rules::expand_partitions;
 use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Access, Change, Expr, Plan, Scan};
 
 /// Visits the nodes of a query.
@@ -24,21 +26,22 @@ fn each_node_in<'p>(expr: &'p Expr, visit: &mut dyn FnMut(&'p Plan)) {
     expr.for_each_child(&mut |child| each_node_in(child, visit));
 }
 
-/// Changes the scans that a plan's cost includes.
-pub fn each_scan_mut(plan: &mut Plan, visit: &mut dyn FnMut(&mut Scan)) {
+/// Changes the scans that a logical plan's cost includes, with those of all partitions.
+pub fn each_scan_mut(plan: &mut Plan, environment: &Environment, visit: &mut dyn FnMut(&mut Scan)) {
+    expand_partitions(plan, false, environment);
     plan.visit_up(&mut |node| {
-        node.exprs_mut().into_iter().for_each(|expr| each_scan_in(expr, visit));
+        node.exprs_mut().into_iter().for_each(|expr| each_scan_in(expr, environment, visit));
         match node {
             Plan::Scan(scan) => visit(scan),
-            Plan::Change(change) => each_scan_mut(change.source_mut(), visit),
+            Plan::Change(change) => each_scan_mut(change.source_mut(), environment, visit),
             _ => {}
         }
     });
 }
 
-fn each_scan_in(expr: &mut Expr, visit: &mut dyn FnMut(&mut Scan)) {
-    expr.subplan_mut().into_iter().for_each(|plan| each_scan_mut(plan, visit));
-    expr.for_each_child_mut(&mut |child| each_scan_in(child, visit));
+fn each_scan_in(expr: &mut Expr, environment: &Environment, visit: &mut dyn FnMut(&mut Scan)) {
+    expr.subplan_mut().into_iter().for_each(|plan| each_scan_mut(plan, environment, visit));
+    expr.for_each_child_mut(&mut |child| each_scan_in(child, environment, visit));
 }
 
 /// Visits the secondary indexes that one node may read. The flag is false for lookups that a join is not expected to choose.
