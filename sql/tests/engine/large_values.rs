@@ -52,7 +52,7 @@ fn statements_touch_only_the_values_that_they_use() {
         ("UPDATE t SET doc = repeat('y', 9000) WHERE id = 2", (0, 1, 30)),
         ("UPDATE t SET doc = 'small' WHERE id = 2", (0, 0, 29)),
         ("DELETE FROM t WHERE id < 10", (0, 0, 22)),
-        ("ALTER TABLE t ALTER n TYPE bigint", (22, 22, 22)),
+        ("ALTER TABLE t ALTER n TYPE numeric", (22, 22, 22)),
         ("ALTER TABLE t DROP doc", (0, 0, 22)),
         ("UPDATE t SET n = 1 WHERE id < 20", (0, 0, 12)),
         ("DELETE FROM owners", (0, 0, 0)),

@@ -64,7 +64,7 @@ UPDATE t SET n = 0 WHERE id = 19;
 DELETE FROM t WHERE id = 20;
 SELECT * FROM log ORDER BY 1;
 DROP VIEW digest;
-ALTER TABLE t DROP a, ALTER n TYPE bigint, ADD extra text DEFAULT 'old';
+ALTER TABLE t DROP a, ALTER n TYPE numeric, ADD extra text DEFAULT 'old';
 DROP TRIGGER logged ON t;
 UPDATE t SET extra = doc(id) WHERE id = 1;
 UPDATE t SET n = 1 WHERE id < 3;
