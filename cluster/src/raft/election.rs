@@ -152,6 +152,7 @@ impl Election {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{EntryLog, LogId, Membership, MembershipAt, NoArchive, Options, Start, Vote};
     use super::*;
 
     const LEADER: NodeId = NodeId(1);
@@ -181,6 +182,29 @@ mod tests {
         let pauses: Vec<u64> = attempts_of_first.windows(2).map(|pair| pair[1] - pair[0]).collect();
         assert!(pauses[0] < 70 && pauses.last() > Some(&1_199), "{pauses:?}");
         assert_eq!(attempts(&mut lost(2), 50, 600)[0], 530, "others are before it");
+    }
+
+    #[test]
+    fn a_sole_voter_stands_only_once_its_restored_state_is_durable() {
+        let me = NodeId(2);
+        let options =
+            Options { me, lease: LEASE, heartbeat: HEARTBEAT, spread: ms(100), votes_from: ms(0), seed: 1 };
+        let log = EntryLog::new(LogId::default(), [], Box::new(NoArchive));
+        let start = Start { vote: Vote::default(), committed: 0, applied: MembershipAt::default(), log };
+        let mut group = Group::new(options, start, ms(0)).expect("begins");
+
+        group.restore(&MembershipAt {
+            id: LogId { term: 1, index: 2 },
+            membership: Membership::of_voters([me]),
+        });
+        group.tick(ms(1_000));
+        let number = group.finish(ms(1_000)).expect("has no entries").number.expect("has records");
+        group.tick(ms(2_000));
+        assert!(!group.leads());
+
+        group.synced(number);
+        group.tick(ms(3_000));
+        assert_eq!((group.leads(), group.term()), (true, 2));
     }
 
     #[test]

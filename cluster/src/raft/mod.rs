@@ -494,7 +494,9 @@ impl Group {
             true => self.unsynced.is_empty(),
             false => self.unsynced.iter().all(|unsynced| unsynced.restarts_at.is_none()),
         };
-        self.may_lead && is_synced && self.has_votes(now) && self.raw.raft.promotable()
+        // A state that was restored in this turn is not among the unsynced records yet.
+        let is_restoring = self.raw.snap().is_some();
+        self.may_lead && is_synced && !is_restoring && self.has_votes(now) && self.raw.raft.promotable()
     }
 
     /// Whether anything is to be done as soon as [`Group::synced`] is told that records are durable. If not, that may wait until there
