@@ -1,7 +1,5 @@
 //! What a request holds from before it is received until it is answered.
 
-use crate::options::MEMORY_WAIT;
-use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trandb_backend::{Backend, MemoryReservation, REQUEST_COPIES, wait_for_memory};
@@ -23,13 +21,14 @@ impl Share {
     /// Waits for the memory of a large request.
     ///
     /// # Errors
-    /// `overloaded` after [`MEMORY_WAIT`].
+    /// `overloaded` at the deadline.
     pub(crate) async fn large(
         permit: OwnedSemaphorePermit,
-        backend: Arc<dyn Backend>,
+        backend: &dyn Backend,
+        deadline: Instant,
     ) -> Result<Self, Error> {
         let bytes = permit.num_permits() as u64 * REQUEST_COPIES;
-        let memory = wait_for_memory(Instant::now() + MEMORY_WAIT, || backend.reserve_memory(bytes)).await?;
+        let memory = wait_for_memory(deadline, || backend.reserve_memory(bytes)).await?;
         Ok(Self { permit, _memory: memory })
     }
 

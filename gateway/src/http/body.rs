@@ -11,7 +11,7 @@ use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
@@ -129,5 +129,5 @@ async fn claim(http: &Http, bytes: usize) -> Result<Share, Error> {
     }
     // Slow senders can hold this budget for long. A client that is told can go elsewhere.
     let permit = Arc::clone(&http.large).try_acquire_many_owned(permits).map_err(|_| full())?;
-    Share::large(permit, Arc::clone(&http.backend)).await
+    Share::large(permit, &*http.backend, Instant::now() + MEMORY_WAIT).await
 }

@@ -14,6 +14,7 @@
 
 mod greeting;
 mod input;
+mod large;
 mod output;
 mod pump;
 mod reply;

@@ -3,8 +3,7 @@
 //! Each turn it encodes the answers that are there, writes what the network takes, starts the requests that
 //! are there, and reads. It reads only while three things have room: the requests in flight on this
 //! connection, the output that the client has not taken yet, and the listener's budget of request bytes. What
-//! has no room stays in the client's kernel, which is the back-pressure. A large frame also waits for the node's
-//! memory; if there is none in time, the connection is refused with `overloaded`.
+//! has no room stays in the client's kernel, which is the back-pressure. A [large frame](super::large) also waits for memory.
 //!
 //! Every request that was started is answered before a `Refused` closes the connection. So a client that
 //! gets one knows that its unanswered requests were not done.
@@ -15,9 +14,11 @@ use super::super::used::Used;
 use super::Native;
 use super::greeting::{HELLO_BYTES_MAX, HELLO_TIMEOUT, greet};
 use super::input::{Front, HEADER_BYTES, Input};
+use super::large::{HEAD_BYTES, Head, LargeFrame};
 use super::output::Output;
 use super::reply::{self, Answered, Job, Signed};
-use super::request::{Call, Work};
+use super::request::{Call, Waiting, Work};
+use crate::metrics::Kind;
 use crate::postgres::serve_switched;
 use crate::share::Share;
 use futures_util::StreamExt;
@@ -70,11 +71,7 @@ pub(super) struct Pump {
     answered: VecDeque<Answered>,
     in_flight: usize,
     small: PollSemaphore,
-    large: PollSemaphore,
-    /// Held for the large frame that is coming in.
-    reserved: Option<Share>,
-    /// The wait for its memory.
-    reserving: Option<BoxFuture<'static, Result<Share, Error>>>,
+    large: LargeFrame,
     /// When the frame that has begun must be there; none while none has or we do not read.
     frame_until: Option<Instant>,
     /// When the client must have taken something of the output; none while there is none.
@@ -114,10 +111,8 @@ impl Pump {
             answered: VecDeque::new(),
             in_flight: 0,
             small: PollSemaphore::new(Arc::clone(&native.small)),
-            large: PollSemaphore::new(Arc::clone(&native.large)),
+            large: LargeFrame::None,
             native,
-            reserved: None,
-            reserving: None,
             frame_until: None,
             write_until: None,
             timer: None,
@@ -295,48 +290,63 @@ impl Pump {
                 }
             }
         }
+        if let LargeFrame::Discarding(remaining) = self.large {
+            let bytes = remaining.min(self.input.bytes().len());
+            self.input.consume(bytes);
+            self.large =
+                if bytes < remaining { LargeFrame::Discarding(remaining - bytes) } else { LargeFrame::None };
+            return if bytes < remaining { self.poll_read(cx) } else { Poll::Ready(Ok(())) };
+        }
         match self.input.front(room).map_err(Closed::Fault)? {
-            Front::Whole { frames, bytes } => {
-                // A large frame comes alone; small ones may be as many bytes together.
-                let large = frames == 1 && bytes > LARGE_BYTES;
-                let permit = ready!(self.poll_budget(bytes, large, cx)).map_err(Closed::Ordered)?;
-                let result = self.start(frames, permit);
-                self.input.consume(bytes);
-                self.frame_until = None;
-                Poll::Ready(result)
+            // A large frame comes alone; small ones may be as many bytes together.
+            Front::Whole { frames: 1, bytes } | Front::PartialLarge { bytes } if bytes > LARGE_BYTES => {
+                self.poll_large(bytes, cx)
             }
-            Front::PartialLarge { bytes } if self.reserved.is_none() => {
-                let permit = ready!(self.poll_budget(bytes, true, cx)).map_err(Closed::Ordered)?;
-                self.reserved = Some(permit);
-                self.input.reserve_large(bytes);
-                Poll::Ready(Ok(()))
+            Front::Whole { frames, bytes } => {
+                self.frame_until = None;
+                let permits = u32::try_from(bytes).expect("a run has a limit");
+                let permit = ready!(self.small.poll_acquire_many(cx, permits)).expect("it is never closed");
+                let result = self.start(frames, Share::small(permit), Duration::ZERO);
+                self.input.consume(bytes);
+                Poll::Ready(result)
             }
             Front::Empty | Front::Partial | Front::PartialLarge { .. } => self.poll_read(cx),
         }
     }
 
-    /// The share of the listener's budget that a run of `bytes` takes.
-    fn poll_budget(&mut self, bytes: usize, large: bool, cx: &mut Context<'_>) -> Poll<Result<Share, Error>> {
-        if let Some(share) = self.reserved.take() {
-            return Poll::Ready(Ok(share));
-        }
-        self.frame_until = None;
-        let reserving = match &mut self.reserving {
-            Some(reserving) => reserving,
-            none => {
-                let budget = if large { &mut self.large } else { &mut self.small };
-                let permits = u32::try_from(bytes).expect("a run is at most one largest frame");
-                let permit =
-                    ready!(budget.poll_acquire_many(cx, permits)).expect("the budgets are never closed");
-                if !large {
-                    return Poll::Ready(Ok(Share::small(permit)));
-                }
-                none.insert(Box::pin(Share::large(permit, Arc::clone(&self.native.backend))))
+    /// Goes on with the large frame of `bytes` at the front of the input.
+    fn poll_large(&mut self, bytes: usize, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
+        let received = self.input.bytes().len();
+        match &mut self.large {
+            LargeFrame::Admitted(..) if received < bytes => {
+                self.input.reserve_large(bytes);
+                return self.poll_read(cx);
             }
-        };
-        let share = ready!(reserving.as_mut().poll(cx));
-        self.reserving = None;
-        Poll::Ready(share)
+            LargeFrame::Refused(_) if received < HEAD_BYTES => return self.poll_read(cx),
+            LargeFrame::Waiting(waiting) => {
+                self.large = ready!(waiting.as_mut().poll(cx));
+                return Poll::Ready(Ok(()));
+            }
+            _ => self.frame_until = None,
+        }
+
+        match std::mem::take(&mut self.large) {
+            LargeFrame::Admitted(share, waited) => {
+                let result = self.start(1, share, waited);
+                self.input.consume(bytes);
+                return Poll::Ready(result);
+            }
+            LargeFrame::Refused(error) => {
+                let Some(Head { id, .. }) = Head::of(self.input.bytes()) else {
+                    return Poll::Ready(Err(Closed::Ordered(error)));
+                };
+                let waiting = Waiting { id, kind: Kind::Other };
+                reply::write(waiting, Err(error), false, &mut self.output, &self.native.metrics);
+                self.large = LargeFrame::Discarding(bytes);
+            }
+            _ => self.large = LargeFrame::wait(bytes, self.input.bytes(), Arc::clone(&self.native)),
+        }
+        Poll::Ready(Ok(()))
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
@@ -361,7 +371,7 @@ impl Pump {
     }
 
     /// Starts the first `frames` requests, or takes the Hello.
-    fn start(&mut self, frames: usize, permit: Share) -> Result<(), Closed> {
+    fn start(&mut self, frames: usize, permit: Share, waited: Duration) -> Result<(), Closed> {
         if let Phase::Greeting { .. } = self.phase {
             let hello = self.input.frames(1).next().expect("a frame is there");
             let welcome = greet(hello, &self.native).map_err(Closed::Fault)?;
@@ -383,13 +393,12 @@ impl Pump {
             .map_err(Closed::Fault);
         // What stood in front of a fault is done like any other request.
         self.opens_sql = work.opens_sql;
-        self.run_work(work, Arc::new(permit));
+        self.run_work(work, Arc::new(permit), Instant::now() - waited);
         if self.opens_sql { fault.and(Err(Closed::ByClient)) } else { fault }
     }
 
-    fn run_work(&mut self, work: Work, permit: Arc<Share>) {
+    fn run_work(&mut self, work: Work, permit: Arc<Share>, now: Instant) {
         let native = &self.native;
-        let now = Instant::now();
         for (waiting, error) in work.refused {
             reply::write(waiting, Err(error), false, &mut self.output, &native.metrics);
         }

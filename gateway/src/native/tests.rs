@@ -437,6 +437,20 @@ async fn large_frames_wait_for_their_budget_and_small_ones_do_not() {
 }
 
 #[tokio::test]
+async fn a_large_frame_that_waits_too_long_is_refused_alone() {
+    let options = GatewayOptions { large_bytes_max: 0, request_timeout_ms: 400, ..GatewayOptions::default() };
+    let door = open_with(options).await;
+    let mut holder = Client::enter(door.addr).await;
+    holder.write(&((CLIENT_FRAME_BYTES_MAX - HEADER_BYTES) as u32).to_be_bytes()).await;
+    let mut client = Client::enter(door.addr).await;
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    client.ask(1, put(Bytes::from_static(b"k"), filled(100_000), Condition::Any)).await;
+    assert_eq!(client.answer(1).await.map_err(|error| error.code), Err(ErrorCode::Overloaded));
+    client.ask(2, get("k")).await;
+    assert_eq!(client.answer(2).await, Ok(Response::Value(None)));
+}
+
+#[tokio::test]
 async fn one_connection_too_many_is_told_so() {
     let door = open_with(GatewayOptions { connections_max: 2, ..GatewayOptions::default() }).await;
     let first = Client::enter(door.addr).await;
