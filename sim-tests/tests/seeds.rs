@@ -335,8 +335,8 @@ fn planted_faults_are_found() {
     find("lock-weakens-checks", 4);
     find("apply-without-load", 1);
     find("merge-drops-tombstones", 14);
-    find("evicted-values-never-expire", 1);
-    find("leveled-merge-skips-run", 1);
+    find("evicted-values-never-expire", 9);
+    find("leveled-merge-skips-run", 12);
 }
 
 #[test]

@@ -20,6 +20,9 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Ends { board, wrong: RefCell::default() }),
 };
 
+/// Values that are written beside each one that is read.
+const UNREAD_PER_VALUE: usize = 2;
+
 struct Ends {
     board: Board,
     wrong: RefCell<Vec<String>>,
@@ -82,6 +85,13 @@ impl Workload for Ends {
             let mut value = None;
             while self.board.goes_on(&mut random).await {
                 let Some(known) = value.take() else {
+                    // Nobody reads these, so they expire or are overwritten while evicted. The replicas' digests judge them.
+                    for _ in 0..UNREAD_PER_VALUE {
+                        let (unread, ttl) = (random.random_range(0..200), random.random_range(500..4_000));
+                        let _ = client
+                            .put_for(format!("unread-{unread}"), "stays", Duration::from_millis(ttl))
+                            .await;
+                    }
                     let ttl = random.random_range(1..1_500);
                     match client.put_for(&key, "stays", Duration::from_millis(ttl)).await {
                         Ok(written) => {
