@@ -121,7 +121,7 @@ impl Database {
             parts.extend(batch.split(table.map()).ok_or_else(no_map)?);
         }
         for (_, batch) in &parts {
-            self.admit(&batch.bounds()[0], batch.weight(), request).await?;
+            self.admit(&batch.bounds()[0], batch.weight(), false, request).await?;
         }
         ingestion.rest = parts;
         Ok(())

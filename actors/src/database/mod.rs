@@ -191,7 +191,7 @@ impl Database {
     }
 
     /// Whether a value of so many bytes may be put: by this node, which holds it until it is committed, and where it is
-    /// kept.
+    /// kept. A spilled transaction has much to lose, so it waits for memory even if none is being freed.
     ///
     /// # Errors
     /// `overloaded` for lack of memory at either; `unavailable` for lack of disk space.
@@ -199,6 +199,7 @@ impl Database {
         &self,
         key: &EncodedKey,
         bytes: usize,
+        is_spilled: bool,
         request: &RequestContext,
     ) -> Result<(), Error> {
         let partition = self.partition_of(key);
@@ -207,7 +208,12 @@ impl Database {
         let may_wait = || Instant::now() + MEMORY_MARGIN < request.deadline;
         loop {
             match self.context.admit(partition, Some(key.keyspace()), 1, key.as_bytes().len() + bytes) {
-                Err(rejection) if rejection.is_transient && may_wait() => tokio::time::sleep(RETRY).await,
+                Err(rejection)
+                    if (rejection.is_transient || is_spilled && rejection.error.out_of_memory)
+                        && may_wait() =>
+                {
+                    tokio::time::sleep(RETRY).await;
+                }
                 result => return result.map_err(|rejection| rejection.error),
             }
         }

@@ -215,7 +215,7 @@ pub(super) async fn put(
     for (key, value, condition, _) in &encoded {
         Coordinator::check_size(key, value.as_ref())?;
         if let Some(value) = value {
-            storage.admit(key, value).await?;
+            storage.admit(key, value, core.has_spilled()).await?;
         }
         write_bytes += key.as_bytes().len() + value.as_ref().map_or(0, Bytes::len);
         if *condition != Condition::Any {

@@ -177,7 +177,7 @@ impl Database {
     async fn admit_part(&self, part: &Effects, growth: &mut Growth) -> Result<(), Error> {
         self.add_growth(growth, &part.writes, &request()).await?;
         match part.writes.iter().find(|write| write.value.is_some()) {
-            Some(put) => self.admit(&put.key, part.weight(), &request()).await,
+            Some(put) => self.admit(&put.key, part.weight(), true, &request()).await,
             None => Ok(()),
         }
     }

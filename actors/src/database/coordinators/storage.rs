@@ -16,7 +16,7 @@ pub(super) trait Storage {
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error>;
 
     /// Checks that memory and the keyspace's limits allow a put.
-    async fn admit(&mut self, key: &EncodedKey, value: &Bytes) -> Result<(), Error>;
+    async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error>;
 
     /// The default TTL of the key's keyspace.
     fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime>;
@@ -115,9 +115,9 @@ impl Storage for ClusterStorage<'_> {
         Ok(current)
     }
 
-    async fn admit(&mut self, key: &EncodedKey, value: &Bytes) -> Result<(), Error> {
+    async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error> {
         self.database.check_put_quota(key, (Some(value), None), self.request).await?;
-        self.database.admit(key, value.len(), self.request).await
+        self.database.admit(key, value.len(), is_spilled, self.request).await
     }
 
     fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {

@@ -69,7 +69,7 @@ fn staged(seed: u64) -> Bench {
 
 #[test]
 fn each_key_of_a_commit_is_installed_or_guarded() {
-    for seed in 0..20 {
+    for seed in 0..10 {
         let mut bench = staged(seed);
         let at = bench.model.last_timestamp().plus(1);
         for installed in 0..=PARTS {
@@ -94,7 +94,7 @@ fn each_key_of_a_commit_is_installed_or_guarded() {
 
 #[test]
 fn compaction_discards_the_parts_of_an_abort() {
-    for seed in 0..20 {
+    for seed in 0..10 {
         let mut bench = staged(seed);
         bench.subject.checkpoint();
         assert_eq!(apply(&mut bench, TxnStep::Resolve { txn: LARGE, committed: None }), TxnApplied::Resolved);

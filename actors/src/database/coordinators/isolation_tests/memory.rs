@@ -82,7 +82,7 @@ impl Storage for Memory {
         Ok(KeyspaceId::DEFAULT)
     }
 
-    async fn admit(&mut self, _: &EncodedKey, _: &Bytes) -> Result<(), Error> {
+    async fn admit(&mut self, _: &EncodedKey, _: &Bytes, _: bool) -> Result<(), Error> {
         Ok(())
     }
 
