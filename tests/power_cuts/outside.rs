@@ -42,6 +42,7 @@ fn record_once(engine: EngineKind, cipher: &str, seed: u64, fault: Option<&str>)
     let folder = tempfile::tempdir().expect("a folder");
     let (home, trace) = (folder.path().join("node"), folder.path().join("trace"));
     let mut environment = settings::environment(engine);
+    environment.push(("TRANDB_TXN__SPILL_BYTES", settings::SPILL_BYTES.to_string()));
     if cipher != PLAIN {
         environment
             .extend([("TRANDB_STORAGE__KEY", KEY.to_owned()), ("TRANDB_STORAGE__CIPHER", cipher.to_owned())]);

@@ -39,7 +39,7 @@ const HISTORY_MS: u64 = 1000;
 const PARTITIONS: u32 = 3;
 
 /// Every open transaction with two writes spills.
-const SPILL_BYTES: u64 = 1;
+pub(crate) const SPILL_BYTES: u64 = 1;
 
 /// The smallest that may be configured.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -80,6 +80,5 @@ pub(crate) fn environment(engine: EngineKind) -> Vec<(&'static str, String)> {
         ("TRANDB_STORAGE__CHECKPOINT_LOG_BYTES", SEGMENT_BYTES.to_string()),
         ("TRANDB_STORAGE__WAL_SEGMENT_BYTES", SEGMENT_BYTES.to_string()),
         ("TRANDB_STORAGE__HISTORY_MS", HISTORY_MS.to_string()),
-        ("TRANDB_TXN__SPILL_BYTES", SPILL_BYTES.to_string()),
     ]
 }
