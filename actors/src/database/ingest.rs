@@ -68,14 +68,14 @@ impl Database {
             let added = Usage { keys: batch.count() as u64, bytes: batch.weight() as u64 };
             self.check_growth(batch.keyspace(), added, Usage::default())?;
         }
-        let mut ingestion = Ingestion::new(batches, self.timestamp_after(Timestamp::ZERO, request).await?);
+        let mut ingestion = Ingestion::new(batches, self.wait_for_timestamp(Timestamp::ZERO, request).await?);
         let (mut lease_ms, mut unsettled) = (LEASE_MS, Timestamp::ZERO);
         loop {
             if let Err(error) = self.route_ingest(&mut ingestion, request).await {
                 pause_after(error, request).await?;
                 continue;
             }
-            let before = self.timestamp_after(unsettled, request).await?.plus_millis(lease_ms);
+            let before = self.wait_for_timestamp(unsettled, request).await?.plus_millis(lease_ms);
             let Err(error) = self.send_ingest(&mut ingestion, before, request).await else {
                 return Ok(ingestion.has_duplicates);
             };
@@ -89,7 +89,7 @@ impl Database {
     }
 
     /// Waits for a timestamp above `earlier`.
-    async fn timestamp_after(
+    async fn wait_for_timestamp(
         &self,
         earlier: Timestamp,
         request: &RequestContext,
