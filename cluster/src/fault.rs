@@ -41,7 +41,7 @@ pub enum Planted {
     ResolveKeepsTimestamp,
     /// All partitions of a commit but one are told a later timestamp.
     ResolveWrongTimestamp,
-    /// A leader that wakes counts its lease from then on, without asking its followers.
+    /// A leader that has woken serves reads before a majority has confirmed it.
     WakingRenewsLease,
     /// A replica answers reads of the past that it has not come to.
     ReadAheadOfLog,

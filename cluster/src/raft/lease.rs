@@ -41,7 +41,10 @@ impl Group {
     pub fn has_lease(&self, now: Duration, lease: Duration) -> bool {
         let given_away = self.given_away == self.term() && !is_planted(Planted::LeaseWhenGivenAway);
         let usable = lease * (100 - LEASE_MARGIN_PERCENT) / 100;
-        !given_away && self.heard_majority(now).is_some_and(|at| now < at + usable)
+        let holds = |at: Duration| {
+            now < at + usable || is_planted(Planted::WakingRenewsLease) && at < self.sleep.woke_at
+        };
+        !given_away && self.heard_majority(now).is_some_and(holds)
     }
 
     /// Whether this replica leads but has heard from no majority for so long that others may have another leader.

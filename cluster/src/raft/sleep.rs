@@ -15,7 +15,6 @@
 
 use super::Group;
 use super::message::{GroupMessage, Kind};
-use crate::fault::{Planted, is_planted};
 use crate::ids::NodeId;
 use ::raft::StateRole;
 use std::collections::BTreeSet;
@@ -137,12 +136,8 @@ impl Group {
     }
 
     fn resume(&mut self, now: Duration) {
-        if !self.is_asleep() {
-            return;
-        }
-        self.sleep.woke_at = now;
-        if is_planted(Planted::WakingRenewsLease) {
-            self.acked.values_mut().for_each(|acked| *acked = now);
+        if self.is_asleep() {
+            self.sleep.woke_at = now;
         }
     }
 
