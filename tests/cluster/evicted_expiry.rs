@@ -3,8 +3,10 @@
 use super::storage::checkpoint;
 use crate::harness::{Cluster, Node, PATIENCE, eventually, within};
 use crate::sql::states::{evict, evicting_cluster};
+use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use trandb_client::blocking::Client;
 use trandb_client::{Batch, ErrorCode, ScanRequest};
@@ -16,10 +18,15 @@ fn key(number: usize) -> String {
 }
 
 /// It cannot be compressed.
-fn value(number: usize, bytes: usize) -> Vec<u8> {
-    let mut value = vec![0; bytes];
-    StdRng::seed_from_u64(number as u64).fill_bytes(&mut value);
-    value
+fn value(number: usize, bytes: usize) -> Bytes {
+    const HALF: usize = 1 << 20;
+    static NOISE: LazyLock<Bytes> = LazyLock::new(|| {
+        let mut noise = vec![0; 2 * HALF];
+        StdRng::seed_from_u64(1).fill_bytes(&mut noise);
+        noise.into()
+    });
+    let start = number * 7919 % HALF;
+    NOISE.slice(start..start + bytes)
 }
 
 fn put_all(client: &Client, numbers: impl Iterator<Item = usize>, bytes: usize, ttl: Duration) {
@@ -77,7 +84,7 @@ fn evicted_values_expire_on_all_replicas_and_fail_the_transactions_that_read_the
 
     wait_for_keys(&cluster, KEYS / 3, PATIENCE);
     assert_eq!(count(&client), KEYS / 3);
-    let read = |number| eventually("a read", || client.get(key(number))).map(|found| found.value.to_vec());
+    let read = |number| eventually("a read", || client.get(key(number))).map(|found| found.value);
     assert_eq!([read(3), read(4)], [Some(value(3, 2000)), None]);
     assert!(cluster.nodes[2].metric("trandb_expiry_index_reads_total", &[]) > 0.0);
     if was_early {
