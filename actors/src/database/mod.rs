@@ -191,7 +191,7 @@ impl Database {
     }
 
     /// Whether a value of so many bytes may be put: by this node, which holds it until it is committed, and where it is
-    /// kept. A spilled transaction has much to lose, so it waits for memory even if none is being freed.
+    /// kept. The commit of a spilled transaction has much to lose, so it waits for memory even if none is being freed.
     ///
     /// # Errors
     /// `overloaded` for lack of memory at either; `unavailable` for lack of disk space.

@@ -96,7 +96,8 @@ impl Session {
 
     /// Frees its memory if that is due.
     async fn spill(&mut self, request: &RequestContext) -> Result<(), Error> {
-        let Some(spiller) = self.spiller.as_mut().filter(|spiller| self.core.should_spill(spiller.bytes_max))
+        let Some(spiller) =
+            self.spiller.as_mut().filter(|spiller| spiller.is_due(&self.database, &self.core))
         else {
             return Ok(());
         };

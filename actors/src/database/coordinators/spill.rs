@@ -19,6 +19,9 @@ use trandb_runtime::runs::RunStore;
 /// By default, a transaction may take one part in so many of `memory.limit`.
 const MEMORY_SHARE: u64 = 16;
 
+/// While memory is short, a transaction that has spilled does so again at one part in so many of its threshold.
+const SHORT_SHARE: usize = 8;
+
 /// A limit that no transaction reaches, even if it is doubled.
 pub(crate) const UNLIMITED: usize = usize::MAX / 4;
 
@@ -111,6 +114,12 @@ pub(super) struct Spiller {
 impl Spiller {
     pub(super) fn new(bytes_max: usize) -> Self {
         Self { bytes_max, merging: None, lock_revision: 0 }
+    }
+
+    /// Whether [`Self::spill`] should precede the next operation.
+    pub(super) fn is_due(&self, database: &Database, core: &Coordinator) -> bool {
+        let is_short = core.has_spilled() && database.context().memory.is_short();
+        core.should_spill(if is_short { self.bytes_max.div_ceil(SHORT_SHARE) } else { self.bytes_max })
     }
 
     /// Frees the transaction's memory before an operation.

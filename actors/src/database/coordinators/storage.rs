@@ -15,7 +15,7 @@ pub(super) trait Storage {
     /// Resolves a keyspace's name. None is `default`.
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error>;
 
-    /// Checks that memory and the keyspace's limits allow a put.
+    /// Checks that memory and the keyspace's limits allow a put. A spilled transaction takes no further memory before its commit.
     async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error>;
 
     /// The default TTL of the key's keyspace.
@@ -117,7 +117,10 @@ impl Storage for ClusterStorage<'_> {
 
     async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error> {
         self.database.check_put_quota(key, (Some(value), None), self.request).await?;
-        self.database.admit(key, value.len(), is_spilled, self.request).await
+        if is_spilled {
+            return self.database.context().no_disk_space().map_or(Ok(()), Err);
+        }
+        self.database.admit(key, value.len(), false, self.request).await
     }
 
     fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {
