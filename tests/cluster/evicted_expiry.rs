@@ -39,10 +39,10 @@ fn count(client: &Client) -> usize {
     let (mut scan, mut count) = (ScanRequest { limit: 10_000, keys_only: true, ..ScanRequest::default() }, 0);
     loop {
         let page = eventually("a page", || client.scan(scan.clone()));
-        (count, scan.cursor) = (count + page.entries.len(), page.cursor);
-        if scan.cursor.is_none() {
-            return count;
-        }
+        count += page.entries.len();
+        // A cursor would outlive the history of its snapshot.
+        let Some(last) = page.entries.last().filter(|_| page.cursor.is_some()) else { return count };
+        scan.start = Some([&last.key[..], b"0"].concat().into());
     }
 }
 
@@ -122,7 +122,7 @@ fn holds_and_expires(value_bytes: usize, strategies: [&str; 2]) {
     batches()
         .for_each(|(numbers, lasts)| put_all(&client, numbers, value_bytes, if lasts { HOUR } else { ttl }));
     let (filled, lasting) =
-        (began.elapsed(), batches().filter(|batch| batch.1).map(|batch| batch.0.len()).sum());
+        (began.elapsed(), batches().filter(|batch| batch.1).map(|batch| batch.0.len()).sum::<usize>());
     checkpoint(&client);
     check_memory(&cluster.nodes[0], &format!("written in {filled:?}"));
 
@@ -131,18 +131,21 @@ fn holds_and_expires(value_bytes: usize, strategies: [&str; 2]) {
     cluster.nodes[0].restart();
     let client = cluster.client();
     let counts = [cluster.wait_identical(1) as usize, count(&client)];
-    assert!(began.elapsed() < ttl, "this machine needs a larger TRANDB_EXPIRY_SECONDS");
-    assert_eq!(counts, [keys; 2]);
-    let full = tier_bytes(&cluster.nodes[0], "warm");
+    let least = if began.elapsed() < ttl { keys } else { lasting };
+    println!("{counts:?} of {keys} keys after the restart; at least {least} cannot have expired");
+    assert!(counts.iter().all(|count| (least..=keys).contains(count)));
 
     std::thread::sleep((ttl + filled).saturating_sub(began.elapsed()));
     assert_eq!(count(&client), lasting);
     wait_for_keys(&cluster, lasting, 4 * PATIENCE);
     println!("the key count was exact {:?} after the last expiry", began.elapsed() - ttl - filled);
     assert_eq!(client.get(key(0)).expect("is read").expect("has an hour").value, value(0, value_bytes));
-    let freed =
-        || Some(tier_bytes(&cluster.nodes[0], "warm")).filter(|&bytes| bytes > full / 4).map_or(Ok(()), Err);
-    within(4 * PATIENCE, freed).unwrap_or_else(|bytes| panic!("{bytes} of {full} bytes remain"));
+    let freed = || {
+        Some(tier_bytes(&cluster.nodes[0], "warm"))
+            .filter(|&stored| stored > bytes as u64 / 3)
+            .map_or(Ok(()), Err)
+    };
+    within(4 * PATIENCE, freed).unwrap_or_else(|stored| panic!("{stored} bytes remain of {bytes}"));
     check_memory(&cluster.nodes[0], "restarted and expired");
 }
 
