@@ -122,6 +122,10 @@ impl Memory {
         Self { lacks_version_8: true, ..self.clone() }
     }
 
+    fn count_write(&self, key: &[u8]) {
+        self.large_accesses[1].fetch_add(key.starts_with(LARGE_VALUES).into(), Ordering::Relaxed);
+    }
+
     /// The number of values that are stored out of line.
     pub(crate) fn large_values(&self) -> usize {
         self.state().values.keys().filter(|(_, key)| key.starts_with(LARGE_VALUES)).count()
@@ -351,8 +355,9 @@ impl KvTransaction for Txn {
                     return ready(Ok(done));
                 }
             }
-            let is_large = key.1.starts_with(LARGE_VALUES) && put.value.is_some();
-            self.memory.large_accesses[1].fetch_add(is_large.into(), Ordering::Relaxed);
+            if put.value.is_some() {
+                self.memory.count_write(&key.1);
+            }
             self.written.insert(key, put.value);
         }
         ready(Ok(count))
@@ -444,6 +449,9 @@ impl Transactions for Memory {
         let mut state = self.state();
         let (values, mut first_refused) = (Arc::make_mut(&mut state.values), puts.len());
         for (place, Put { keyspace, key, value, is_new }) in puts.into_iter().enumerate() {
+            if value.is_some() {
+                self.count_write(&key);
+            }
             match ((keyspace, key), value) {
                 (key, _) if is_new && values.contains_key(&key) => first_refused = first_refused.min(place),
                 (key, Some(value)) => drop(values.insert(key, value)),
@@ -462,6 +470,7 @@ impl Transactions for Memory {
         let (mut state, keyspace) = (self.state(), Arc::<str>::from(keyspace));
         let (values, mut has_duplicates) = (Arc::make_mut(&mut state.values), false);
         for (_, put) in puts.iter() {
+            self.count_write(put.key);
             let key = (keyspace.clone(), Bytes::copy_from_slice(put.key));
             match put.is_new && values.contains_key(&key) {
                 true => has_duplicates = true,
