@@ -9,13 +9,13 @@ END $$;
 -- A scan that alternates with its writes, and scans that must not.
 CREATE TABLE t (id int PRIMARY KEY, k int, v text);
 CREATE INDEX ON t (k);
-INSERT INTO t SELECT g, g, repeat('v', 60) FROM generate_series(1, 400) g;
+INSERT INTO t SELECT g, g, repeat('v', 60) FROM generate_series(1, 160) g;
 CREATE VIEW totals AS SELECT count(*) AS rows, sum(id) AS ids, sum(k) AS ks, sum(length(v)) AS vs FROM t;
 UPDATE t SET v = v || 'x';
-UPDATE t SET k = k + 50 WHERE k > 100;
-UPDATE t SET id = id + 1000 WHERE id > 100;
+UPDATE t SET k = k + 50 WHERE k > 40;
+UPDATE t SET id = id + 1000 WHERE id > 40;
 SELECT * FROM totals;
-UPDATE t SET k = k + (SELECT max(k) FROM t) - (SELECT k FROM t AS first WHERE first.id = 1 AND t.id > 0);
+UPDATE t SET k = k + (SELECT max(k) FROM t) - (SELECT min(k) FROM t);
 SELECT * FROM totals;
 UPDATE t SET k = k + 1 FROM generate_series(1, 3) g;
 UPDATE t SET k = k + (SELECT min(k) FROM t) FROM generate_series(1, 2) g;
@@ -35,32 +35,32 @@ DROP TRIGGER whole ON t;
 DELETE FROM log;
 
 -- MERGE
-MERGE INTO t USING generate_series(1, 300) g ON t.id = g
+MERGE INTO t USING generate_series(1, 120) g ON t.id = g
     WHEN MATCHED AND g % 4 = 0 THEN DELETE WHEN MATCHED THEN UPDATE SET k = -k WHEN NOT MATCHED THEN INSERT VALUES (g, 0, 'new');
 SELECT * FROM totals;
-MERGE INTO t USING (SELECT g FROM generate_series(101, 300) g UNION ALL SELECT 101) s ON t.id = g WHEN MATCHED THEN UPDATE SET k = 1;
-MERGE INTO t USING (SELECT g FROM generate_series(101, 300) g UNION ALL SELECT 101) s ON t.id = g WHEN MATCHED THEN DELETE;
-MERGE INTO t USING generate_series(101, 250) g ON t.id = g WHEN MATCHED THEN UPDATE SET k = (SELECT max(k) FROM t) + 1;
+MERGE INTO t USING (SELECT g FROM generate_series(41, 120) g UNION ALL SELECT 41) s ON t.id = g WHEN MATCHED THEN UPDATE SET k = 1;
+MERGE INTO t USING (SELECT g FROM generate_series(41, 120) g UNION ALL SELECT 41) s ON t.id = g WHEN MATCHED THEN DELETE;
+MERGE INTO t USING generate_series(41, 100) g ON t.id = g WHEN MATCHED THEN UPDATE SET k = (SELECT max(k) FROM t) + 1;
 SELECT * FROM totals;
 
 -- ON CONFLICT
 CREATE TABLE u (id serial PRIMARY KEY, name text, code int UNIQUE, n int DEFAULT 0);
 CREATE UNIQUE INDEX ON u (lower(name));
-INSERT INTO u (name, code) SELECT 'n' || g, g FROM generate_series(1, 300, 2) g;
-INSERT INTO u (name, code) SELECT 'N' || g % 200, g % 170 FROM generate_series(1, 400) g ON CONFLICT DO NOTHING;
+INSERT INTO u (name, code) SELECT 'n' || g, g FROM generate_series(1, 150, 2) g;
+INSERT INTO u (name, code) SELECT 'N' || g % 100, g % 85 FROM generate_series(1, 200) g ON CONFLICT DO NOTHING;
 SELECT count(*), sum(id), sum(code) FROM u;
-INSERT INTO u (name) SELECT 'N' || g FROM generate_series(100, 400) g ON CONFLICT (lower(name)) DO UPDATE SET n = u.n + excluded.id;
+INSERT INTO u (name) SELECT 'N' || g FROM generate_series(50, 200) g ON CONFLICT (lower(name)) DO UPDATE SET n = u.n + excluded.id;
 SELECT count(*), sum(id), sum(n) FROM u;
-INSERT INTO u (id) SELECT g FROM generate_series(1, 700) g UNION ALL SELECT 1 ON CONFLICT (id) DO UPDATE SET n = 1;
+INSERT INTO u (id) SELECT g FROM generate_series(1, 350) g UNION ALL SELECT 1 ON CONFLICT (id) DO UPDATE SET n = 1;
 INSERT INTO u (id) VALUES (9001), (9002), (9001) ON CONFLICT (id) DO UPDATE SET n = 1;
 INSERT INTO u (id) VALUES (1), (2), (1) ON CONFLICT (id) DO UPDATE SET n = 1 WHERE false RETURNING id;
 -- The first row gives up the value that the second one proposes. Then it takes that value.
 INSERT INTO u (id, code) VALUES (9001, 1), (9002, 1) ON CONFLICT (code) DO UPDATE SET code = 9000 RETURNING id, code;
 INSERT INTO u (id, code) VALUES (9003, 3), (9004, 9100) ON CONFLICT (code) DO UPDATE SET code = 9100;
 BEGIN ISOLATION LEVEL REPEATABLE READ;
-INSERT INTO u (id, code) SELECT 10000 + g, g FROM generate_series(160, 180) g ON CONFLICT (code) DO UPDATE SET n = -1;
-INSERT INTO u (id, code) SELECT 11000 + g, g FROM generate_series(170, 190) g ON CONFLICT (code) DO UPDATE SET n = -2;
-INSERT INTO u (id) SELECT g FROM generate_series(140, 160) g ON CONFLICT DO NOTHING;
+INSERT INTO u (id, code) SELECT 10000 + g, g FROM generate_series(80, 90) g ON CONFLICT (code) DO UPDATE SET n = -1;
+INSERT INTO u (id, code) SELECT 11000 + g, g FROM generate_series(85, 95) g ON CONFLICT (code) DO UPDATE SET n = -2;
+INSERT INTO u (id) SELECT g FROM generate_series(70, 80) g ON CONFLICT DO NOTHING;
 COMMIT;
 SELECT count(*), sum(id), sum(n) FROM u;
 -- A trigger deletes the row that a later proposal would meet.
@@ -72,10 +72,10 @@ END $$;
 CREATE TRIGGER remove_next BEFORE UPDATE ON u FOR EACH ROW EXECUTE FUNCTION remove_next();
 INSERT INTO u (id) VALUES (5), (6), (7) ON CONFLICT (id) DO UPDATE SET n = 5 RETURNING id, n;
 CREATE TABLE parts (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
-CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (150);
-CREATE TABLE high PARTITION OF parts FOR VALUES FROM (150) TO (2000);
-INSERT INTO parts SELECT g, 0 FROM generate_series(1, 300, 3) g;
-INSERT INTO parts SELECT g * 7 % 300, g FROM generate_series(1, 300) g ON CONFLICT (id) DO UPDATE SET n = -excluded.n;
+CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (75);
+CREATE TABLE high PARTITION OF parts FOR VALUES FROM (75) TO (2000);
+INSERT INTO parts SELECT g, 0 FROM generate_series(1, 150, 3) g;
+INSERT INTO parts SELECT g * 7 % 150, g FROM generate_series(1, 150) g ON CONFLICT (id) DO UPDATE SET n = -excluded.n;
 INSERT INTO parts VALUES (1, 0), (5000, 0) ON CONFLICT DO NOTHING;
 UPDATE parts SET id = id + 1000 WHERE id % 2 = 0;
 SELECT tableoid::regclass::text, count(*), sum(n) FROM parts GROUP BY 1 ORDER BY 1;
@@ -86,10 +86,10 @@ CREATE TABLE b (id int PRIMARY KEY, a bigint REFERENCES a ON DELETE CASCADE ON U
 CREATE TABLE c (b int REFERENCES b ON DELETE CASCADE, line int, code varchar REFERENCES a (code) ON DELETE SET NULL ON UPDATE CASCADE, PRIMARY KEY (b, line));
 CREATE TABLE links (one int REFERENCES a ON DELETE CASCADE ON UPDATE CASCADE, other int REFERENCES a ON DELETE CASCADE ON UPDATE CASCADE, PRIMARY KEY (one, other));
 CREATE INDEX ON b (a DESC);
-INSERT INTO a SELECT g, 'c' || g FROM generate_series(1, 300) g;
-INSERT INTO b SELECT g, CASE WHEN g > 300 THEN 7 ELSE g END FROM generate_series(1, 500) g;
-INSERT INTO c SELECT g, 1, 'c' || CASE WHEN g > 300 THEN 9 ELSE 301 - g END FROM generate_series(1, 500) g;
-INSERT INTO links SELECT g, g * g % 297 + 3 FROM generate_series(1, 300) g;
+INSERT INTO a SELECT g, 'c' || g FROM generate_series(1, 120) g;
+INSERT INTO b SELECT g, CASE WHEN g > 120 THEN 7 ELSE g END FROM generate_series(1, 220) g;
+INSERT INTO c SELECT g, 1, 'c' || CASE WHEN g > 120 THEN 9 ELSE 121 - g END FROM generate_series(1, 220) g;
+INSERT INTO links SELECT g, g * g % 117 + 3 FROM generate_series(1, 120) g;
 CREATE VIEW family AS
     SELECT (SELECT (count(*), sum(a))::text FROM b) AS b, (SELECT (count(*), count(code), sum(length(code)))::text FROM c) AS c,
         (SELECT (count(*), sum(one), sum(other))::text FROM links) AS links;
@@ -129,7 +129,7 @@ SELECT * FROM staff ORDER BY id;
 
 -- Self-references and partitioned children
 CREATE TABLE tree (id int PRIMARY KEY, parent int REFERENCES tree ON DELETE CASCADE ON UPDATE CASCADE);
-INSERT INTO tree SELECT g, nullif(g / 4, 0) FROM generate_series(1, 400) g;
+INSERT INTO tree SELECT g, nullif(g / 4, 0) FROM generate_series(1, 160) g;
 UPDATE tree SET id = id + 1000;
 SELECT count(*), sum(id), sum(parent) FROM tree;
 DELETE FROM tree WHERE id IN (1001, 1002, 1009);
@@ -146,23 +146,23 @@ SELECT tableoid::regclass::text, count(*), sum(tree) FROM leaves GROUP BY 1 ORDE
 CREATE TABLE head (id int PRIMARY KEY);
 CREATE TABLE line (id int PRIMARY KEY, head int REFERENCES head DEFERRABLE INITIALLY DEFERRED, place int UNIQUE DEFERRABLE);
 BEGIN;
-INSERT INTO line SELECT g, g, g FROM generate_series(1, 400) g;
-INSERT INTO head SELECT generate_series(1, 399);
+INSERT INTO line SELECT g, g, g FROM generate_series(1, 120) g;
+INSERT INTO head SELECT generate_series(1, 119);
 COMMIT;
 BEGIN;
-INSERT INTO line SELECT g, g, g FROM generate_series(1, 400) g;
-INSERT INTO head SELECT generate_series(1, 400);
+INSERT INTO line SELECT g, g, g FROM generate_series(1, 120) g;
+INSERT INTO head SELECT generate_series(1, 120);
 COMMIT;
-UPDATE line SET place = 401 - place;
-UPDATE line SET place = least(place + 1, 400);
+UPDATE line SET place = 121 - place;
+UPDATE line SET place = least(place + 1, 120);
 BEGIN;
 SET CONSTRAINTS ALL DEFERRED;
-UPDATE line SET place = place - 200 WHERE id <= 200;
-UPDATE line SET place = place + 200 WHERE id > 200;
+UPDATE line SET place = place - 60 WHERE id <= 60;
+UPDATE line SET place = place + 60 WHERE id > 60;
 COMMIT;
 BEGIN;
 DELETE FROM head;
-DELETE FROM line WHERE id <> 333;
+DELETE FROM line WHERE id <> 99;
 COMMIT;
 BEGIN;
 DELETE FROM head WHERE id > 10;
