@@ -15,14 +15,17 @@ fn start(nodes: usize) -> Cluster {
     Cluster::start_with(nodes, &["--partitions", "3"], environment)
 }
 
-/// Compares the rows that a condition finds through an index with those that a scan finds.
+/// Compares the rows that disjoint conditions find through an index with those that a scan finds. Only a selective one uses the index.
 #[track_caller]
-fn check_index(client: &mut Client, index: &str, condition: &str) {
-    let query = format!("SELECT count(*) || '/' || sum(id) FROM t WHERE {condition}");
-    let plan = ask(client, &format!("SET enable_seqscan = off; EXPLAIN {query}"));
-    assert!(plan.contains(index), "{plan}");
-    let scanned =
-        format!("SELECT count(*) || '/' || sum(id) FROM t WHERE CASE WHEN {condition} THEN true END");
+fn check_index(client: &mut Client, index: &str, conditions: impl Iterator<Item = String>) {
+    let conditions: Vec<String> = conditions.collect();
+    let sums = |rows: String| format!("SELECT count(*) || '/' || sum(id) FROM {rows}");
+    let query =
+        sums(format!("(SELECT id FROM t WHERE {}) s", conditions.join(" UNION ALL SELECT id FROM t WHERE ")));
+    let plan = ask(client, &format!("EXPLAIN {query}"));
+    assert!(plan.contains(index) && !plan.contains("Seq Scan"), "{plan}");
+
+    let scanned = sums(format!("t WHERE CASE WHEN {} THEN true END", conditions.join(" OR ")));
     let (indexed, scanned) = (ask(client, &query), ask(client, &scanned));
     assert!(indexed.contains('/') && indexed == scanned, "{index}: {indexed} and {scanned}");
 }
@@ -60,7 +63,7 @@ fn a_copy_survives_the_death_of_each_other_node() {
         cluster.nodes[victim].restart();
         if outcome.is_empty() {
             assert_eq!(ask(&mut client, "SELECT count(*) FROM t"), ROWS.to_string());
-            check_index(&mut client, "t_k", "k BETWEEN 100 AND 299");
+            check_index(&mut client, "t_k", (0..1000).step_by(50).map(|k| format!("k = {k}")));
         } else {
             assert_eq!((&*outcome, &*ask(&mut client, "SELECT count(*) FROM t")), ("40001", "42P01"));
         }
@@ -100,8 +103,12 @@ fn indexes_are_loaded_beside_a_writer_and_survive_a_crash() {
     assert!(cluster.nodes[0].metric(INGESTED, &[]) - before > 1.5 * ROWS as f64);
 
     let check = |client: &mut Client| {
-        check_index(client, "t_v", "v >= ''");
-        check_index(client, "t_k", "k * 2 >= 0 AND k > 5");
+        check_index(
+            client,
+            "t_v",
+            (0..256).step_by(4).map(|n| format!("v BETWEEN '{n:02x}' AND '{:02x}z'", n + 3)),
+        );
+        check_index(client, "t_k", (6..=50).map(|k| format!("k * 2 = {} AND k > 5", 2 * k)));
         assert_eq!(ask(client, "SELECT sum(length(large)) FROM t"), (20 * 32 * 300).to_string());
     };
     check(&mut builder);

@@ -29,9 +29,10 @@ const CHECKPOINTED: Duration = Duration::from_secs(5);
 
 const ATTEMPTS_MAX: usize = 50;
 
-/// The first reads the index, and the second the table.
-const BY_INDEX: &str = "SELECT count(*), sum(id), sum(v) FROM loaded WHERE v >= 0";
-const BY_TABLE: &str = "SELECT count(*), sum(id), sum(v) FROM loaded WHERE v + 0 >= 0";
+const SUMS: &str = "SELECT count(*), sum(id), sum(v) FROM";
+
+/// The planner uses the index for a range of so many values.
+const RANGE_VALUES: u64 = 40;
 
 fn plan(seed: u64) -> Plan {
     Plan {
@@ -108,10 +109,14 @@ async fn build_index(builder: &mut Session, writer: &mut Session) -> Result<(), 
 
 /// Returns the sums of the table, if its index has the same.
 async fn audit(session: &mut Session) -> Result<Vec<String>, String> {
-    let plan = persist(session, &format!("SET enable_seqscan = off; EXPLAIN {BY_INDEX}")).await?.join("; ");
-    let indexed = persist(session, &format!("SET enable_seqscan = off; {BY_INDEX}")).await?;
-    let stored = persist(session, BY_TABLE).await?;
-    if !plan.contains("loaded_v") {
+    let range =
+        |low: u64| format!("SELECT id, v FROM loaded WHERE v BETWEEN {low} AND {}", low + RANGE_VALUES - 1);
+    let ranges: Vec<String> = (1..=2 * ROWS).step_by(RANGE_VALUES as usize).map(range).collect();
+    let by_index = format!("{SUMS} ({}) s", ranges.join(" UNION ALL "));
+    let plan = persist(session, &format!("EXPLAIN {by_index}")).await?.join("; ");
+    let indexed = persist(session, &by_index).await?;
+    let stored = persist(session, &format!("{SUMS} loaded WHERE v + 0 >= 0")).await?;
+    if !plan.contains("loaded_v") || plan.contains("Seq Scan") {
         return Err(format!("the index is not read: {plan}"));
     }
     if stored.first() != Some(&ROWS.to_string()) || indexed != stored {
