@@ -55,7 +55,7 @@ struct Eviction {
 
 impl Partition {
     /// Starts loads from the runs of the last checkpoint, and from the blocks that were ingested since.
-    /// Unless its number is in `required`, a large one fails if memory has no room for it.
+    /// The log waits for those in `required`. Any other one may be paced, and a large one fails if memory has no room for it.
     pub(super) fn start_loads(&self, loads: Vec<(u64, Arc<Load>)>, required: &[u64]) {
         if loads.is_empty() {
             return;
@@ -66,7 +66,8 @@ impl Partition {
         let runs: Arc<[_]> = stored.into_iter().chain(ingested).collect();
         let is_small = |(_, load): &(u64, Arc<Load>)| matches!(&**load, Load::Keys(keys) if keys.len() == 1);
         let (small, large): (Vec<_>, Vec<_>) = loads.into_iter().partition(is_small);
-        let (paced, large): (Vec<_>, Vec<_>) = large.into_iter().partition(|(_, load)| self.is_paced(load));
+        let (paced, large): (Vec<_>, Vec<_>) =
+            large.into_iter().partition(|(number, load)| !required.contains(number) && self.is_paced(load));
         for (number, load) in paced {
             self.start_paced_load(number, load, runs.clone());
         }
