@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::{Client, ClusterView, Condition, Error, ErrorCode, NodeView};
+use trandb_cluster::limits::{TXN_LEASE_MS, TXN_STAGED_LEASE_MS};
 
 /// How long a cluster may take to form, or to be whole again after a fault.
 const WHOLE_MAX: Duration = Duration::from_secs(20);
@@ -18,8 +19,8 @@ const JOINED_MAX: Duration = Duration::from_secs(40);
 /// How long nodes that reach a majority may take to serve every register again.
 const TAKE_OVER_MAX: Duration = Duration::from_secs(5);
 
-/// How long transactions may hold something after their clients have ended and all is well: a lease, and whoever then looks.
-const HELD_MAX: Duration = Duration::from_millis(trandb_cluster::limits::TXN_STAGED_LEASE_MS + 7_000);
+/// How long after its lease an abandoned transaction may still hold keys in a healthy cluster.
+const RELEASE_MAX: Duration = Duration::from_secs(7);
 
 /// How long a node that was cut off may take to know that it is: its leases and its peers' heartbeats end first.
 pub const CUT_OFF_KNOWN: Duration = Duration::from_millis(1_500);
@@ -32,6 +33,8 @@ pub struct Liveness {
     members: usize,
     /// The fewest data partitions of a whole cluster.
     partitions: usize,
+    /// The longest lease of a transaction, and [`RELEASE_MAX`].
+    held_max: Duration,
     board: Board,
 }
 
@@ -43,7 +46,16 @@ impl Liveness {
     pub fn new(cluster: &Cluster, plan: &Plan, board: Board) -> Result<Self, Error> {
         let client = |node| cluster.client(node, plan.seed.wrapping_add(100 + node as u64));
         let clients = (0..cluster.nodes() - plan.strangers).map(client).collect::<Result<_, _>>()?;
-        Ok(Self { clients, members: plan.members(), partitions: plan.partitions.max(1) as usize, board })
+        let spills = plan.settings.iter().any(|settings| settings.spills());
+        let held_max =
+            Duration::from_millis(if spills { TXN_STAGED_LEASE_MS } else { TXN_LEASE_MS }) + RELEASE_MAX;
+        Ok(Self {
+            clients,
+            members: plan.members(),
+            partitions: plan.partitions.max(1) as usize,
+            held_max,
+            board,
+        })
     }
 
     /// Waits until every node sees every other and a leader of every partition, and all replicas are identical.
@@ -163,9 +175,9 @@ impl Liveness {
     /// Waits until no transaction holds anything any more. All clients have ended.
     ///
     /// # Errors
-    /// What still does after `HELD_MAX`.
+    /// What still does after `held_max`.
     pub async fn releases(&self, when: &str) -> turmoil::Result {
-        let deadline = Instant::now() + HELD_MAX;
+        let deadline = Instant::now() + self.held_max;
         loop {
             // The partitions of a dropped keyspace are gone, with whatever they held.
             let view = self.view(0).await;
@@ -175,7 +187,7 @@ impl Liveness {
             };
             let Some(held) = self.board.entries.held(exists) else { return Ok(()) };
             if Instant::now() >= deadline {
-                return Err(format!("held for {HELD_MAX:?} {when}: {held}").into());
+                return Err(format!("held for {:?} {when}: {held}", self.held_max).into());
             }
             sleep(Duration::from_millis(50)).await;
         }

@@ -89,6 +89,11 @@ impl Settings {
         Self { sleep_after_ms, ..self }
     }
 
+    /// Whether the workloads' transactions can spill. They never reach the default size.
+    pub fn spills(&self) -> bool {
+        self.spill_bytes > 0
+    }
+
     /// The same with transactions that spill at this size.
     pub fn with_spill_bytes(self, spill_bytes: u64) -> Self {
         Self { spill_bytes, ..self }
