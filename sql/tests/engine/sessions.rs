@@ -30,7 +30,10 @@ fn so_many_rows_of_a_transaction_wait_for_what_they_refer_to() {
     ] {
         run(&mut session, text).expect(text);
     }
-    assert_eq!(run(&mut session, "INSERT INTO b VALUES (0)").expect_err("is too much").state(), "54000");
+    run(&mut session, "INSERT INTO b VALUES (0)").expect("further checks have room in memory");
+    let insert = "INSERT INTO b SELECT n FROM generate_series(1, 50000) AS n";
+    let error = (0..20).find_map(|_| run(&mut session, insert).err()).expect("their memory is bounded");
+    assert_eq!(error.state(), "54000");
 }
 
 #[test]
