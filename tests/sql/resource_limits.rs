@@ -120,8 +120,11 @@ fn large_rows_pass_in_small_batches_or_end_at_the_memory_of_the_node() {
         format!("SELECT 1 IN ({}1)", "1,".repeat(4_000_000)),
     ] {
         let error = client.batch_execute(&statement).expect_err("is too much");
-        let detail = error.as_db_error().and_then(|error| error.detail());
-        assert!(detail.is_some_and(|detail| detail.contains("of 512 MiB")), "{statement:.100}: {error:?}");
+        // Either the statement's budget or the reservation for one of its reads finds the memory exhausted.
+        let reported = error.as_db_error().expect("is the server's");
+        assert_eq!(reported.code().code(), "53200", "{statement:.100}: {error:?}");
+        let text = reported.detail().unwrap_or(reported.message());
+        assert!(text.contains("of 512 MiB"), "{statement:.100}: {error:?}");
     }
     expect(&mut client, "SELECT count(*) FROM t", "3000");
 }
