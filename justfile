@@ -77,6 +77,10 @@ race *ARGS:
 sql-race *ARGS:
     bench/sql/race.py {{ARGS}}
 
+# Bulk jobs of applications and migrations at two sizes, on a running TranDB and a running PostgreSQL
+sql-bulk *ARGS:
+    bench/sql/bulk.py {{ARGS}}
+
 # Data larger than memory, and sustained overwrites (--help lists the workloads)
 storage *ARGS:
     cargo build --release --bin trandb-node --bin trandb

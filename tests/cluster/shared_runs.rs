@@ -192,14 +192,14 @@ fn crash_at_every_stage(mut settings: Vec<(&'static str, String)>, prepare: impl
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long/crashes: restarts a node nine times"]
 #[cfg(debug_assertions)]
 fn a_crash_at_any_stage_loses_nothing() {
     crash_at_every_stage(Vec::new(), |_| ());
 }
 
 #[test]
-#[ignore = "long/scale-out: repeats a test of the second tier"]
+#[ignore = "long/crashes: restarts a node nine times for each engine"]
 #[cfg(debug_assertions)]
 fn a_crash_at_any_stage_loses_nothing_with_sled_encryption_and_the_cold_tier() {
     for engine in ["sled", "fjall"] {

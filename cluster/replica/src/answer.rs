@@ -20,7 +20,7 @@ pub enum Reply {
     Step(Answer<TxnApplied>),
     /// To a question about key locks.
     Lock(Answer<LockAnswer>),
-    /// To a wish about leadership or membership.
+    /// To a request about leadership or membership.
     Group(Result<(), String>),
 }
 
