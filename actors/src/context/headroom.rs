@@ -115,7 +115,7 @@ impl Headroom {
         self.admit(bytes, total - bytes, Caller::Patient, now).map(|()| reservation)
     }
 
-    /// Waits until a merge may hold blocks of so many bytes. One that needs more than all merges may have runs alone.
+    /// Reserves memory for the blocks of a merge. A merge that needs more than the whole allowance runs alone.
     pub(crate) async fn admit_merge(&self, bytes: u64) -> SemaphorePermit<'_> {
         let permits = (bytes >> 10).min(merge_permits(self.limit).into()) as u32;
         self.merges.acquire_many(permits).await.expect("it is never closed")

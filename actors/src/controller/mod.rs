@@ -45,7 +45,7 @@ const RECONFIGURE_MAX: usize = 4;
 /// Dropped keyspaces that are emptied after one look. The end of a hold can release thousands.
 const EMPTIED_MAX: usize = 1024;
 
-/// Those that are emptied concurrently, so that their log entries share syncs.
+/// The number of dropped keyspaces that are emptied concurrently, so that their log entries share syncs.
 const EMPTIED_AT_ONCE: usize = 16;
 
 /// What the controller is sent.

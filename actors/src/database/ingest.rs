@@ -27,7 +27,7 @@ const CHANGES_BYTES: u32 = 128 << 10;
 
 /// Batches that are sent until all of them are applied.
 pub(crate) struct Ingestion {
-    /// Those that may not have been applied, with their partitions as of the last [`Database::route_ingest`].
+    /// The batches that may not have been applied, with their partitions as of the last [`Database::route_ingest`].
     rest: Vec<(PartitionId, SortedBatch)>,
     /// See [`Ingest::since`].
     since: Timestamp,

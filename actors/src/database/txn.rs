@@ -114,7 +114,7 @@ impl Database {
                 handle.actor.call(|reply| message(SessionRequest::Op(op, context, reply)), timeout).await
             }
             TxnRequest::Commit { .. } => {
-                // A commit ends by itself unless it is staging parts, or waiting for one that is. SQL and jobs wait as long as that takes.
+                // A spilled commit, or a commit behind one, can outlast the timeout. SQL and jobs wait until it ends.
                 let timeout = timeout.filter(|_| !self.is_sql && !self.is_job);
                 let called = handle
                     .actor

@@ -1,4 +1,4 @@
-//! What a replica still has to do while its [group sleeps](trandb_cluster::raft::Group::sleeps).
+//! The periodic work of a replica while its [group sleeps](trandb_cluster::raft::Group::sleeps).
 
 use super::{Caller, Input, Now, Replica};
 use std::time::Duration;

@@ -19,7 +19,7 @@ use crate::txn::{Conflict, TxnApplied, TxnStep};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// What must be loaded before a batch can be applied.
+/// The data that must be loaded before a batch can be applied.
 pub(super) enum IngestNeed {
     Nothing,
     /// This page, which shows whether the runs have a key in its range.

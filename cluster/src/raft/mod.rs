@@ -369,7 +369,7 @@ impl Group {
         self.raw.mut_store().compact(index);
     }
 
-    /// What a snapshot of this group's state is, if it is small enough to travel with Raft's own message. It is encoded only
+    /// Sets the snapshot of this group's state, if it is small enough to travel with Raft's own message. It is encoded only
     /// when a replica needs it.
     pub fn set_small_state(&mut self, encode: Box<dyn Fn() -> Bytes + Send + Sync>) {
         self.raw.mut_store().small_state = Some(encode);

@@ -35,7 +35,7 @@ pub struct Encoded {
 }
 
 impl Table {
-    /// Whether an index or a foreign key uses a column. Whoever reads whole rows loads these columns.
+    /// Whether an index or a foreign key uses a column. A reader of whole rows loads these columns.
     pub fn is_key_column(&self, id: u32) -> bool {
         std::iter::once(&self.rows).chain(&self.indexes).any(|index| index.needs().any(|other| other == id))
             || self.foreign_keys.iter().any(|key| key.columns.contains(&id))

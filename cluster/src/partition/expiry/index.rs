@@ -97,7 +97,7 @@ pub(in crate::partition) struct ExpiryIndex {
     thinned_from: Option<Position>,
     /// Since the last flush began.
     changes: Changes,
-    /// Those that the running flush writes.
+    /// The changes that the running flush writes.
     flushing: Option<Arc<Changes>>,
     /// The last checkpoint has the index.
     is_stored: bool,

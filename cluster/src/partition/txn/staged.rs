@@ -32,7 +32,7 @@ use std::ops::Bound;
 /// The first byte of a part's key: above those of outcomes, and below those of holdings.
 const TAG: u8 = b's';
 
-/// What a transaction does with the keys of a span.
+/// The kind of access that a transaction has to the keys of a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Use {
     Writes,

@@ -1,4 +1,4 @@
-//! The large values that a fragment reads. Whoever runs it loads them for each page, at the time of the scan.
+//! The large values that a fragment reads. The node that runs it loads them for each page, at the time of the scan.
 
 use super::{PackedPage, Step};
 use crate::eval::{Context, is_rejected};
