@@ -9,20 +9,18 @@ mod cluster;
 pub(crate) mod http;
 mod metrics;
 mod placement;
+mod ports;
 
 pub(crate) use cluster::Cluster;
 pub(crate) use http::{HttpAnswer, request, request_within};
 pub(crate) use placement::Placement;
+pub(crate) use ports::{LOCAL_PORTS, Ports, SOAK_PORTS};
 
 use rustix::process::{Pid, Signal, kill_process};
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
-use std::net::TcpListener;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use trandb_client::ClusterView;
@@ -40,15 +38,6 @@ pub(crate) const HOOKS: &str = "DEBUG_HOOKS";
 
 /// In the environment of nodes that keep the default election timeouts in every tier.
 const DEFAULT_TIMEOUTS: &str = "DEFAULT_TIMEOUTS";
-
-/// Ports of [`Ports::free`]. The three ranges are disjoint, because the port of a stopped node looks free.
-const NODE_PORTS: Range<u16> = 10_000..25_000;
-
-/// Ports of `trandb local` and `trandb demo`.
-pub(crate) const LOCAL_PORTS: Range<u16> = NODE_PORTS.end..31_000;
-
-/// Ports of `trandb soak`.
-pub(crate) const SOAK_PORTS: Range<u16> = LOCAL_PORTS.end..32_768;
 
 /// Debug nodes that share two busy cores are often late by more than the default election timeout of 500 ms.
 const RELAXED_TIMEOUTS: [(&str, &str); 3] = [
@@ -97,58 +86,6 @@ pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
-    }
-}
-
-/// The addresses of a node, as `host:port`.
-#[derive(Debug, Clone)]
-pub(crate) struct Ports {
-    pub(crate) native: String,
-    pub(crate) peer: String,
-    pub(crate) http: String,
-    pub(crate) postgres: String,
-    /// Empty: the default, as a release without the flag needs.
-    pub(crate) grpc: String,
-}
-
-impl Ports {
-    /// For so many nodes, free when asked for. Only another program can take one before the node does: no port is given
-    /// out twice, and no outgoing connection takes one, since systems choose theirs from 32768 on.
-    pub(crate) fn free(nodes: usize) -> Vec<Self> {
-        static GIVEN_OUT: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-        let bind = |_| loop {
-            let port = rand::random_range(NODE_PORTS);
-            if !GIVEN_OUT.lock().expect("nobody panics with it").insert(port) {
-                continue;
-            }
-            if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
-                return listener;
-            }
-        };
-        // All are held until all are known, so that none is given out twice.
-        let listeners: Vec<_> = (0..5 * nodes).map(bind).collect();
-        let addr = |listener: &TcpListener| listener.local_addr().expect("is bound").to_string();
-        let ports = |of_node: &[TcpListener]| Self {
-            native: addr(&of_node[0]),
-            peer: addr(&of_node[1]),
-            http: addr(&of_node[2]),
-            postgres: addr(&of_node[3]),
-            grpc: addr(&of_node[4]),
-        };
-        listeners.chunks(5).map(ports).collect()
-    }
-
-    fn arguments(&self) -> [String; 8] {
-        [
-            "--native".into(),
-            self.native.clone(),
-            "--peer".into(),
-            self.peer.clone(),
-            "--http".into(),
-            self.http.clone(),
-            "--pg".into(),
-            self.postgres.clone(),
-        ]
     }
 }
 

@@ -29,7 +29,7 @@ def program(name: str) -> Path:
 
 def free_ports(count: int) -> int:
     """Returns the first of adjacent free ports. They are not ephemeral, so they stay free while a node restarts."""
-    for first in random.sample(range(10_000, 15_000), 100):
+    for first in random.sample(range(10_100, 11_400), 100):
         with suppress(OSError), ExitStack() as sockets:
             for port in range(first, first + count):
                 sockets.enter_context(socket.socket()).bind(("127.0.0.1", port))
