@@ -100,6 +100,8 @@ pub enum Planted {
     SchemaConflictsIgnored,
     /// A renewal of a node's SQL catalog that is in flight overwrites an invalidation.
     RenewalOverwritesInvalidation,
+    /// The log of SQL catalog changes lists new records, but not changed ones.
+    CatalogLogOmitsChanges,
     /// An entry is applied without loading its evicted keys, which then count as absent.
     ApplyWithoutLoad,
     /// A merge discards tombstones, and keeps the versions that they hide.
@@ -214,6 +216,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("wall-clock-elapsed", Planted::WallClockElapsed),
     ("schema-conflicts-ignored", Planted::SchemaConflictsIgnored),
     ("renewal-overwrites-invalidation", Planted::RenewalOverwritesInvalidation),
+    ("catalog-log-omits-changes", Planted::CatalogLogOmitsChanges),
     ("apply-without-load", Planted::ApplyWithoutLoad),
     ("merge-drops-tombstones", Planted::MergeDropsTombstones),
     ("ingested-blocks-lost", Planted::IngestedBlocksLost),

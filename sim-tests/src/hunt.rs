@@ -9,6 +9,7 @@ use trandb_runtime::fault::{PLANTED, Planted};
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
 const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::RenewalOverwritesInvalidation, "late_catalog_renewal"),
+    (Planted::CatalogLogOmitsChanges, "late_catalog_renewal"),
     (Planted::IngestedBlocksLost, "ingest"),
     (Planted::IndexKeepsOutdatedEntries, "ingest"),
     (Planted::VoteAfterRestart, "followers_restart_in_lease"),

@@ -427,12 +427,14 @@ fn a_resolution_above_the_applied_timestamp_is_found() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
-fn a_catalog_renewal_that_overwrites_an_invalidation_is_found() {
+fn stale_copies_of_the_catalog_are_found() {
     let flags = ["--scenario", "late_catalog_renewal", "--seed", "1"];
     let (ok, report) = simulate(&flags);
     assert!(ok, "{report}");
-    let (code, report) = exit_of(&[&flags[..], &["--plant", "renewal-overwrites-invalidation"]].concat());
-    assert!(code == Some(1) && report.contains("a stale catalog was used"), "{report}");
+    for fault in ["renewal-overwrites-invalidation", "catalog-log-omits-changes"] {
+        let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
+        assert!(code == Some(1) && report.contains("a stale catalog was used"), "{fault}: {report}");
+    }
 }
 
 #[test]

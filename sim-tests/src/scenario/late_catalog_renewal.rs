@@ -1,7 +1,7 @@
 //! The response to a node's catalog renewal is delayed until a schema change has returned. The node must not use its old catalog afterwards.
 //! Before that, statements after pauses must not wait for the catalog.
 //!
-//! Finds `renewal-overwrites-invalidation`.
+//! Finds `renewal-overwrites-invalidation` and `catalog-log-omits-changes`.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;

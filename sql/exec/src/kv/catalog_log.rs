@@ -4,7 +4,7 @@
 //! a restore or a standby can continue the version numbers with another history. The log is only a hint: if an entry is missing, the node reads
 //! the whole catalog.
 
-use super::{Database, KvTransaction};
+use super::{Database, Fault, KvTransaction};
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -56,8 +56,11 @@ pub fn log_change<'f>(
     store: &'f mut dyn KvTransaction,
     database: &dyn Database,
     base: &Catalog,
-    changed: Vec<ObjectId>,
+    mut changed: Vec<ObjectId>,
 ) -> BoxFuture<'f, Result<Option<(i64, u64)>>> {
+    if database.is_planted(Fault::CatalogLogOmitsChanges) {
+        changed.retain(|id| base.object(*id).is_none());
+    }
     let entry = (database.has_version_10() && changed.len() <= CHANGED_MAX).then(|| Entry {
         version: base.version + 1,
         tag: database.random().max(1),

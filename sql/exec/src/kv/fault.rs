@@ -27,6 +27,8 @@ pub enum Fault {
     AutomaticIndexRegresses,
     /// A renewal of the catalog copy that is in flight overwrites an invalidation.
     RenewalOverwritesInvalidation,
+    /// The log of SQL catalog changes lists new records, but not changed ones.
+    CatalogLogOmitsChanges,
     /// An update deletes the large values that the row still points to.
     UpdatesFreeKeptValues,
 }

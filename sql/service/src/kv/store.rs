@@ -531,6 +531,7 @@ impl Runtime for Source {
             Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
             Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
             Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
+            Fault::CatalogLogOmitsChanges => Planted::CatalogLogOmitsChanges,
         })
     }
 
