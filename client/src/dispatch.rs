@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Instrument;
+use trandb_cluster::extension::Extension;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::txn::{TxnBatch, TxnOp, TxnRequest};
 use trandb_cluster::wire::{Request, Response, Topology, TraceContext};
@@ -505,7 +506,10 @@ pub(crate) fn mismatch(response: &Response) -> Error {
 /// Whether a request that may have been done can be sent again: it changes nothing, or the same when done twice. A
 /// transaction that was begun twice ends by itself; taking a lock again, aborting again, is as if once.
 fn is_read(body: &Body) -> bool {
-    let Body::Request(request) = body else { return true };
+    let request = match body {
+        Body::Request(request) => request,
+        Body::Extension(extension) => return !matches!(**extension, Extension::Import(_)),
+    };
     match request {
         Request::Put { .. } | Request::Delete { .. } | Request::Change { .. } => false,
         Request::Txn(request) => !matches!(

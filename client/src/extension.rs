@@ -71,9 +71,11 @@ impl Client {
     }
 
     async fn one_frame(&self, extension: Extension, node: Option<NodeId>) -> Result<Bytes, Error> {
-        let (request, target) =
-            (Body::Extension(Box::new(extension)), node.map_or(Target::Any, Target::Node));
-        let deadline = Instant::now() + self.timeout;
+        self.frame_to(extension, node.map_or(Target::Any, Target::Node)).await
+    }
+
+    pub(crate) async fn frame_to(&self, extension: Extension, target: Target) -> Result<Bytes, Error> {
+        let (request, deadline) = (Body::Extension(Box::new(extension)), Instant::now() + self.timeout);
         match self.dispatch.run(Task { request, target, deadline, trace: self.trace }).await? {
             Response::Value(Some(response)) => Ok(response.value),
             other => Err(mismatch(&other)),

@@ -48,6 +48,7 @@ mod dial;
 mod dispatch;
 mod election;
 mod extension;
+mod import;
 mod join;
 mod lock;
 mod metrics;

@@ -8,10 +8,11 @@ use crate::ids::NodeId;
 use crate::jobs::JobRequest;
 use crate::layout::{FollowerRead, LayoutRequest};
 use crate::replication::ReplicationRequest;
+use crate::timestamp::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// A request. Each can be repeated safely.
+/// A request. Each but [`Self::Import`] can be repeated safely.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Extension {
     /// Returns a [`WatchPage`](crate::feed::WatchPage).
@@ -28,6 +29,23 @@ pub enum Extension {
     Part(PartRequest),
     /// See [`DatabaseRequest`].
     Databases(DatabaseRequest),
+    /// Returns a fresh timestamp as a `u64`, from which [`Import::before`] is computed.
+    ImportClock,
+    /// Returns the number of existing values that were kept, as a `u32`.
+    Import(Import),
+}
+
+/// Puts that their partitions apply as [sorted batches](crate::ingest). The error is `invalid` if the keyspace cannot take those.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    /// None is `default`.
+    pub keyspace: Option<String>,
+    /// Strictly ascending keys, with their values.
+    pub puts: Vec<(Bytes, Bytes)>,
+    /// A key that has a value keeps it.
+    pub keeps_existing: bool,
+    /// From this timestamp on, the puts are refused.
+    pub before: Timestamp,
 }
 
 /// A request for a part of a response that exceeds a frame.
@@ -64,6 +82,7 @@ impl Extension {
             Self::Job(request) => Some(PartRequest::Job(request.clone())),
             Self::Replication(request) => Some(PartRequest::Replication(request.clone())),
             Self::Layout(_) | Self::Databases(_) | Self::Read(_) | Self::Part(_) => None,
+            Self::ImportClock | Self::Import(_) => None,
         }
     }
 }

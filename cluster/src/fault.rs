@@ -108,6 +108,8 @@ pub enum Planted {
     MergeDropsTombstones,
     /// The keys of an ingested batch are counted and cached, but no checkpoint writes them.
     IngestedBlocksLost,
+    /// A sorted batch replaces keys that a prepared transaction has read.
+    IngestIgnoresGuards,
     /// An index that was loaded from a snapshot keeps the entries of the rows that have changed since.
     IndexKeepsOutdatedEntries,
     /// A history scan does not wait for undecided transactions, so a change feed misses their writes.
@@ -220,6 +222,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("apply-without-load", Planted::ApplyWithoutLoad),
     ("merge-drops-tombstones", Planted::MergeDropsTombstones),
     ("ingested-blocks-lost", Planted::IngestedBlocksLost),
+    ("ingest-ignores-guards", Planted::IngestIgnoresGuards),
     ("index-keeps-outdated-entries", Planted::IndexKeepsOutdatedEntries),
     ("feed-ignores-intents", Planted::FeedIgnoresIntents),
     ("standby-splits-transactions", Planted::StandbySplitsTransactions),

@@ -1,7 +1,9 @@
 //! Sorted batches of puts, which a partition applies as blocks of a run. Requires cluster version 10.
 //!
-//! They fill keyspaces that no transaction writes yet: those of a new table or index, and the staged ones of a restore. The sender repeats
-//! a batch until it is applied. [`Ingest::since`] makes that idempotent, and [`Ingest::before`] bounds the life of a lost copy.
+//! They fill the keyspaces of a new table or index, and the staged ones of a restore. The sender repeats a batch until it is applied.
+//! [`Ingest::since`] makes that idempotent, and [`Ingest::before`] bounds the life of a lost copy.
+//!
+//! An import sends them to a keyspace that is in use. Like a put outside a transaction, a batch never passes an intent or a guard.
 
 use crate::compression::{self, Compression};
 use crate::error::Error;

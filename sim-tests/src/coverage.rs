@@ -104,6 +104,7 @@ const PATHS: &[Path] = &[
     ("SQL jobs taken", Source::Line("an SQL job was taken")),
     ("reshapes under SQL", Source::Line("a split or merge begins under SQL")),
     ("keys ingested", Source::Metric("trandb_ingested_keys_total")),
+    ("batches imported", Source::Line("a batch was imported")),
     ("SQL schema changes", Source::Line("an SQL schema change has committed")),
     ("SQL document audits", Source::Line("an audit of SQL documents is complete")),
     ("large SQL values", Source::Line("a large value is written or deleted")),

@@ -11,6 +11,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::RenewalOverwritesInvalidation, "late_catalog_renewal"),
     (Planted::CatalogLogOmitsChanges, "late_catalog_renewal"),
     (Planted::IngestedBlocksLost, "ingest"),
+    (Planted::IngestIgnoresGuards, "imports"),
     (Planted::IndexKeepsOutdatedEntries, "ingest"),
     (Planted::VoteAfterRestart, "followers_restart_in_lease"),
     (Planted::ForgetInFlight, "followers_crash"),

@@ -220,6 +220,14 @@ fn ingested_rows_survive_crashes() {
 fn faults_of_ingest_are_found() {
     find("ingested-blocks-lost", 1);
     find("index-keeps-outdated-entries", 1);
+    find("ingest-ignores-guards", 3);
+}
+
+#[test]
+#[ignore = "long/searches"]
+fn imports_do_not_pass_transactions() {
+    let (ok, report) = simulate(&["--scenario", "imports", "--seed", "1"]);
+    assert!(ok && covered(&report, "batches imported") > 0, "{report}");
 }
 
 /// Almost every seed finds each fault.

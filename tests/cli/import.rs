@@ -219,3 +219,35 @@ fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
     let kept = cache.get("kept").expect("is read").expect("is there");
     assert_eq!((&kept.value[..], kept.ends, cache.get("gone").expect("is read")), (&b"1"[..], None, None));
 }
+
+#[test]
+#[ignore = "ci"]
+fn rows_are_ingested_unless_the_keyspace_has_a_default_ttl() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::single(&["--partitions", "2"]);
+    let node = &cluster.nodes[0];
+    let (addr, client, file) = (&node.ports.native, node.client(), folder.path().join("rows.csv"));
+    let import = |rows: String, flags: &[&str]| {
+        std::fs::write(&file, format!("key,value\n{rows}")).expect("is written");
+        let before = node.metric("trandb_ingested_keys_total", &[]);
+        let command = ["import", file.to_str().expect("is text"), "-o", "json"];
+        let (code, out, said) = trandb(addr, &[&command[..], flags].concat());
+        assert_eq!(code, 0, "{said}");
+        let done: serde_json::Value = serde_json::from_slice(&out).expect("is JSON");
+        let is_ingested = node.metric("trandb_ingested_keys_total", &[]) > before;
+        (done["stored"].as_u64(), done["existed"].as_u64(), is_ingested)
+    };
+    let other = |from, to| rows(from, to).replace("value", "other");
+
+    assert_eq!(import(other(0, 300) + &rows(0, 300), &[]), (Some(600), Some(0), true));
+    assert_eq!(
+        import(other(200, 300) + &rows(300, 500), &["--on-conflict", "skip"]),
+        (Some(200), Some(100), true)
+    );
+    assert!(stored(node) == rows(0, 500), "other rows");
+
+    assert_eq!(trandb(addr, &["keyspace", "create", "brief", "--ttl", "1h"]).0, 0);
+    assert_eq!(import(rows(0, 300), &["--keyspace", "brief"]), (Some(300), Some(0), false));
+    let found = client.with_keyspace("brief").get("user/000007").expect("is read");
+    assert!(found.is_some_and(|found| found.ends.is_some()));
+}

@@ -283,6 +283,34 @@ impl Database {
         result
     }
 
+    /// Runs `apply` if the caller may do all these writes. They count against limits, and are audited, one by one.
+    pub(super) async fn write_together_allowed<T>(
+        &self,
+        writes: Vec<KeyOp>,
+        context: &RequestContext,
+        apply: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let rules = self.current_rules()?;
+        let user = self.user(&rules, context);
+        for write in &writes {
+            self.allow_op(&rules, user, write).inspect_err(|error| {
+                self.note_refusal(context, "keys", Some(error), || {
+                    self.keyspace_name(write.key().keyspace())
+                });
+            })?;
+        }
+        let asked: Vec<Asked> =
+            if rules.are_silent() { Vec::new() } else { writes.iter().map(Asked::of).collect() };
+        drop(writes);
+
+        self.pay(&rules, user, &asked)?;
+        let result = apply.await;
+        for asked in &asked {
+            self.note_asked(&rules, context, asked, result.as_ref().err());
+        }
+        result
+    }
+
     /// The checks of [`Self::txn_allowed`] that precede an operation of an SQL session. None if no rule applies.
     pub(super) fn admit_session_op(
         &self,

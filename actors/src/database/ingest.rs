@@ -31,14 +31,15 @@ pub(crate) struct Ingestion {
     rest: Vec<(PartitionId, SortedBatch)>,
     /// See [`Ingest::since`].
     since: Timestamp,
-    has_duplicates: bool,
+    /// The keys that had to be new and were not.
+    pub(super) duplicates: u32,
 }
 
 impl Ingestion {
-    /// `since` must be a fresh timestamp.
+    /// If the batches may be sent again, `since` must be a fresh timestamp.
     pub(crate) fn new(batches: Vec<SortedBatch>, since: Timestamp) -> Self {
         let rest = batches.into_iter().map(|batch| (PartitionId::default(), batch)).collect();
-        Self { rest, since, has_duplicates: false }
+        Self { rest, since, duplicates: 0 }
     }
 }
 
@@ -64,10 +65,7 @@ impl Database {
         batches: Vec<SortedBatch>,
         request: &RequestContext,
     ) -> Result<bool, Error> {
-        for batch in &batches {
-            let added = Usage { keys: batch.count() as u64, bytes: batch.weight() as u64 };
-            self.check_growth(batch.keyspace(), added, Usage::default())?;
-        }
+        self.check_ingest_quota(&batches)?;
         let mut ingestion = Ingestion::new(batches, self.wait_for_timestamp(Timestamp::ZERO, request).await?);
         let (mut lease_ms, mut unsettled) = (LEASE_MS, Timestamp::ZERO);
         loop {
@@ -77,7 +75,7 @@ impl Database {
             }
             let before = self.wait_for_timestamp(unsettled, request).await?.plus_millis(lease_ms);
             let Err(error) = self.send_ingest(&mut ingestion, before, request).await else {
-                return Ok(ingestion.has_duplicates);
+                return Ok(ingestion.duplicates > 0);
             };
             match error.code {
                 ErrorCode::Unknown => unsettled = before,
@@ -86,6 +84,16 @@ impl Database {
             }
             pause_after(error, request).await?;
         }
+    }
+
+    /// Counts all keys as new. The batches are of one keyspace.
+    pub(super) fn check_ingest_quota(&self, batches: &[SortedBatch]) -> Result<(), Error> {
+        let Some(first) = batches.first() else { return Ok(()) };
+        let mut added = Usage::default();
+        for batch in batches {
+            added += Usage { keys: batch.count() as u64, bytes: batch.weight() as u64 };
+        }
+        self.check_growth(first.keyspace(), added, Usage::default())
     }
 
     /// Waits for a timestamp above `earlier`.
@@ -146,7 +154,7 @@ impl Database {
         let mut errors = Vec::new();
         for (result, part) in join_all(sends).await.into_iter().zip(parts) {
             match result {
-                Ok(has_duplicates) => ingestion.has_duplicates |= has_duplicates,
+                Ok(duplicates) => ingestion.duplicates += duplicates,
                 Err(error) => {
                     ingestion.rest.push(part);
                     errors.push(error);
@@ -162,7 +170,7 @@ impl Database {
         partition: PartitionId,
         ingest: Ingest,
         request: &RequestContext,
-    ) -> Result<bool, Error> {
+    ) -> Result<u32, Error> {
         let (count, weight) = (ingest.batch.count(), ingest.batch.weight());
         let _turn = match weight / count > LARGE_BYTES {
             true => Some(self.context.large_writes.turn(weight, request.deadline).await?),
@@ -171,9 +179,9 @@ impl Database {
         let step = Arc::new(TxnStep::Ingest(Box::new(ingest)));
         let make = |reply| PartitionMessage::Txn(TxnCall { step: step.clone(), trace: request.trace }, reply);
         match self.at_leader(&Call { partition, writes: true, weight }, request, make).await?.0 {
-            TxnApplied::Ingested { has_duplicates } => {
+            TxnApplied::Ingested { duplicates } => {
                 metrics::counter!("trandb_ingested_keys_total").increment(count as u64);
-                Ok(has_duplicates)
+                Ok(duplicates)
             }
             TxnApplied::Refused(Conflict::Dropped) => Err(keyspace_dropped()),
             TxnApplied::Refused(Conflict::TooOld) => {

@@ -21,6 +21,7 @@ mod guarded;
 mod here;
 mod history;
 mod holds;
+mod import;
 mod ingest;
 mod invitations;
 mod jobs;

@@ -31,7 +31,7 @@ use std::io::{ErrorKind, Read};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
-use storing::Skipped;
+use storing::{Skipped, Storer};
 use tokio::sync::mpsc;
 use trandb_client::{Client, Error, KeyspaceId};
 
@@ -80,7 +80,7 @@ pub(crate) struct Args {
 enum OnConflict {
     /// Replace the existing value.
     Overwrite,
-    /// Keep the existing value (slower).
+    /// Keep the existing value.
     Skip,
 }
 
@@ -199,8 +199,8 @@ struct Import<'a> {
 
 impl Import<'_> {
     async fn run(mut self, mut news: mpsc::Receiver<News>) -> Result<Self, Failure> {
-        let (client, keep) = (&self.client.clone(), self.args.on_conflict == OnConflict::Skip);
-        let store = |batch: Batch| async move { (storing::store(client, &batch, keep).await, batch) };
+        let storer = &Storer::new(self.client.clone(), self.args.on_conflict == OnConflict::Skip);
+        let store = |batch: Batch| async move { (storer.store(&batch).await, batch) };
         let mut running = FuturesUnordered::new();
         let mut reads = true;
         let mut save = tokio::time::interval(SAVE);

@@ -1,16 +1,19 @@
-//! A batch on its way to the database, for as long as that takes.
+//! Stores a batch: as a sorted batch if the cluster takes it, otherwise in a transaction or row by row.
 
 use super::lanes::Batch;
 use crate::retry::patiently;
 use crate::rows::Row;
 use futures_util::future::try_join_all;
-use std::collections::BTreeSet;
+use std::cell::Cell;
 use trandb_client::{Client, Condition, Error, ErrorCode, Isolation, Lifetime};
 use trandb_runtime::clock::{Clock, SystemClock};
 
 /// What may go better soon. Storing a row twice is the same as once, so an unknown outcome is no reason to stop.
 const PASSING: [ErrorCode; 4] =
     [ErrorCode::Unavailable, ErrorCode::Overloaded, ErrorCode::Conflict, ErrorCode::Unknown];
+
+/// Fewer rows are not worth the additional request of a sorted batch.
+const INGESTED_ROWS_MIN: usize = 32;
 
 /// Rows of a batch that left no value.
 #[derive(Debug, Default, Clone, Copy)]
@@ -21,37 +24,80 @@ pub(super) struct Skipped {
     pub(super) expired: u64,
 }
 
-/// Stores the rows of a batch, the last one of each key to stay; with `keep` only where there is no value yet, the first
-/// of each key to stay.
-pub(super) async fn store(client: &Client, batch: &Batch, keep: bool) -> Result<Skipped, Error> {
-    let now_ms = SystemClock.now_ms();
-    let has_expired =
-        |row: &Row| matches!(row.lifetime, Some(Lifetime::Until(end)) if end.millis() <= now_ms);
-    let (expired, mut live): (Vec<&Row>, Vec<&Row>) = batch.rows.iter().partition(|row| has_expired(row));
-    let live_rows = live.len() as u64;
-    if !keep {
-        live.reverse();
-    }
-    let mut seen = BTreeSet::new();
-    live.retain(|row| seen.insert(row.key.clone()));
+/// Stores the batches of one import.
+pub(super) struct Storer {
+    client: Client,
+    /// An existing value is kept.
+    keep: bool,
+    /// False once the cluster has said that it takes no sorted batches for this keyspace.
+    can_ingest: Cell<bool>,
+}
 
-    // A batch takes neither expiry times nor conditions that may fail one by one.
-    let (alone, together): (Vec<&Row>, Vec<&Row>) =
-        live.into_iter().partition(|row| keep || row.lifetime.is_some());
-    if !together.is_empty() {
-        patiently(&PASSING, async || {
-            let new = trandb_client::Batch::new().isolation(Isolation::ReadCommitted);
-            client.batch(together.iter().fold(new, |puts, row| puts.put(&row.key, row.value.clone()))).await
-        })
-        .await?;
+impl Storer {
+    pub(super) fn new(client: Client, keep: bool) -> Self {
+        Self { client, keep, can_ingest: Cell::new(true) }
     }
-    let condition = if keep { Condition::Absent } else { Condition::Any };
-    let stored: u64 =
-        try_join_all(alone.iter().map(|row| put(client, row, condition))).await?.into_iter().sum();
 
-    // The cluster's clock decides whether these have expired, since ours may be ahead. They replace no live value.
-    try_join_all(expired.iter().map(|row| put(client, row, Condition::Absent))).await?;
-    Ok(Skipped { existed: if keep { live_rows - stored } else { 0 }, expired: expired.len() as u64 })
+    /// Stores the rows of a batch. Of rows with the same key the last one stays, or with `keep` the first one.
+    pub(super) async fn store(&self, batch: &Batch) -> Result<Skipped, Error> {
+        let (client, now_ms) = (&self.client, SystemClock.now_ms());
+        let has_expired =
+            |row: &Row| matches!(row.lifetime, Some(Lifetime::Until(end)) if end.millis() <= now_ms);
+        let (expired, mut live): (Vec<&Row>, Vec<&Row>) = batch.rows.iter().partition(|row| has_expired(row));
+        let live_rows = live.len() as u64;
+        if !self.keep {
+            live.reverse();
+        }
+        live.sort_by(|one, other| one.key.cmp(&other.key));
+        live.dedup_by(|later, first| later.key == first.key);
+
+        let (expiring, plain): (Vec<&Row>, Vec<&Row>) =
+            live.into_iter().partition(|row| row.lifetime.is_some());
+        let stored = match self.ingest(&plain).await? {
+            Some(stored) => stored,
+            // A transaction takes no conditions that may fail one by one.
+            None if self.keep => self.put_each(&plain).await?,
+            None => self.commit(&plain).await?,
+        };
+        let stored = stored + self.put_each(&expiring).await?;
+
+        // The cluster's clock decides whether these have expired, since ours may be ahead. They replace no live value.
+        try_join_all(expired.iter().map(|row| put(client, row, Condition::Absent))).await?;
+        Ok(Skipped { existed: if self.keep { live_rows - stored } else { 0 }, expired: expired.len() as u64 })
+    }
+
+    /// Returns the number of stored rows. None if the rows must be written in another way, which also reports any lasting error.
+    async fn ingest(&self, rows: &[&Row]) -> Result<Option<u64>, Error> {
+        if rows.len() < INGESTED_ROWS_MIN || !self.can_ingest.get() {
+            return Ok(None);
+        }
+        let puts = rows.iter().map(|row| (row.key.clone(), row.value.clone())).collect();
+        match self.client.import(puts, self.keep).await {
+            Ok(kept) => return Ok(Some(rows.len() as u64 - u64::from(kept))),
+            Err(error) if error.code == ErrorCode::Unknown => return Err(error),
+            Err(error) if error.code == ErrorCode::Invalid => self.can_ingest.set(false),
+            Err(_) => {}
+        }
+        Ok(None)
+    }
+
+    async fn commit(&self, rows: &[&Row]) -> Result<u64, Error> {
+        if !rows.is_empty() {
+            patiently(&PASSING, async || {
+                let new = trandb_client::Batch::new().isolation(Isolation::ReadCommitted);
+                self.client
+                    .batch(rows.iter().fold(new, |puts, row| puts.put(&row.key, row.value.clone())))
+                    .await
+            })
+            .await?;
+        }
+        Ok(rows.len() as u64)
+    }
+
+    async fn put_each(&self, rows: &[&Row]) -> Result<u64, Error> {
+        let condition = if self.keep { Condition::Absent } else { Condition::Any };
+        Ok(try_join_all(rows.iter().map(|row| put(&self.client, row, condition))).await?.into_iter().sum())
+    }
 }
 
 /// Returns 1 if the row was stored, 0 if the condition did not hold.

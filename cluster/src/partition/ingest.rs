@@ -94,22 +94,22 @@ impl PartitionState {
         }
         if self.may_be_block(&ingest.batch) {
             self.add_block(&ingest.batch, now, must_cache || self.cache.has_room);
-            return TxnApplied::Ingested { has_duplicates: false };
+            return TxnApplied::Ingested { duplicates: 0 };
         }
 
-        let mut has_duplicates = false;
+        let mut duplicates = 0;
         for BatchPut { key, value, is_new } in ingest.batch.puts() {
             let place = self.keys.find(key);
             let newest = place.ok().map(|place| self.keys.at(place).newest());
             match newest.filter(|newest| is_new && newest.lives_at(now)).map(|live| live.timestamp) {
-                Some(version) => has_duplicates |= version <= ingest.since,
+                Some(version) => duplicates += u32::from(version <= ingest.since),
                 None => {
                     let value = Some(Bytes::copy_from_slice(value));
                     self.install_found(place, EncodedKey::copied(key), now, value, None);
                 }
             }
         }
-        TxnApplied::Ingested { has_duplicates }
+        TxnApplied::Ingested { duplicates }
     }
 
     fn ingest_conflict(&self, Ingest { batch, before, .. }: &Ingest, now: Timestamp) -> Option<Conflict> {
@@ -121,8 +121,19 @@ impl PartitionState {
         } else if *before <= now {
             Some(Conflict::TooOld)
         } else {
-            self.intent_conflict(&start, &end)
+            self.intent_conflict(&start, &end).or_else(|| self.guard_conflict(batch))
         }
+    }
+
+    /// The conflict with an undecided transaction that has read one of the keys.
+    fn guard_conflict(&self, batch: &SortedBatch) -> Option<Conflict> {
+        if !self.holdings.has_any_parts() || is_planted(Planted::IngestIgnoresGuards) {
+            return None;
+        }
+        batch.puts().find_map(|put| {
+            let key = EncodedKey::copied(put.key);
+            self.holdings.reader(&key, None).map(|by| self.blocked_by(&key, by, false))
+        })
     }
 
     fn add_block(&mut self, batch: &SortedBatch, timestamp: Timestamp, is_cached: bool) {

@@ -379,8 +379,8 @@ pub enum TxnApplied {
     CommittedWith(Timestamp, Bytes),
     /// A sorted batch was applied.
     Ingested {
-        /// A key that had to be new has a value, which was kept.
-        has_duplicates: bool,
+        /// The number of keys that had to be new but have a value, which was kept.
+        duplicates: u32,
     },
 }
 

@@ -88,6 +88,8 @@ impl Call {
                 Extension::Job(_) | Extension::Part(PartRequest::Job(_)) => Kind::Job,
                 Extension::Layout(_) | Extension::Databases(_) => Kind::Cluster,
                 Extension::Read(_) => Kind::Get,
+                Extension::ImportClock => Kind::TxnNames,
+                Extension::Import(_) => Kind::Batch,
                 Extension::Replication(_) | Extension::Part(_) => Kind::Replication,
             },
             Self::Verify => Kind::Verify,
@@ -110,6 +112,7 @@ impl Call {
             Self::Keyspaces(request) => request.is_write(),
             Self::Access(request) => request.is_write(),
             Self::Upgrade(request) => *request == UpgradeRequest::Finalize,
+            Self::Extension(extension) => matches!(**extension, Extension::Import(_)),
             _ => false,
         }
     }

@@ -36,6 +36,9 @@ pub(super) const SPREAD: Scenario = Scenario {
 /// One seed in this many has each of the slow features. It is odd, so that these seeds have all variants.
 const PERIOD: u64 = 11;
 
+/// One seed in this many imports sorted batches.
+const IMPORTS_PERIOD: u64 = 7;
+
 const COLOCATED_BIT: u64 = 0b10;
 const SQL_RESHAPES_BITS: u64 = 0b1100;
 const SCHEMA_CHANGES_BIT: u64 = 0b1_0000;
@@ -71,6 +74,9 @@ fn plan(seed: u64) -> Plan {
     }
     if reshapes_sql || plan.runs("sql") {
         plan.workloads.extend(places(&["rows"]));
+    }
+    if seed % IMPORTS_PERIOD == IMPORTS_PERIOD - 1 {
+        plan.workloads.extend(places(&["imports"]));
     }
     plan
 }

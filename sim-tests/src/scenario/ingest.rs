@@ -2,7 +2,7 @@
 //!
 //! Finds `index-keeps-outdated-entries` and `ingested-blocks-lost`.
 
-use super::{Scenario, Script};
+use super::{Scenario, Script, storm};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
 use crate::plan::Plan;
@@ -19,6 +19,16 @@ pub(super) const SCENARIO: Scenario = Scenario {
     about: "a bulk load across a crash, an index build beside a writer, and a power failure",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
+};
+
+/// Finds `ingest-ignores-guards`.
+pub(super) const IMPORTS: Scenario = Scenario {
+    name: "imports",
+    about: "sorted batches replace keys that transactions read",
+    plan: |seed| Plan { partitions: 4, workloads: places(&["imports"]), ..Plan::calm(seed, NODES) },
+    script: |cluster, plan, board| -> Script {
+        Box::pin(storm::script_until(cluster, plan, board, async { sleep(CHECKPOINTED).await }))
+    },
 };
 
 const NODES: usize = 3;

@@ -79,6 +79,7 @@ pub const SCENARIOS: &[Scenario] = &[
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
     ingest::SCENARIO,
+    ingest::IMPORTS,
     forwarding::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,

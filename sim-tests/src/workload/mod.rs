@@ -6,6 +6,7 @@ mod counter;
 mod cycle;
 mod ends;
 mod fork;
+mod imports;
 mod keyspaces;
 mod large;
 mod lifetimes;
@@ -45,10 +46,10 @@ pub const SQL: [&str; 4] =
     [sql::KIND.name, sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name];
 
 /// The places in [`WORKLOADS`] of those that run without being requested. `models` does not, because its setup takes much of a short run.
-/// `deadlocks` does not, because it writes no data for the storm's checks. The default scenario adds `rows` without a random draw.
+/// `deadlocks` does not, because it writes no data for the storm's checks. The default scenario adds `rows` and `imports` without a random draw.
 pub fn default_places() -> impl Iterator<Item = usize> {
     (0..WORKLOADS.len()).filter(|place| {
-        ![sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name]
+        ![sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name, imports::KIND.name]
             .contains(&WORKLOADS[*place].name)
     })
 }
@@ -100,6 +101,7 @@ pub const WORKLOADS: &[Kind] = &[
     sql::models::KIND,
     sql::deadlocks::KIND,
     sql::rows::KIND,
+    imports::KIND,
 ];
 
 /// Where the workloads of these names are in [`WORKLOADS`].

@@ -138,6 +138,8 @@ impl Administration for Database {
                     encode(&Box::pin(database.databases_allowed(request, &context)).await?)
                 }
                 Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),
+                Extension::ImportClock => encode(&Box::pin(database.import_clock(&context)).await?.0),
+                Extension::Import(import) => encode(&Box::pin(database.import(import, &context)).await?),
                 Extension::Part(request) => encode(&Box::pin(database.part(request, context)).await?),
                 Extension::Replication(request) => {
                     encode(&Box::pin(database.replication_allowed(request, &context)).await?)

@@ -182,7 +182,7 @@ impl PartitionState {
     }
 
     /// The conflict with a transaction that holds a key.
-    fn blocked_by(&self, key: &EncodedKey, by: TxnId, writes: bool) -> Conflict {
+    pub(in crate::partition) fn blocked_by(&self, key: &EncodedKey, by: TxnId, writes: bool) -> Conflict {
         match self.has_staged(by) {
             true => Conflict::Staged { key: key.clone(), by, is_committed: self.installs_at(by).is_some() },
             false => Conflict::Blocked { key: key.clone(), by, writes },
