@@ -81,8 +81,12 @@ impl Extension {
             Self::Watch(request) => Some(PartRequest::Watch(request.clone())),
             Self::Job(request) => Some(PartRequest::Job(request.clone())),
             Self::Replication(request) => Some(PartRequest::Replication(request.clone())),
-            Self::Layout(_) | Self::Databases(_) | Self::Read(_) | Self::Part(_) => None,
-            Self::ImportClock | Self::Import(_) => None,
+            Self::Layout(_)
+            | Self::Databases(_)
+            | Self::Read(_)
+            | Self::Part(_)
+            | Self::ImportClock
+            | Self::Import(_) => None,
         }
     }
 }

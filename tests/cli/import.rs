@@ -226,7 +226,7 @@ fn rows_are_ingested_unless_the_keyspace_has_a_default_ttl() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];
-    let (addr, client, file) = (&node.ports.native, node.client(), folder.path().join("rows.csv"));
+    let (addr, mut client, file) = (&node.ports.native, node.client(), folder.path().join("rows.csv"));
     let import = |rows: String, flags: &[&str]| {
         std::fs::write(&file, format!("key,value\n{rows}")).expect("is written");
         let before = node.metric("trandb_ingested_keys_total", &[]);
@@ -248,6 +248,7 @@ fn rows_are_ingested_unless_the_keyspace_has_a_default_ttl() {
 
     assert_eq!(trandb(addr, &["keyspace", "create", "brief", "--ttl", "1h"]).0, 0);
     assert_eq!(import(rows(0, 300), &["--keyspace", "brief"]), (Some(300), Some(0), false));
-    let found = client.with_keyspace("brief").get("user/000007").expect("is read");
+    client.set_keyspace("brief");
+    let found = client.get("user/000007").expect("is read");
     assert!(found.is_some_and(|found| found.ends.is_some()));
 }
