@@ -5,8 +5,11 @@
 //! wait no longer; gets are answered from what was prepared, since the decision is known.
 
 use super::writes::CallerStep;
+use super::{Caller, Effects, Replica};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+use trandb_cluster::command::Write;
+use trandb_cluster::key::EncodedKey;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{TxnId, TxnStep};
 
@@ -59,6 +62,53 @@ impl<C> LazyResolve<C> {
         let resolves =
             |step: &CallerStep<C>| matches!(step.step, TxnStep::Resolve { txn: of, .. } if of == txn);
         self.steps.iter().any(resolves)
+    }
+}
+
+impl<C: Caller> Replica<C> {
+    pub(crate) fn put_off(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
+        if self.writes.lazy.push(step) {
+            self.writes.push_lazy(effects);
+        }
+    }
+
+    /// Has a transaction resolved now that somebody has met, if it is known how; whether it is.
+    pub(crate) fn resolve_soon(&mut self, txn: TxnId, effects: &mut Effects<C>) -> bool {
+        let is_known = self.writes.lazy.resolves(txn);
+        if is_known {
+            self.writes.push_lazy(effects);
+        }
+        is_known
+    }
+
+    /// Has transactions resolved first that would block these writes, if it is known how.
+    pub(crate) fn resolve_first(&mut self, writes: &[Write], effects: &mut Effects<C>) {
+        if self.writes.lazy.is_empty() {
+            return;
+        }
+        let met = writes.iter().filter_map(|write| self.state.intent(&write.key));
+        if met.into_iter().any(|by| self.writes.lazy.resolves(by.txn)) {
+            self.writes.push_lazy(effects);
+        }
+    }
+
+    /// When the transaction that holds an intent on the key was committed, if that is known though it is not resolved yet. A
+    /// decision that was told once is final.
+    pub(crate) fn committed_intent(&self, key: &EncodedKey) -> Option<Timestamp> {
+        if self.writes.lazy.decided.is_empty() {
+            return None;
+        }
+        *self.writes.lazy.decided.get(&self.state.intent(key)?.txn)?
+    }
+
+    /// Whether a get of the key can be answered though a transaction holds an intent on it.
+    pub(crate) fn is_decided(&self, key: &EncodedKey, txn: TxnId) -> bool {
+        match self.writes.lazy.decided.get(&txn) {
+            // The span of another spilled transaction may cover the key too.
+            Some(None) => !self.state.has_staged(txn),
+            Some(Some(_)) => self.state.is_intended_known(key),
+            None => false,
+        }
     }
 }
 

@@ -11,6 +11,8 @@
 //! | file | what it decides |
 //! |---|---|
 //! | `turn.rs` | nothing: it names what goes into a turn and comes out |
+//! | `requests.rs` | whether a write or a step is accepted |
+//! | `floor.rs` | when an idle partition moves its GC floor |
 //! | `hand_over.rs` | when another replica may lead |
 //! | `writes.rs` | batches |
 //! | `stamping.rs` | when a batch requests its timestamps |
@@ -31,9 +33,12 @@
 
 mod answer;
 mod apply;
+#[cfg(test)]
+mod apply_tests;
 mod backlog;
 mod blocked;
 mod fence;
+mod floor;
 mod hand_over;
 mod history;
 mod key_locks;
@@ -43,6 +48,7 @@ mod locked_reads;
 mod orphans;
 mod propose;
 mod reads;
+mod requests;
 mod sleep;
 mod staged;
 mod stamping;
@@ -60,28 +66,15 @@ use backlog::Backlog;
 use blocked::Blocked;
 use hand_over::HandOver;
 use key_locks::KeyLocks;
-use loads::{Loads, Proposal};
+use loads::Loads;
 use orphans::Orphans;
 use reads::{Read, Reads};
-use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::command::Write;
-use trandb_cluster::error::Error;
-use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::ids::{NodeId, PartitionId};
-use trandb_cluster::key::EncodedKey;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{Committed, Group, LogId, MembershipAt, RaftError};
 use trandb_cluster::timestamp::Timestamp;
-use trandb_cluster::txn::{TxnApplied, TxnId, TxnStep};
-use trandb_cluster::wire::KeyOp;
-use writes::{CallerStep, CallerWrites, Writes};
-
-/// How long an idle partition's GC floor may lag behind, in parts of the history that is kept, and what bounds it: each move costs
-/// an entry.
-const FLOOR_LAG_PART: u64 = 16;
-const FLOOR_LAG_MS_MIN: u64 = 1_000;
-const FLOOR_LAG_MS_MAX: u64 = 60_000;
+use writes::Writes;
 
 /// Rest between two entries that do nothing but end values, so that very many that end at once are in nobody's way.
 const END_PAUSE: Duration = Duration::from_millis(5);
@@ -299,195 +292,6 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    fn keys(
-        &mut self,
-        ops: Arc<Vec<KeyOp>>,
-        refused: Option<&Error>,
-        caller: C,
-        now: &Now,
-        effects: &mut Effects<C>,
-    ) {
-        if ops.iter().all(|op| !op.is_write()) {
-            let (since, horizon) = (self.blocked.next_push(), self.writes.horizon());
-            self.read(Read::Keys { ops, since, horizon, caller }, now, effects);
-            return;
-        }
-        if let Err(refusal) = self.takes_proposals(now) {
-            effects.answer(caller, Reply::Keys(refusal.answer()));
-            return;
-        }
-        // Reads and writes are answered at different times, so the router sends them apart.
-        let mut results = Vec::with_capacity(ops.len());
-        let mut writes = Vec::with_capacity(ops.len());
-        let mut weight = 0;
-        for op in ops.iter() {
-            results.push(match (op, refused) {
-                (KeyOp::Write(write), Some(refused)) if write.is_put() => Some(Err(refused.clone())),
-                (KeyOp::Write(write), _) => {
-                    weight += write.weight();
-                    writes.push(write.clone());
-                    None
-                }
-                _ => Some(Err(Error::invalid("reads and writes must be sent in separate calls"))),
-            });
-        }
-        if writes.is_empty() {
-            let results = results.into_iter().flatten().collect();
-            effects.answer(caller, Reply::Keys(Answer::Done(results)));
-            return;
-        }
-        self.propose_loaded(Proposal::Writes(CallerWrites { writes, results, weight, caller }), effects);
-    }
-
-    fn step(&mut self, step: TxnStep, caller: C, now: &Now, effects: &mut Effects<C>) {
-        if let Err(refusal) = self.takes_proposals(now) {
-            effects.answer(caller, Reply::Step(refusal.answer()));
-            return;
-        }
-        if let TxnStep::Resolve { txn, committed } = step {
-            self.writes.lazy.decided.insert(txn, committed);
-            self.wake_gets(txn, now, effects);
-            if committed.is_some() {
-                self.release_locks(txn, effects);
-            }
-        }
-        match &step {
-            // The caller need not know when: this leader does it or, seen from the state, the next one.
-            TxnStep::Finish { .. } => {
-                effects.answer(caller, Reply::Step(Answer::Done(TxnApplied::Resolved)));
-                self.put_off(CallerStep { step, caller: None }, effects);
-            }
-            TxnStep::Resolve { txn, .. } if !self.blocked.is_waited_for(*txn) => {
-                self.writes.lazy.due.get_or_insert(now.time + lazy_resolve::WAIT);
-                self.put_off(CallerStep { step, caller: Some(caller) }, effects);
-            }
-            _ => self.propose_loaded(Proposal::Step(CallerStep { step, caller: Some(caller) }), effects),
-        }
-    }
-
-    fn put_off(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
-        if self.writes.lazy.push(step) {
-            self.writes.push_lazy(effects);
-        }
-    }
-
-    /// Has a transaction resolved now that somebody has met, if it is known how; whether it is.
-    fn resolve_soon(&mut self, txn: TxnId, effects: &mut Effects<C>) -> bool {
-        let is_known = self.writes.lazy.resolves(txn);
-        if is_known {
-            self.writes.push_lazy(effects);
-        }
-        is_known
-    }
-
-    /// Has transactions resolved first that would block these writes, if it is known how.
-    fn resolve_first(&mut self, writes: &[Write], effects: &mut Effects<C>) {
-        if self.writes.lazy.is_empty() {
-            return;
-        }
-        let met = writes.iter().filter_map(|write| self.state.intent(&write.key));
-        if met.into_iter().any(|by| self.writes.lazy.resolves(by.txn)) {
-            self.writes.push_lazy(effects);
-        }
-    }
-
-    /// When the transaction that holds an intent on the key was committed, if that is known though it is not resolved yet. A
-    /// decision that was told once is final.
-    fn committed_intent(&self, key: &EncodedKey) -> Option<Timestamp> {
-        if self.writes.lazy.decided.is_empty() {
-            return None;
-        }
-        *self.writes.lazy.decided.get(&self.state.intent(key)?.txn)?
-    }
-
-    /// Whether a get of the key can be answered though a transaction holds an intent on it.
-    fn is_decided(&self, key: &EncodedKey, txn: TxnId) -> bool {
-        match self.writes.lazy.decided.get(&txn) {
-            // The span of another spilled transaction may cover the key too.
-            Some(None) => !self.state.has_staged(txn),
-            Some(Some(_)) => self.state.is_intended_known(key),
-            None => false,
-        }
-    }
-
-    /// Whether anything may be proposed here.
-    fn takes_proposals(&self, now: &Now) -> Result<(), Refusal> {
-        if !self.writes.paused
-            && let Err(leader) = self.leads()
-        {
-            return Err(Refusal::NotLeader(leader));
-        }
-        if self.group.is_cut_off(now.time) {
-            return Err(self.cut_off());
-        }
-        // Proposed all the same, it would wait for room and end as unknown.
-        now.no_room.as_ref().map_or(Ok(()), |why| Err(Refusal::CutOff(why.clone())))
-    }
-
-    /// Whether this replica leads, has applied an entry of its own term and was not found wrong; otherwise the leader.
-    fn leads(&self) -> Result<(), Option<NodeId>> {
-        if !self.group.leads() {
-            return Err(self.group.leader().filter(|&leader| leader != self.me));
-        }
-        // About to hand over to a replica that is right, or soon ready.
-        let is_current = self.applied.id.term == self.group.term() && !self.is_replaying();
-        if self.is_suspect || !is_current { Err(None) } else { Ok(()) }
-    }
-
-    fn cut_off(&self) -> Refusal {
-        Refusal::CutOff(Error::unavailable(format!("{} has heard from no majority of its replicas", self.id)))
-    }
-
-    /// Refuses what would otherwise wait until the others are back. What was proposed may still be done.
-    fn refuse_cut_off(&mut self, effects: &mut Effects<C>) {
-        let refusal = self.cut_off();
-        self.writes.refuse_unproposed(&refusal, effects);
-        for read in self.reads.take_unconfirmed() {
-            read.refuse(&refusal, effects);
-        }
-        let why = format!("{} lost contact with its other replicas during the write", self.id);
-        let unknown = Refusal::Failed(Error::unknown(why));
-        for flight in &mut self.writes.in_flight {
-            // It stays in flight: no snapshot above its timestamp may be read before its outcome is known.
-            if let Some(batch) = flight.batch.take() {
-                batch.refuse(&unknown, effects);
-            }
-        }
-        if is_planted(Planted::ForgetInFlight) {
-            self.writes.in_flight.clear();
-        }
-    }
-
-    /// Proposes an entry for the GC floor's sake if something would be forgotten with it, or for values that have ended, and no write is
-    /// about to bring one.
-    fn tend_floor(&mut self, now: &Now) {
-        // Values may have ended that the log has not ended yet.
-        let has_ended = self.state.next_end().is_some_and(|end| end.millis() <= now.clock_ms);
-        if has_ended && self.writes.is_idle() && self.takes_proposals(now).is_ok() {
-            self.writes.move_floor();
-        }
-        let candidates = [self.state.garbage_since(), self.floor_wanted].into_iter().flatten();
-        let Some(since) = candidates.filter(|since| *since > self.state.gc_floor()).min() else {
-            return;
-        };
-        let lag_ms = match now.lacks_memory {
-            true => FLOOR_LAG_MS_MIN,
-            false => (self.history_ms / FLOOR_LAG_PART).clamp(FLOOR_LAG_MS_MIN, FLOOR_LAG_MS_MAX),
-        };
-        let floor = now.gc_floor(Timestamp::from_millis(now.clock_ms).minus_millis(lag_ms), self.history_ms);
-        // If this node's clock is ahead of the oracle's, the entry may not help, and the next one waits.
-        let may_again = now.time >= self.floor_moved + Duration::from_millis(lag_ms);
-        if since <= floor && may_again && self.writes.is_idle() && self.takes_proposals(now).is_ok() {
-            self.floor_moved = now.time;
-            self.writes.move_floor();
-        }
-    }
-
-    /// For how long the past can be read, from the next entry on that this replica leads.
-    pub fn set_history_ms(&mut self, history_ms: u64) {
-        self.history_ms = history_ms;
-    }
-
     /// The state was found to be wrong, or is right again.
     pub fn set_suspect(&mut self, is_suspect: bool) {
         self.is_suspect = is_suspect;
@@ -497,11 +301,6 @@ impl<C: Caller> Replica<C> {
     /// Whether the state was found to be wrong.
     pub fn is_suspect(&self) -> bool {
         self.is_suspect
-    }
-
-    /// Sets the next GC floor at which the history in a run expires. An idle leader proposes an entry to reach it.
-    pub fn set_floor_wanted(&mut self, floor: Option<Timestamp>) {
-        self.floor_wanted = floor;
     }
 
     /// Replaces the state with a received one that is durable. Raft restarts from it if the log does not lead there. Otherwise `replayed`
@@ -565,55 +364,5 @@ impl<C: Caller> Replica<C> {
     /// Keys that are locked here.
     pub fn locked_keys(&self) -> usize {
         self.locks.held()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::writes::{Batch, InFlight};
-    use super::*;
-    use trandb_cluster::raft::{Body, EntryLog, Membership, NoArchive, Options, Start, Vote};
-
-    const ME: NodeId = NodeId(1);
-
-    /// A replica that has taken over a state up to the eighth entry.
-    fn replica() -> Replica<u64> {
-        let applied =
-            MembershipAt { id: LogId { term: 1, index: 8 }, membership: Membership::of_voters([ME]) };
-        let options = Options {
-            me: ME,
-            lease: Duration::from_millis(600),
-            heartbeat: Duration::from_millis(250),
-            spread: Duration::from_millis(100),
-            votes_from: Duration::ZERO,
-            seed: 1,
-        };
-        let log = EntryLog::new(applied.id, [], Box::new(NoArchive));
-        let start = Start { vote: Vote { term: 1, node: None }, committed: 8, applied, log };
-        let group = Group::new(options, start, Duration::ZERO).expect("begins");
-        let mut state = PartitionState::default();
-        state.skip(8);
-        Replica::new(PartitionId(1), ME, group, state, 1000)
-    }
-
-    #[test]
-    fn a_write_is_not_done_only_if_another_entry_has_its_place() {
-        let mut replica = replica();
-        for (index, caller) in [(7, 70), (9, 90)] {
-            let writes = CallerWrites { writes: Vec::new(), results: Vec::new(), weight: 0, caller };
-            let (id, batch) = (LogId { term: 1, index }, Some(Batch::Writes(vec![writes])));
-            let flight = InFlight { id, sequence: 0, batch, command: None, since: Duration::ZERO };
-            replica.writes.in_flight.push_back(flight);
-        }
-        let mut effects = Effects::default();
-        let entry = Committed { id: LogId { term: 2, index: 9 }, body: Body::Blank };
-        replica.add_to_backlog(entry).expect("decodes");
-        assert!(replica.apply_backlog(&Now::default(), &mut effects));
-        let [(70, Reply::Keys(Answer::Failed(unknown))), (90, Reply::Keys(Answer::NotLeader { .. }))] =
-            &effects.answers[..]
-        else {
-            panic!("{:?}", effects.answers)
-        };
-        assert_eq!(unknown.code, trandb_cluster::error::ErrorCode::Unknown);
     }
 }

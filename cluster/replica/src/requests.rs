@@ -1,0 +1,130 @@
+//! Accepts writes and steps of transactions, or refuses them if this replica cannot commit.
+
+use super::answer::{Answer, Refusal, Reply};
+use super::lazy_resolve;
+use super::loads::Proposal;
+use super::reads::Read;
+use super::writes::{CallerStep, CallerWrites};
+use super::{Caller, Effects, Now, Replica};
+use std::sync::Arc;
+use trandb_cluster::error::Error;
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::ids::NodeId;
+use trandb_cluster::txn::{TxnApplied, TxnStep};
+use trandb_cluster::wire::KeyOp;
+
+impl<C: Caller> Replica<C> {
+    pub(crate) fn keys(
+        &mut self,
+        ops: Arc<Vec<KeyOp>>,
+        refused: Option<&Error>,
+        caller: C,
+        now: &Now,
+        effects: &mut Effects<C>,
+    ) {
+        if ops.iter().all(|op| !op.is_write()) {
+            let (since, horizon) = (self.blocked.next_push(), self.writes.horizon());
+            self.read(Read::Keys { ops, since, horizon, caller }, now, effects);
+            return;
+        }
+        if let Err(refusal) = self.takes_proposals(now) {
+            effects.answer(caller, Reply::Keys(refusal.answer()));
+            return;
+        }
+        // Reads and writes are answered at different times, so the router sends them apart.
+        let mut results = Vec::with_capacity(ops.len());
+        let mut writes = Vec::with_capacity(ops.len());
+        let mut weight = 0;
+        for op in ops.iter() {
+            results.push(match (op, refused) {
+                (KeyOp::Write(write), Some(refused)) if write.is_put() => Some(Err(refused.clone())),
+                (KeyOp::Write(write), _) => {
+                    weight += write.weight();
+                    writes.push(write.clone());
+                    None
+                }
+                _ => Some(Err(Error::invalid("reads and writes must be sent in separate calls"))),
+            });
+        }
+        if writes.is_empty() {
+            let results = results.into_iter().flatten().collect();
+            effects.answer(caller, Reply::Keys(Answer::Done(results)));
+            return;
+        }
+        self.propose_loaded(Proposal::Writes(CallerWrites { writes, results, weight, caller }), effects);
+    }
+
+    pub(crate) fn step(&mut self, step: TxnStep, caller: C, now: &Now, effects: &mut Effects<C>) {
+        if let Err(refusal) = self.takes_proposals(now) {
+            effects.answer(caller, Reply::Step(refusal.answer()));
+            return;
+        }
+        if let TxnStep::Resolve { txn, committed } = step {
+            self.writes.lazy.decided.insert(txn, committed);
+            self.wake_gets(txn, now, effects);
+            if committed.is_some() {
+                self.release_locks(txn, effects);
+            }
+        }
+        match &step {
+            // The caller need not know when: this leader does it or, seen from the state, the next one.
+            TxnStep::Finish { .. } => {
+                effects.answer(caller, Reply::Step(Answer::Done(TxnApplied::Resolved)));
+                self.put_off(CallerStep { step, caller: None }, effects);
+            }
+            TxnStep::Resolve { txn, .. } if !self.blocked.is_waited_for(*txn) => {
+                self.writes.lazy.due.get_or_insert(now.time + lazy_resolve::WAIT);
+                self.put_off(CallerStep { step, caller: Some(caller) }, effects);
+            }
+            _ => self.propose_loaded(Proposal::Step(CallerStep { step, caller: Some(caller) }), effects),
+        }
+    }
+
+    /// Whether anything may be proposed here.
+    pub(crate) fn takes_proposals(&self, now: &Now) -> Result<(), Refusal> {
+        if !self.writes.paused
+            && let Err(leader) = self.leads()
+        {
+            return Err(Refusal::NotLeader(leader));
+        }
+        if self.group.is_cut_off(now.time) {
+            return Err(self.cut_off());
+        }
+        // Proposed all the same, it would wait for room and end as unknown.
+        now.no_room.as_ref().map_or(Ok(()), |why| Err(Refusal::CutOff(why.clone())))
+    }
+
+    /// Whether this replica leads, has applied an entry of its own term and was not found wrong; otherwise the leader.
+    pub(crate) fn leads(&self) -> Result<(), Option<NodeId>> {
+        if !self.group.leads() {
+            return Err(self.group.leader().filter(|&leader| leader != self.me));
+        }
+        // About to hand over to a replica that is right, or soon ready.
+        let is_current = self.applied.id.term == self.group.term() && !self.is_replaying();
+        if self.is_suspect || !is_current { Err(None) } else { Ok(()) }
+    }
+
+    pub(crate) fn cut_off(&self) -> Refusal {
+        Refusal::CutOff(Error::unavailable(format!("{} has heard from no majority of its replicas", self.id)))
+    }
+
+    /// Refuses what would otherwise wait until the others are back. What was proposed may still be done.
+    pub(crate) fn refuse_cut_off(&mut self, effects: &mut Effects<C>) {
+        let refusal = self.cut_off();
+        self.writes.refuse_unproposed(&refusal, effects);
+        for read in self.reads.take_unconfirmed() {
+            read.refuse(&refusal, effects);
+        }
+        let why = format!("{} lost contact with its other replicas during the write", self.id);
+        let unknown = Refusal::Failed(Error::unknown(why));
+        for flight in &mut self.writes.in_flight {
+            // It stays in flight: no snapshot above its timestamp may be read before its outcome is known.
+            if let Some(batch) = flight.batch.take() {
+                batch.refuse(&unknown, effects);
+            }
+        }
+        if is_planted(Planted::ForgetInFlight) {
+            self.writes.in_flight.clear();
+        }
+    }
+}
