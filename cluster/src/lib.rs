@@ -25,6 +25,7 @@ pub mod extension;
 pub mod fault;
 pub mod feed;
 pub mod feed_spans;
+pub mod forgotten;
 pub mod forming;
 pub mod health;
 pub mod history;

@@ -13,6 +13,7 @@
 //! the protocol only goes forward.
 
 use crate::error::{Error, ErrorCode};
+use crate::forgotten::Forgotten;
 use crate::history::KeyVersion;
 use crate::ids::KeyspaceId;
 use crate::timestamp::Timestamp;
@@ -62,6 +63,9 @@ pub struct Inheritance {
     pub closed: BTreeSet<KeyspaceId>,
     /// Those of them whose versions are deleted.
     pub purged: BTreeSet<KeyspaceId>,
+    /// Further purged ones, which are in neither list. Empty before cluster version 10.
+    #[serde(default, skip_serializing_if = "Forgotten::is_empty")]
+    pub forgotten: Forgotten,
     /// See [`Lifecycle::inquired`].
     pub inquired: Timestamp,
 }
@@ -71,6 +75,7 @@ impl Inheritance {
     pub fn add(&mut self, other: Self) {
         self.closed.extend(other.closed);
         self.purged.extend(other.purged);
+        self.forgotten.add(&other.forgotten);
         self.inquired = self.inquired.max(other.inquired);
     }
 }

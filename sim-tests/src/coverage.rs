@@ -84,6 +84,7 @@ const PATHS: &[Path] = &[
     ("reads by followers", Source::Metric("trandb_follower_reads_total")),
     ("splits and merges", Source::Metric("trandb_reshapes_total")),
     ("bytes of runs shared", Source::Metric("trandb_run_shared_bytes_total")),
+    ("lists of dropped keyspaces shortened", Source::Line("shortening the list of dropped keyspaces")),
     ("moves by the planner", Source::Metric("trandb_replica_moves_total")),
     ("full memories", Source::Metric("trandb_memory_refused_writes_total")),
     ("actors restarted", Source::Metric("trandb_actor_restarts_total")),

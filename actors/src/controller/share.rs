@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use trandb_cluster::calls::BaseProgress;
 use trandb_cluster::history::{HistoryScan, ScanPosition};
 use trandb_cluster::layout::{Base, LayoutCommand};
-use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep};
+use trandb_cluster::reshape::{Inheritance, ReshapeStatus, ReshapeStep};
 use trandb_cluster::system::SystemState;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
 use trandb_runtime::fault::reach;
@@ -65,8 +65,10 @@ impl Copier<'_> {
         let settled = self.database.timestamp(&request()).await?;
         try_join_all(sources.iter().map(|(source, _)| self.step(*source, ReshapeStep::Pin))).await?;
 
-        let purged = pinned.iter().flat_map(|status| &status.inheritance.purged).copied().collect();
-        let command = LayoutCommand::SetBase(self.id, Base { floor, upto, settled, purged });
+        let mut inheritance = Inheritance::default();
+        pinned.iter().for_each(|status| inheritance.add(status.inheritance.clone()));
+        let Inheritance { purged, forgotten, .. } = inheritance;
+        let command = LayoutCommand::SetBase(self.id, Base { floor, upto, settled, purged, forgotten });
         let state = self.database.change_layout(command, &request()).await?;
         self.base_in(&state).ok_or_else(|| Error::unavailable("the split or merge has ended"))
     }

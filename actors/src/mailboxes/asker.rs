@@ -105,6 +105,7 @@ pub(crate) fn ends_at(step: &TxnStep) -> (&'static str, &'static str) {
         | TxnStep::Push { .. }
         | TxnStep::Inquire { .. }
         | TxnStep::DropKeys { .. }
+        | TxnStep::Forget(_)
         | TxnStep::Reshape(..) => ("", ""),
     }
 }

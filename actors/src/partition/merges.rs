@@ -108,8 +108,7 @@ impl Partition {
 
     fn candidates<'a>(&self, last: &'a Checkpointed, now_ms: u64) -> Vec<Candidate<'a>> {
         let candidates = last.manifest.runs.iter().zip(&last.runs).map(|(&info, run)| {
-            let is_purged =
-                |keyspace| last.header.purged.contains(&keyspace) && !last.header.lifecycle.is_pinned();
+            let is_purged = |keyspace| last.header.has_purged(keyspace) && !last.header.lifecycle.is_pinned();
             let dropped = run.run().keyspace_bytes().filter(|(keyspace, _)| is_purged(*keyspace));
             // The part of a shared file that the partition does not use counts like dropped data, once it is due.
             let shared_ms = run.run().slice().map_or(0, |slice| slice.upto().millis());

@@ -16,6 +16,7 @@ mod checkpoint;
 mod digests;
 mod effects;
 mod fetch;
+mod forget;
 mod intake;
 #[cfg(test)]
 mod intake_tests;
@@ -108,6 +109,8 @@ pub(crate) struct Partition {
     fetching: Option<fetch::Fetching>,
     /// When it started from shared runs.
     based_at: Option<Instant>,
+    /// The length of its list of dropped keyspaces at the last attempt to shorten it.
+    forgot_at: usize,
 }
 
 impl Actor for PartitionActor {
@@ -166,6 +169,7 @@ impl Actor for PartitionActor {
             history_ms,
             fetching: None,
             based_at: None,
+            forgot_at: 0,
         })
     }
 
@@ -317,6 +321,7 @@ impl Partition {
         self.open_waiting_loans();
         self.take_fetched();
         self.retry_base();
+        self.forget_keyspaces();
         self.start_merges();
         self.report_memory();
     }

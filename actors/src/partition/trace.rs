@@ -35,7 +35,7 @@ pub(crate) fn of_step(step: &TxnStep) -> &'static str {
         TxnStep::Resolve { .. } => "partition resolve",
         TxnStep::Finish { .. } => "partition finish",
         TxnStep::Inquire { .. } => "partition inquire",
-        TxnStep::DropKeys { .. } => "partition drop keys",
+        TxnStep::DropKeys { .. } | TxnStep::Forget(_) => "partition drop keys",
         TxnStep::Ingest(_) => "partition ingest",
         TxnStep::Reshape(..) => "partition reshape",
     }

@@ -225,6 +225,7 @@ impl<C: Caller> Replica<C> {
                 }
                 Err(why) => effects.answer(caller, Reply::Group(Err(why.to_string()))),
             },
+            Input::Forget(forgotten) => self.forget_keyspaces(forgotten, now, effects),
             Input::Tend => {
                 self.tend_transactions(now, effects);
                 self.install_staged(now, effects);

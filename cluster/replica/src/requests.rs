@@ -9,6 +9,7 @@ use super::{Caller, Effects, Now, Replica};
 use std::sync::Arc;
 use trandb_cluster::error::Error;
 use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::forgotten::Forgotten;
 use trandb_cluster::ids::NodeId;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::wire::KeyOp;
@@ -77,6 +78,12 @@ impl<C: Caller> Replica<C> {
                 self.put_off(CallerStep { step, caller: Some(caller) }, effects);
             }
             _ => self.propose_loaded(Proposal::Step(CallerStep { step, caller: Some(caller) }), effects),
+        }
+    }
+
+    pub(crate) fn forget_keyspaces(&mut self, forgotten: Forgotten, now: &Now, effects: &mut Effects<C>) {
+        if self.takes_proposals(now).is_ok() {
+            self.writes.push_step(CallerStep { step: TxnStep::Forget(forgotten), caller: None }, effects);
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::error::Error;
 use trandb_cluster::exits::Exits;
+use trandb_cluster::forgotten::Forgotten;
 use trandb_cluster::history::HistoryScan;
 use trandb_cluster::ids::{KeyspaceId, NodeId, PartitionId};
 use trandb_cluster::partition::{Load, Loaded, gc_floor};
@@ -151,6 +152,8 @@ pub enum Input<C> {
         /// Gets a [`Reply::Group`] once the change is applied here.
         caller: C,
     },
+    /// The leader proposes a [`TxnStep::Forget`].
+    Forget(Forgotten),
     /// A second has passed.
     Tend,
 }

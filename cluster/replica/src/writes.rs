@@ -177,7 +177,7 @@ impl<C> Batch<C> {
             }
             Self::Steps(steps) => steps.iter().any(|step| match &step.step {
                 TxnStep::Commit { effects, .. } => effects.writes.iter().any(|write| is_read(&write.key)),
-                TxnStep::DropKeys { .. } | TxnStep::Ingest(_) => true,
+                TxnStep::DropKeys { .. } | TxnStep::Forget(_) | TxnStep::Ingest(_) => true,
                 TxnStep::Prepare(_)
                 | TxnStep::Extend { .. }
                 | TxnStep::Push { .. }

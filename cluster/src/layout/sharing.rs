@@ -1,6 +1,7 @@
 //! The record of a split or merge whose targets share the runs of its sources. Needs cluster version 10.
 
 use super::{Layout, Reshape};
+use crate::forgotten::Forgotten;
 use crate::ids::{KeyspaceId, PartitionId};
 use crate::run::Slice;
 use crate::span::Span;
@@ -28,6 +29,8 @@ pub struct Base {
     pub settled: Timestamp,
     /// Keyspaces that are left out, because compaction may have removed some of their versions.
     pub purged: BTreeSet<KeyspaceId>,
+    /// Further ones.
+    pub forgotten: Forgotten,
 }
 
 impl Reshape {

@@ -54,8 +54,10 @@ impl BaseBuilder {
             ends: Ends::after(Some((base.upto, HistoryScan::all_keys().1))),
             ..PartitionState::default()
         };
+        let stored = runs.iter().flat_map(|(_, run)| run.keyspace_bytes().map(|(keyspace, _)| keyspace));
+        let slice = slice.without(stored.filter(|keyspace| base.forgotten.contains(*keyspace)));
         let slices: Vec<_> =
-            runs.iter().map(|(info, run)| Arc::new(run.sliced(slice, info.summary.bytes))).collect();
+            runs.iter().map(|(info, run)| Arc::new(run.sliced(&slice, info.summary.bytes))).collect();
         let infos = runs.iter().map(|(info, _)| *info).collect();
         Self {
             state,

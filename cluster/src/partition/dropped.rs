@@ -5,11 +5,15 @@
 //!
 //! From cluster version 3 on, one step *purges* the keyspace: it subtracts the keyspace's totals and reads no key. Each replica then frees the
 //! memory in the background, and compaction frees the disk. Earlier versions write a tombstone for each key.
+//!
+//! From cluster version 10 on, the leader periodically replaces the list of purged keyspaces with [ranges](crate::forgotten).
 
-use super::PartitionState;
+use super::{PartitionHeader, PartitionState};
 use crate::fault::{Planted, is_planted};
+use crate::forgotten::Forgotten;
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, keyspace_of};
+use crate::reshape::Stage;
 use crate::timestamp::Timestamp;
 use crate::txn::ReadRange;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,14 +28,28 @@ pub(super) type Dropped = BTreeMap<KeyspaceId, EncodedKey>;
 /// Keyspaces that were purged.
 #[derive(Debug, Default)]
 pub(super) struct Purged {
-    pub(super) all: BTreeSet<KeyspaceId>,
+    /// Those that are not in `forgotten`.
+    pub(super) listed: BTreeSet<KeyspaceId>,
+    pub(super) forgotten: Forgotten,
     /// Those that may still have keys in memory.
     pub(super) in_memory: Vec<KeyspaceId>,
 }
 
 impl Purged {
-    pub(super) fn of(all: BTreeSet<KeyspaceId>) -> Self {
-        Self { all, in_memory: Vec::new() }
+    pub(super) fn of(listed: BTreeSet<KeyspaceId>, forgotten: Forgotten) -> Self {
+        Self { listed, forgotten, in_memory: Vec::new() }
+    }
+
+    #[inline]
+    pub(super) fn contains(&self, keyspace: KeyspaceId) -> bool {
+        self.listed.contains(&keyspace) || self.forgotten.contains(keyspace)
+    }
+}
+
+impl PartitionHeader {
+    /// Whether the stored versions of a keyspace count for nothing.
+    pub fn has_purged(&self, keyspace: KeyspaceId) -> bool {
+        self.purged.contains(&keyspace) || self.forgotten.contains(keyspace)
     }
 }
 
@@ -54,27 +72,28 @@ pub(super) fn closed(ranges: &[ReadRange]) -> Vec<KeyspaceId> {
 impl PartitionState {
     /// Whether the key is of a keyspace that was dropped.
     pub fn is_dropped(&self, key: &EncodedKey) -> bool {
-        !self.dropped.is_empty()
-            && self.dropped.contains_key(&key.keyspace())
+        (!self.dropped.is_empty() || !self.purged.forgotten.is_empty())
+            && (self.dropped.contains_key(&key.keyspace()) || self.purged.forgotten.contains(key.keyspace()))
             && !is_planted(Planted::OldMapTaken)
     }
 
     /// Refuses all reads and writes in these keyspaces from now on. See [`ReadRange::closes`].
     pub(super) fn close(&mut self, closed: Vec<KeyspaceId>) {
-        for keyspace in closed {
+        for keyspace in closed.into_iter().filter(|id| !self.purged.forgotten.contains(*id)) {
             self.dropped.entry(keyspace).or_insert_with(|| EncodedKey::from_parts(keyspace, b""));
         }
     }
 
     #[inline]
     pub(super) fn is_purged(&self, key: &[u8]) -> bool {
-        !self.purged.all.is_empty() && self.purged.all.contains(&keyspace_of(key))
+        (!self.purged.listed.is_empty() || !self.purged.forgotten.is_empty())
+            && self.purged.contains(keyspace_of(key))
     }
 
     /// Removes a keyspace from the live data in one step.
     pub(super) fn purge(&mut self, keyspace: KeyspaceId) {
         self.close(vec![keyspace]);
-        if self.purged.all.insert(keyspace) {
+        if !self.purged.forgotten.contains(keyspace) && self.purged.listed.insert(keyspace) {
             self.purged.in_memory.push(keyspace);
             self.checkpoints.unflushed.has_purged |= self.counters.keyspaces.contains_key(&keyspace);
             self.counters.purge(keyspace);
@@ -82,6 +101,23 @@ impl PartitionState {
             let (start, end) = bounds_of(keyspace);
             self.keys.set_complete(start.as_bytes(), end.as_bytes(), true);
         }
+    }
+
+    /// Purges these keyspaces, and removes them from the lists.
+    pub(super) fn forget_keyspaces(&mut self, forgotten: &Forgotten) {
+        let known = self.dropped.keys().chain(self.counters.keyspaces.keys());
+        let known: Vec<KeyspaceId> = known.copied().filter(|id| forgotten.contains(*id)).collect();
+        for keyspace in known {
+            self.purge(keyspace);
+            self.dropped.remove(&keyspace);
+            self.purged.listed.remove(&keyspace);
+        }
+        self.purged.forgotten.add(forgotten);
+    }
+
+    /// The purged keyspaces that are listed individually. Zero during a split or merge, which relies on the list.
+    pub fn forgettable(&self) -> usize {
+        if self.lifecycle.stage == Stage::Serving { self.purged.listed.len() } else { 0 }
     }
 
     /// Frees the memory of up to `keys_max` purged keys, unless a checkpoint, snapshot or reshape may need them. Returns the versions freed.
@@ -108,7 +144,7 @@ impl PartitionState {
 
     /// Removes keys of a keyspace. Whether there are more.
     pub(super) fn drop_keys(&mut self, keyspace: KeyspaceId, now: Timestamp) -> bool {
-        if self.purged.all.contains(&keyspace) {
+        if self.purged.contains(keyspace) {
             return false;
         }
         let start = self.dropped.entry(keyspace).or_insert_with(|| EncodedKey::from_parts(keyspace, b""));

@@ -89,7 +89,10 @@ impl Ends {
 fn may_purge(step: &TxnStep, keyspace: KeyspaceId) -> bool {
     match step {
         TxnStep::DropKeys { keyspace: dropped, .. } => *dropped == keyspace,
-        TxnStep::Reshape(_, ReshapeStep::Open(inheritance)) => inheritance.purged.contains(&keyspace),
+        TxnStep::Reshape(_, ReshapeStep::Open(inheritance)) => {
+            inheritance.purged.contains(&keyspace) || inheritance.forgotten.contains(keyspace)
+        }
+        TxnStep::Forget(forgotten) => forgotten.contains(keyspace),
         TxnStep::Reshape(_, ReshapeStep::Clear) => true,
         _ => false,
     }
@@ -156,11 +159,10 @@ impl PartitionState {
         // After another checkpoint, memory no longer has the changes that the page lacks.
         let is_next = self.ends.index.next_page().is_some_and(|next| next.start == *start);
         if is_next && checkpoint == self.checkpoints.committed() {
-            let (Ends { index, last }, purged) = (&mut self.ends, &self.purged.all);
+            let (Ends { index, last }, purged) = (&mut self.ends, &self.purged);
             let last = last.as_ref();
-            index.extend(page, |position| {
-                Some(position) > last && !purged.contains(&keyspace_of(&position.1))
-            });
+            index
+                .extend(page, |position| Some(position) > last && !purged.contains(keyspace_of(&position.1)));
         }
     }
 

@@ -116,14 +116,16 @@ impl PartitionState {
     fn inheritance(&self) -> Inheritance {
         Inheritance {
             closed: self.dropped.keys().copied().collect(),
-            purged: self.purged.all.clone(),
+            purged: self.purged.listed.clone(),
+            forgotten: self.purged.forgotten.clone(),
             inquired: self.lifecycle.inquired.max(self.lifecycle.inherited),
         }
     }
 
-    fn inherit(&mut self, Inheritance { closed, purged, inquired }: Inheritance, now: Timestamp) {
+    fn inherit(&mut self, Inheritance { closed, purged, forgotten, inquired }: Inheritance, now: Timestamp) {
         self.close(closed.into_iter().collect());
         purged.into_iter().for_each(|keyspace| self.purge(keyspace));
+        self.forget_keyspaces(&forgotten);
         (self.lifecycle.opened, self.lifecycle.inherited) = (now, inquired);
     }
 

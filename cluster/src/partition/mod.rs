@@ -87,6 +87,7 @@ pub use scan::DiskScan;
 pub use snapshot::SnapshotCursor;
 
 use crate::digest::Digest;
+use crate::forgotten::Forgotten;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::keyspace::Usage;
@@ -132,6 +133,9 @@ pub struct PartitionHeader {
     /// Dropped keyspaces whose stored versions count for nothing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub purged: BTreeSet<KeyspaceId>,
+    /// Further ones, which are in neither list.
+    #[serde(default, skip_serializing_if = "Forgotten::is_empty")]
+    pub forgotten: Forgotten,
     /// Its part in splits and merges.
     #[serde(default, skip_serializing_if = "Lifecycle::is_default")]
     pub lifecycle: Lifecycle,
@@ -263,7 +267,8 @@ impl PartitionState {
             commit_floor: self.commit_floor,
             dropped: self.dropped.clone(),
             ended: self.ends.last(),
-            purged: self.purged.all.clone(),
+            purged: self.purged.listed.clone(),
+            forgotten: self.purged.forgotten.clone(),
             lifecycle: self.lifecycle,
             staged: self.holdings.stages.remaining(),
         }

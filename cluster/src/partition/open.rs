@@ -59,7 +59,7 @@ impl PartitionState {
             commit_floor: header.commit_floor,
             lifecycle: header.lifecycle,
             dropped: header.dropped.clone(),
-            purged: Purged::of(header.purged.clone()),
+            purged: Purged::of(header.purged.clone(), header.forgotten.clone()),
             ends: Ends::of(header, manifest),
             ..Self::default()
         };

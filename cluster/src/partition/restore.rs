@@ -85,7 +85,7 @@ impl PartitionRestore {
         }
         let (key, version) = (stored.key, stored.version.view());
         self.begun = self.begun.max(version.index);
-        if version.index > self.header.index || self.header.purged.contains(&key.keyspace()) {
+        if version.index > self.header.index || self.header.has_purged(key.keyspace()) {
             return;
         }
         match self.keys.find(key.as_bytes()) {
@@ -179,7 +179,7 @@ impl PartitionRestore {
             lifecycle: header.lifecycle,
             outcomes: Outcomes::default(),
             dropped: header.dropped,
-            purged: Purged::of(header.purged),
+            purged: Purged::of(header.purged, header.forgotten),
             ..PartitionState::default()
         };
         state.count_outcomes();

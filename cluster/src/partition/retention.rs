@@ -1,15 +1,15 @@
 //! Decides which versions a merge of a partition's runs keeps.
 
 use super::PartitionHeader;
+use super::dropped::Purged;
 use super::expiry::index;
 use super::txn::{is_mark, part_of, records};
 
-use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, is_internal, keyspace_of};
 use crate::run::{Entry, MergeFilter, Verdict};
 use crate::timestamp::Timestamp;
 use crate::txn::TxnId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Keeps what a replica needs that restarts from a checkpoint, or from a later one.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct Retention {
     floor: Timestamp,
     /// Values up to this expiry and key no longer count as live.
     ended: Option<(Timestamp, EncodedKey)>,
-    purged: BTreeSet<KeyspaceId>,
+    purged: Purged,
     /// Records of undecided transactions below this key belong to earlier checkpoints.
     first_holding: EncodedKey,
     /// The first staged part of each transaction that is still needed.
@@ -32,7 +32,10 @@ impl Retention {
         Self {
             floor: header.gc_floor,
             ended: header.ended.clone(),
-            purged: if header.lifecycle.is_pinned() { BTreeSet::new() } else { header.purged.clone() },
+            purged: match header.lifecycle.is_pinned() {
+                true => Purged::default(),
+                false => Purged::of(header.purged.clone(), header.forgotten.clone()),
+            },
             first_holding: records::first_key(header.index),
             staged: header.staged.iter().copied().collect(),
             includes_oldest,
@@ -47,14 +50,14 @@ impl Retention {
 impl MergeFilter for Retention {
     fn decide(&self, entry: &Entry<'_>) -> Verdict {
         let Entry { key, timestamp, value, expires } = *entry;
-        if self.purged.contains(&keyspace_of(key))
+        if self.purged.contains(keyspace_of(key))
             || records::is_holding(key) && *key < **self.first_holding.as_bytes()
             || part_of(key).is_some_and(|(txn, part)| self.staged.get(&txn).is_none_or(|&first| part < first))
         {
             return Verdict::Discard;
         }
         if let Some((end, indexed)) = index::decode(key)
-            && (self.has_ended(end, indexed) || self.purged.contains(&keyspace_of(indexed)))
+            && (self.has_ended(end, indexed) || self.purged.contains(keyspace_of(indexed)))
         {
             return Verdict::Discard;
         }

@@ -88,7 +88,7 @@ impl PartitionState {
 
     /// Whether a keyspace's versions are gone. Those of a keyspace that is only closed can still be read as history.
     pub fn has_purged(&self, keyspace: KeyspaceId) -> bool {
-        self.purged.all.contains(&keyspace)
+        self.purged.contains(keyspace)
     }
 
     /// Bounds the size of the list of recent versions.

@@ -60,6 +60,13 @@ impl Slice {
         }
     }
 
+    /// The same without further keyspaces.
+    pub(crate) fn without(&self, keyspaces: impl Iterator<Item = KeyspaceId>) -> Self {
+        let mut slice = self.clone();
+        slice.excluded.extend(keyspaces);
+        slice
+    }
+
     /// The timestamp of the first split or merge that shared the run.
     pub fn upto(&self) -> Timestamp {
         self.upto

@@ -23,6 +23,7 @@
 //! changed.
 
 use super::TxnId;
+use crate::forgotten::Forgotten;
 use crate::history::KeyVersion;
 use crate::ids::{KeyspaceId, PartitionId};
 use crate::ingest::Ingest;
@@ -135,13 +136,15 @@ pub enum TxnStep {
     Reshape(u64, ReshapeStep),
     /// Nor is this: a sorted batch of a bulk load. Requires cluster version 10.
     Ingest(Box<Ingest>),
+    /// Shortens the list of dropped keyspaces, unless the partition is in a split or merge. Requires cluster version 10.
+    Forget(Forgotten),
 }
 
 impl TxnStep {
     /// The transaction that it is about.
     pub fn txn(&self) -> TxnId {
         match self {
-            Self::DropKeys { .. } | Self::Reshape(..) | Self::Ingest(_) => TxnId::default(),
+            Self::DropKeys { .. } | Self::Forget(_) | Self::Reshape(..) | Self::Ingest(_) => TxnId::default(),
             Self::Prepare(prepare) => prepare.txn,
             Self::Commit { txn, .. }
             | Self::Extend { txn, .. }
@@ -164,6 +167,7 @@ impl TxnStep {
                 versions.iter().map(KeyVersion::weight).sum::<usize>() + 96
             }
             Self::Ingest(ingest) => ingest.batch.weight() + 96,
+            Self::Forget(forgotten) => forgotten.weight() + 96,
             _ => 96,
         }
     }

@@ -200,7 +200,7 @@ fn at_removed_partition(step: &TxnStep) -> TxnApplied {
         }
         // An anchor is removed only after the other partitions have resolved its commits.
         TxnStep::Push { .. } => TxnApplied::Aborted(Conflict::Dropped.to_string()),
-        TxnStep::Resolve { .. } | TxnStep::Finish { .. } => TxnApplied::Resolved,
+        TxnStep::Resolve { .. } | TxnStep::Finish { .. } | TxnStep::Forget(_) => TxnApplied::Resolved,
         TxnStep::Commit { .. } | TxnStep::Abort { .. } | TxnStep::Inquire { .. } | TxnStep::Reshape(..) => {
             TxnApplied::Forgotten
         }

@@ -3,6 +3,7 @@
 use super::super::PartitionState;
 use crate::change::{Append, Change};
 use crate::command::{Command, Condition, Write, WriteBatch};
+use crate::forgotten::Forgotten;
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
 use crate::ingest::{BatchBuilder, Ingest};
 use crate::key::EncodedKey;
@@ -146,6 +147,9 @@ impl Commands {
         match (dice.below(12), open) {
             _ if dice.below(400) == 0 => {
                 let keyspace = KEYSPACES[1 + dice.below(2) as usize];
+                if self.now.0.is_multiple_of(2) {
+                    return TxnStep::Forget(Forgotten::up_to(keyspace.0, (1..keyspace.0).map(KeyspaceId)));
+                }
                 TxnStep::DropKeys { keyspace, at_once: keyspace != KEYSPACES[2], keeps_history: false }
             }
             (0..5, Some(open)) => {

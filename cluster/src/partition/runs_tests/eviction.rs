@@ -4,6 +4,7 @@ use super::commands::KEYSPACES;
 use super::replica::UNINDEXED_ENTRIES;
 use super::{Bench, run};
 use crate::command::{Command, Condition, Write, WriteBatch};
+use crate::forgotten::Forgotten;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use crate::limits::TXN_OUTCOME_MS_MAX;
@@ -95,6 +96,23 @@ fn a_drop_looks_past_the_overdue_values_of_its_keyspace() {
     assert_eq!(bench.subject.state.live_keys(), 5);
     bench.write_at(END, Vec::new());
     assert_eq!((bench.subject.state.live_keys(), bench.subject.state.next_end()), (0, None));
+}
+
+#[test]
+fn forgotten_keyspaces_leave_the_header_and_stay_refused() {
+    let mut bench = indexed();
+    bench.write_at(Timestamp::ZERO, KEYSPACES.map(|keyspace| put(keyspace, 0, None)).to_vec());
+    let drop = |id| TxnStep::DropKeys { keyspace: KeyspaceId(id), at_once: true, keeps_history: false };
+    bench.steps_at(END, (2..100).map(drop).collect());
+    assert_eq!(bench.subject.state.forgettable(), 98);
+
+    let forget = TxnStep::Forget(Forgotten::up_to(99, [KEYSPACES[0]].into_iter()));
+    bench.steps_at(END, vec![forget, drop(2)]);
+    bench.write_at(END, KEYSPACES.map(|keyspace| put(keyspace, 1, None)).to_vec());
+    let header = bench.subject.state.header();
+    assert_eq!((header.dropped.len(), header.purged.len(), header.live_keys), (0, 0, 2));
+    bench.subject.settle();
+    assert_eq!(bench.subject.stored_keyspaces(), [KEYSPACES[0]]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::replica::{builder, store};
 use super::{Bench, comparable, run};
 use crate::command::{Command, WriteBatch};
 use crate::digest::Digest;
+use crate::forgotten::Forgotten;
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, Token};
 use crate::keyspace::{KeyKind, Placement};
@@ -186,6 +187,7 @@ impl Bench {
         }
         let (header, manifest, slices) = builder.finish(index_infos);
 
+        let slice = slice.without(KEYSPACES.into_iter().filter(|id| base.forgotten.contains(*id)));
         let views = runs.iter().map(|(_, run)| Arc::new(run.sliced(&slice, 0)));
         let views: Vec<_> = views.filter(|view| !all_versions(view).is_empty()).collect();
         assert_eq!((manifest.runs.len(), slices.len()), (views.len() + index_runs.len(), views.len()));
@@ -220,9 +222,13 @@ fn every_checkpoint_of_a_pinned_source_yields_the_same_base() {
     let mut keys = 0;
     for seed in 0..8 {
         let mut bench = run(seed, 600);
+        if seed % 4 == 0 {
+            bench.append_step(TxnStep::Forget(Forgotten::up_to(2, [KEYSPACES[0]].into_iter())));
+        }
         bench.append_step(TxnStep::Reshape(1, ReshapeStep::Pin));
         let (floor, upto) = (bench.model.gc_floor(), bench.model.last_timestamp());
-        let base = Base { floor, upto, settled: upto, purged: bench.model.purged.all.clone() };
+        let PartitionHeader { purged, forgotten, .. } = bench.model.header();
+        let base = Base { floor, upto, settled: upto, purged, forgotten };
         let targets = [tokens(0, Some(1 << 63)), tokens(1 << 63, None)];
         let expected = targets.each_ref().map(|span| bench.expected_base(span, upto));
         keys += expected[0].0 + expected[1].0;

@@ -11,6 +11,7 @@ use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::limits::{TXN_LEASE_MS, TXN_LIFE_MS_MAX, TXN_STAGED_LEASE_MS};
 use crate::mvcc::VersionView;
+use crate::reshape::Stage;
 use crate::timestamp::Timestamp;
 use crate::txn::{
     ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied, TxnEntry, TxnId,
@@ -68,6 +69,12 @@ impl PartitionState {
         if let TxnStep::Reshape(id, step) = step {
             return TxnApplied::Reshaped(Box::new(self.apply_reshape(id, step, now)));
         }
+        if let TxnStep::Forget(forgotten) = &step {
+            if self.lifecycle.stage == Stage::Serving {
+                self.forget_keyspaces(forgotten);
+            }
+            return TxnApplied::Resolved;
+        }
         if let Some(conflict) = self.stage_conflict(&step, now) {
             return self
                 .outcome(step.txn())
@@ -115,7 +122,7 @@ impl PartitionState {
                 TxnApplied::Resolved
             }
             TxnStep::Inquire { txn } => self.inquire(txn, now),
-            TxnStep::DropKeys { .. } | TxnStep::Reshape(..) | TxnStep::Ingest(_) => {
+            TxnStep::DropKeys { .. } | TxnStep::Forget(_) | TxnStep::Reshape(..) | TxnStep::Ingest(_) => {
                 unreachable!("it was done above")
             }
         }
