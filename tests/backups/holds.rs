@@ -32,12 +32,12 @@ fn wait_lost(cluster: &Cluster, reason: &str, count: f64) {
 #[test]
 #[ignore = "ci"]
 fn a_hold_survives_full_memory() {
-    let cluster = Cluster::single(&["--partitions", "2", "--memory-limit", "192MiB"]);
+    let pinned = vec![("TRANDB_MEMORY__PINNED_KEYSPACES", "sessions".to_owned())];
+    let cluster = Cluster::start_with(1, &["--partitions", "2", "--memory-limit", "192MiB"], pinned);
     let (_folder, [destination, _]) = destinations();
     cli(&cluster, &format!("backup create {destination}"));
 
-    // Values that have yet to expire cannot be evicted.
-    cli(&cluster, "keyspace create sessions --ttl 1h");
+    cli(&cluster, "keyspace create sessions");
     let node = &cluster.nodes[0];
     let put = |nth: usize, bytes: usize| {
         node.http_once("PUT", &format!("/keys/{nth}?keyspace=sessions"), &[], &vec![7; bytes]).status

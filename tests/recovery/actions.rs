@@ -130,7 +130,10 @@ fn memory_peak(drill: &mut Drill) {
     drill.write_during(|drill| {
         let mut sql = eventually("a session", || drill.primary.endpoint().sql(0));
         sql.batch_execute("CREATE TABLE peak (id int PRIMARY KEY, v text)").expect("is created");
-        let error = sql.batch_execute("BEGIN; INSERT INTO peak VALUES (0, ''); INSERT INTO peak SELECT n, repeat('x', 200000) FROM generate_series(1, 5000) n");
+        // Writes would spill, but the states of aggregates do not.
+        let rows = "SELECT n, max(repeat('x', 1000000 + n % 1)) FROM generate_series(1, 1000) n GROUP BY n";
+        let error =
+            sql.batch_execute(&format!("BEGIN; INSERT INTO peak VALUES (0, ''); INSERT INTO peak {rows}"));
         assert!(error.is_err_and(|error| error.code().is_some_and(|code| code.code() == "53200")));
         eventually("a schema change", || sql.batch_execute("ROLLBACK; DROP TABLE IF EXISTS peak"));
     });
