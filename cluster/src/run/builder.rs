@@ -3,7 +3,7 @@
 use super::block::{BlockBuilder, Child, Entry};
 use super::filter;
 use crate::ids::KeyspaceId;
-use crate::key::keyspace_of;
+use crate::key::{is_internal, keyspace_of};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ pub struct RunSummary {
     pub blocks: u32,
     /// Bytes of entries, before compression.
     pub bytes: u64,
-    /// The lowest timestamp.
+    /// The lowest timestamp, except those of internal keys: some are not times, and all are read at [`Timestamp::MAX`].
     pub oldest: Timestamp,
     /// The highest timestamp.
     pub newest: Timestamp,
@@ -106,7 +106,9 @@ impl RunBuilder {
             _ => self.keyspaces.push((keyspace, bytes)),
         }
         self.summary.bytes += bytes;
-        self.summary.oldest = self.summary.oldest.min(entry.timestamp);
+        if !is_internal(entry.key) {
+            self.summary.oldest = self.summary.oldest.min(entry.timestamp);
+        }
         self.summary.newest = self.summary.newest.max(entry.timestamp);
     }
 

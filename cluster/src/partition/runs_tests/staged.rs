@@ -96,7 +96,8 @@ fn each_key_of_a_commit_is_installed_or_guarded() {
 fn compaction_discards_the_parts_of_an_abort() {
     for seed in 0..10 {
         let mut bench = staged(seed);
-        bench.subject.checkpoint();
+        // Parts and records have no time, so a sweep must not take their runs for old ones.
+        assert!(bench.subject.checkpoint().1.iter().all(|(info, _)| info.summary.oldest == Timestamp::MAX));
         assert_eq!(apply(&mut bench, TxnStep::Resolve { txn: LARGE, committed: None }), TxnApplied::Resolved);
         bench.subject.settle();
         let stored: u64 = bench.subject.checkpoint().1.iter().map(|(info, _)| info.summary.bytes).sum();

@@ -134,7 +134,10 @@ impl Leveled {
         for (level, runs) in levels.levels.iter().enumerate().rev() {
             for &run in runs {
                 let info = &levels.runs[run].info;
-                if info.summary.oldest > at || level == 0 && info.id > last_id {
+                // A run of internal keys alone has no oldest version.
+                let oldest =
+                    if info.summary.oldest == Timestamp::MAX { info.until } else { info.summary.oldest };
+                if oldest > at || level == 0 && info.id > last_id {
                     continue;
                 }
                 is_finished = false;
