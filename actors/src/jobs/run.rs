@@ -39,13 +39,14 @@ pub(super) fn is_transient(error: &Error) -> bool {
     error.is_retryable() || error.code == ErrorCode::Unknown
 }
 
-/// Repeats a request while the cluster is unavailable.
+/// Repeats a request while the cluster is unavailable, and for as long as the commit of a spilled transaction takes.
 pub(super) async fn persist<'a, T>(
     mut ask: impl FnMut(RequestContext) -> BoxFuture<'a, Result<T, Error>>,
 ) -> Result<T, Error> {
-    let until = Instant::now() + PATIENCE;
+    let mut until = Instant::now() + PATIENCE;
     loop {
         match ask(request()).await {
+            Err(error) if error.is_behind_staged_commit() => until = Instant::now() + PATIENCE,
             Err(error) if is_transient(&error) && Instant::now() < until => {}
             result => return result,
         }

@@ -183,10 +183,7 @@ impl<C: Caller> Replica<C> {
 
     pub(crate) fn after_apply(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.wake_released(now, effects);
-        // While memory is used up, only the tick installs a part.
-        if !now.lacks_memory {
-            self.install_staged(now, effects);
-        }
+        self.install_staged(now, effects);
         if !self.state.is_serving() {
             self.forget_old_locks(effects);
         }

@@ -4,7 +4,6 @@
 
 use super::writes::CallerStep;
 use super::{Caller, Effects, Now, Replica};
-use trandb_cluster::limits::BATCH_BYTES_MAX;
 use trandb_cluster::txn::TxnStep;
 
 impl<C: Caller> Replica<C> {
@@ -19,7 +18,7 @@ impl<C: Caller> Replica<C> {
                 let step = TxnStep::Resolve { txn, committed: Some(at) };
                 self.writes.push_step(CallerStep { step, caller: None }, effects);
                 // The step is small, but the versions that it installs are not.
-                self.writes.charge(BATCH_BYTES_MAX);
+                self.writes.charge(self.state.staged_part_bytes(txn));
             }
         }
     }

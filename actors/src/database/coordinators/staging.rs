@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_backend::wait_for_memory;
 use trandb_cluster::limits::{TXN_LIFE_MS_MAX, TXN_STAGED_LEASE_MS};
+use trandb_cluster::memory::RESERVE_BYTES;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{
@@ -27,6 +29,9 @@ const OPEN_MAX: Duration = Duration::from_millis(TXN_STAGED_LEASE_MS * 2 / 3);
 
 /// Between two attempts to open a partition that is being split or merged, and between two questions whether the parts are installed.
 const POLL: Duration = Duration::from_millis(100);
+
+/// How long eviction has to make room for the values of pinned keyspaces.
+const EVICTION_MAX: Duration = Duration::from_secs(3);
 
 /// One step of the wait for another spilled commit.
 const TURN_WAIT_MS: u64 = 1_000;
@@ -51,6 +56,8 @@ pub(super) struct Opened {
     pub(super) partitions: BTreeSet<PartitionId>,
     /// The table that assigns the keys to them.
     table: Arc<RoutingTable>,
+    /// Why not all could be opened. It is the first round, so the commit aborts and releases them.
+    failure: Option<Error>,
 }
 
 /// The position of [`Database::staged_rounds`].
@@ -58,6 +65,8 @@ struct Reading {
     start: Option<EncodedKey>,
     is_done: bool,
     growth: Growth,
+    /// The memory that its puts to pinned keyspaces will take.
+    pinned_bytes: u64,
 }
 
 impl Database {
@@ -81,7 +90,10 @@ impl Database {
         }
     }
 
-    /// Opens the anchor, and then all partitions that may hold a spilled key. After an error their leases release them.
+    /// Opens the anchor, and then all partitions that may hold a spilled key.
+    ///
+    /// # Errors
+    /// Only if no partition was asked. A later error is [`Opened::failure`].
     pub(super) async fn open_staging(&self, core: &Coordinator) -> Result<Opened, Error> {
         self.await_staging_turn(core).await;
         let (txn, extents) = (core.txn(), core.spilled_extents());
@@ -96,7 +108,7 @@ impl Database {
                 .collect();
             let (decider, missing) = match anchor {
                 Some(anchor) if needed.is_subset(&partitions) => {
-                    return Ok(Opened { anchor, partitions, table });
+                    return Ok(Opened { anchor, partitions, table, failure: None });
                 }
                 Some(anchor) => (anchor, needed.difference(&partitions).copied().collect()),
                 None => {
@@ -115,22 +127,27 @@ impl Database {
             let answers =
                 join_all(missing.iter().map(|&partition| self.txn_step(partition, step.clone(), &request)))
                     .await;
-            let mut has_moved = false;
+            let (mut has_moved, mut failure) = (false, None);
             for (partition, answer) in missing.into_iter().zip(answers) {
-                match answer? {
-                    TxnApplied::Prepared => {
-                        partitions.insert(partition);
-                        anchor = Some(decider);
+                let error = match answer {
+                    Ok(TxnApplied::Refused(Conflict::Moved)) if Instant::now() + POLL < request.deadline => {
+                        has_moved = true;
+                        continue;
                     }
-                    TxnApplied::Refused(Conflict::Moved) if Instant::now() + POLL < request.deadline => {
-                        has_moved = true
+                    Ok(TxnApplied::Prepared) => None,
+                    Ok(TxnApplied::Refused(conflict)) => Some(refusal(&conflict)),
+                    Ok(TxnApplied::Aborted(why)) => Some(Error::conflict(why)),
+                    Ok(other) => {
+                        Some(Error::internal(format!("unexpected response to a prepare: {other:?}")))
                     }
-                    TxnApplied::Refused(conflict) => return Err(refusal(&conflict)),
-                    TxnApplied::Aborted(why) => return Err(Error::conflict(why)),
-                    other => {
-                        return Err(Error::internal(format!("unexpected response to a prepare: {other:?}")));
-                    }
-                }
+                    Err(error) => Some(error),
+                };
+                // A partition that has not answered may be open too.
+                partitions.insert(partition);
+                (anchor, failure) = (Some(decider), failure.or(error));
+            }
+            if failure.is_some() {
+                return Ok(Opened { anchor: decider, partitions, table, failure });
             }
             if has_moved {
                 sleep(POLL).await;
@@ -145,8 +162,11 @@ impl Database {
         opened: &'a Opened,
         spill_bytes: usize,
     ) -> Rounds<'a> {
+        if let Some(error) = &opened.failure {
+            return stream::iter([Err(error.clone())]).boxed();
+        }
         let bytes_max = ROUND_BYTES_MAX.min(spill_bytes / 8);
-        let reading = Reading { start: None, is_done: false, growth: Growth::default() };
+        let reading = Reading { start: None, is_done: false, growth: Growth::default(), pinned_bytes: 0 };
         let next = move |mut reading: Reading| async move {
             if reading.is_done {
                 return self.check_total_growth(&reading.growth).map(|()| None);
@@ -167,6 +187,7 @@ impl Database {
             for of_partition in parts.values() {
                 for part in of_partition {
                     self.admit_part(part, &mut reading.growth).await?;
+                    self.admit_pinned(part, table, &mut reading.pinned_bytes).await?;
                 }
             }
             Ok(Some((parts, reading)))
@@ -180,6 +201,29 @@ impl Database {
             Some(put) => self.admit(&put.key, part.weight(), true, &request()).await,
             None => Ok(()),
         }
+    }
+
+    /// Staged parts leave memory, but installed values of pinned keyspaces do not. So all of those must fit before the decision.
+    async fn admit_pinned(&self, part: &Effects, table: &RoutingTable, total: &mut u64) -> Result<(), Error> {
+        let context = self.context();
+        let config = &context.config.memory;
+        if config.pinned_keyspaces.is_empty() {
+            return Ok(());
+        }
+        let puts = part.writes.iter().filter(|write| write.value.is_some());
+        let mut bytes = 0;
+        for puts in Vec::from_iter(puts).chunk_by(|one, next| one.key.keyspace() == next.key.keyspace()) {
+            if table.keyspace_name(puts[0].key.keyspace()).is_some_and(|name| config.pins(name)) {
+                bytes += puts.iter().map(|put| put.weight() as u64).sum::<u64>();
+            }
+        }
+        if bytes == 0 {
+            return Ok(());
+        }
+
+        *total += bytes;
+        let needed = *total + RESERVE_BYTES;
+        wait_for_memory(Instant::now() + EVICTION_MAX, || context.headroom.take(needed, context.now())).await
     }
 
     /// Waits until a commit's parts are installed, so that its client's next statement need not. Their leaders finish without this.

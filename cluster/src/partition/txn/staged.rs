@@ -305,6 +305,12 @@ impl PartitionState {
         self.holdings.stages.contains(txn)
     }
 
+    /// The mean weight of a transaction's parts that are not installed.
+    pub fn staged_part_bytes(&self, txn: TxnId) -> usize {
+        let mean = |staged: &Staged| staged.bytes / u64::from(staged.count - staged.next).max(1);
+        self.holdings.stages.all.get(&txn).map_or(0, mean) as usize
+    }
+
     /// The commit timestamp of a transaction whose staged parts are being installed.
     pub fn installs_at(&self, txn: TxnId) -> Option<Timestamp> {
         self.holdings.stages.committed(txn)
