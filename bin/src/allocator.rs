@@ -41,6 +41,14 @@ impl Meter for JemallocMeter {
         let usage = SystemMeter.usage()?;
         Some(Usage { allocated: allocated(), ..usage })
     }
+
+    fn release(&self) {
+        // SAFETY: `purge` neither reads nor writes a value. Arena 4096 stands for all of them.
+        unsafe {
+            let (old, length, new) = (ptr::null_mut(), ptr::null_mut(), ptr::null_mut());
+            tikv_jemalloc_sys::mallctl(c"arena.4096.purge".as_ptr(), old, length, new, 0);
+        }
+    }
 }
 
 /// Bytes that were asked for and not given back; none should jemalloc refuse to say.

@@ -76,9 +76,18 @@ impl Budget {
         self.limit
     }
 
+    /// The resident bytes from which freed pages should go back to the system at once, because writers would soon slow down.
+    pub fn release_bytes(&self) -> u64 {
+        self.limit - (self.reserve() + self.limit / 16).max(self.limit / 8)
+    }
+
+    fn reserve(&self) -> u64 {
+        RESERVE_BYTES.min(self.limit / 4)
+    }
+
     /// The allocated and the resident bytes, each with its bound.
     fn bounds(&self, usage: Usage) -> [(u64, u64); 2] {
-        let reserve = RESERVE_BYTES.min(self.limit / 4);
+        let reserve = self.reserve();
         let allocated_max = self.limit - reserve.max(self.limit / 8);
         [(usage.allocated.unwrap_or(0), allocated_max), (usage.resident, self.limit - reserve)]
     }

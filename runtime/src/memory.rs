@@ -12,6 +12,19 @@ use trandb_cluster::memory::Usage;
 pub trait Meter: Send + Sync + 'static {
     /// As of now; none where that is not known, and then nothing is limited.
     fn usage(&self) -> Option<Usage>;
+
+    /// Returns freed pages to the system now, instead of some seconds later.
+    fn release(&self) {}
+
+    /// The same as [`Self::usage`], after a [release](Self::release) if more than `resident_max` bytes are resident.
+    fn usage_within(&self, resident_max: u64) -> Option<Usage> {
+        let usage = self.usage()?;
+        if usage.resident <= resident_max {
+            return Some(usage);
+        }
+        self.release();
+        self.usage()
+    }
 }
 
 /// Knows nothing: for the simulation, in whose process several nodes live, and for tests.

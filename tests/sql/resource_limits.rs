@@ -120,11 +120,11 @@ fn large_rows_pass_in_small_batches_or_end_at_the_memory_of_the_node() {
         format!("SELECT 1 IN ({}1)", "1,".repeat(4_000_000)),
     ] {
         let error = client.batch_execute(&statement).expect_err("is too much");
-        // Either the statement's budget or the reservation for one of its reads finds the memory exhausted.
-        let reported = error.as_db_error().expect("is the server's");
-        assert_eq!(reported.code().code(), "53200", "{statement:.100}: {error:?}");
-        let text = reported.detail().unwrap_or(reported.message());
-        assert!(text.contains("of 512 MiB"), "{statement:.100}: {error:?}");
+        let detail = error.as_db_error().and_then(|error| error.detail()).unwrap_or_default();
+        // A read that has waited until its deadline gives neither reason.
+        let is_prompt =
+            detail.contains("the statement needs") || detail.ends_with("no memory is being freed");
+        assert!(detail.contains("of 512 MiB") && is_prompt, "{statement:.100}: {error:?}");
     }
     expect(&mut client, "SELECT count(*) FROM t", "3000");
 }

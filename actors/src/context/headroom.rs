@@ -5,7 +5,7 @@
 //!
 //! | caller | call | also counts |
 //! |---|---|---|
-//! | a running SQL statement | [`Headroom::check`] | |
+//! | a running SQL statement | [`Headroom::check`] | resident memory, with a wider margin |
 //! | a result that is about to be encoded | [`Headroom::take`] | resident memory |
 //! | a large request before it is received; a repeated read | [`Headroom::reserve`] | resident memory, and other such reservations |
 //! | a reader thread | [`Headroom::reserve_load`] | resident memory, and other loads |
@@ -18,12 +18,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use trandb_backend::{LARGE_BYTES, MemoryReservation};
+use trandb_backend::{LARGE_BYTES, MemoryReservation, NODE_USES};
 use trandb_cluster::Error;
 use trandb_runtime::memory::Meter;
 
-/// Resident memory may exceed the limit by one part in so many, because it includes freed pages that the allocator will reuse.
+/// Resident memory may exceed the limit by one part in so many, because it includes free space that the allocator will reuse.
 const RESIDENT_EXCESS_PART: u64 = 16;
+
+/// The same for a statement, which fails instead of waiting.
+const STATEMENT_EXCESS_PART: u64 = 10;
 
 /// Callers that wait for memory cause at most one reading in this time.
 const READING_INTERVAL: Duration = Duration::from_millis(5);
@@ -40,7 +43,7 @@ struct Reading {
     taken: u64,
 }
 
-/// Whether a caller can wait for memory. Only then does resident memory count, which falls seconds after memory is freed.
+/// Whether a caller can wait for memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Statement,
@@ -49,10 +52,8 @@ enum Caller {
 
 impl Reading {
     fn used(&self, caller: Caller, limit: u64) -> u64 {
-        match caller {
-            Caller::Statement => self.allocated,
-            Caller::Patient => self.allocated.max(self.resident.saturating_sub(limit / RESIDENT_EXCESS_PART)),
-        }
+        let part = if caller == Caller::Statement { STATEMENT_EXCESS_PART } else { RESIDENT_EXCESS_PART };
+        self.allocated.max(self.resident.saturating_sub(limit / part))
     }
 }
 
@@ -121,6 +122,11 @@ impl Headroom {
         self.merges.acquire_many(permits).await.expect("it is never closed")
     }
 
+    /// Whether some request or load holds a reservation, which it will release.
+    pub(crate) fn has_reservations(&self) -> bool {
+        self.reserved.load(Ordering::Relaxed) > 0 || self.loading.load(Ordering::Relaxed) > 0
+    }
+
     /// The most that a refused caller has lacked since the last call, even without the reservations of others. Eviction should free it.
     pub(super) fn take_missing(&self) -> u64 {
         self.missing.swap(0, Ordering::Relaxed)
@@ -142,7 +148,9 @@ impl Headroom {
         let mut reading = match last.filter(is_current) {
             Some(reading) => reading,
             None => {
-                let Some(usage) = self.meter.usage() else { return Ok(()) };
+                let Some(usage) = self.meter.usage_within(limit.saturating_sub(needed)) else {
+                    return Ok(());
+                };
                 let allocated = usage.allocated.unwrap_or(usage.resident);
                 Reading { at: now, allocated, resident: usage.resident, taken: 0 }
             }
@@ -162,7 +170,7 @@ impl Headroom {
         let [used, limit, more] = [used, limit, bytes.max(1)].map(|bytes| bytes.div_ceil(1 << 20));
         let what = if caller == Caller::Statement { "statement" } else { "request" };
         Err(Error::out_of_memory(format!(
-            "the node uses {used} of {limit} MiB, and the {what} needs {more} MiB more"
+            "{NODE_USES}{used} of {limit} MiB, and the {what} needs {more} MiB more"
         )))
     }
 }

@@ -79,8 +79,8 @@ pub(crate) struct Memory {
     evicted_bytes: AtomicU64,
     /// The largest put that has waited since the last reading.
     wanted_bytes: AtomicU64,
-    /// See [`STALL`].
-    is_stalled: AtomicBool,
+    /// For how long memory has been needed while none was freed.
+    stalled_ms: AtomicU64,
 }
 
 /// Why a put was not admitted.
@@ -125,6 +125,11 @@ impl Memory {
     /// How much writers should slow down for eviction to keep up, from 0 to 1.
     pub(super) fn pressure(&self) -> f64 {
         f64::from(self.pressure.load(Ordering::Relaxed)) / 1000.0
+    }
+
+    /// For how long memory has been needed while none was freed.
+    pub(crate) fn stalled_for(&self) -> Duration {
+        Duration::from_millis(self.stalled_ms.load(Ordering::Relaxed))
     }
 
     /// Whether no value is put on this node.
@@ -225,7 +230,7 @@ impl NodeContext {
 
     /// Whether a put that finds no room should wait for it.
     pub(crate) fn is_freeing_memory(&self) -> bool {
-        self.memory.limit.is_some() && self.can_evict() && !self.memory.is_stalled.load(Ordering::Relaxed)
+        self.memory.limit.is_some() && self.can_evict() && self.memory.stalled_for() < STALL
     }
 
     /// The memory that must be freed for puts to be accepted again. Zero unless they are rejected and eviction cannot help.
@@ -349,9 +354,9 @@ pub(crate) async fn watch_memory(context: Arc<NodeContext>, meter: Arc<dyn Meter
 
     loop {
         tokio::time::sleep(rest).await;
-        let Some(usage) = meter.usage() else { return };
+        let Some(usage) = meter.usage_within(budget.release_bytes()) else { return };
         stalled_for = if lacks_progress(&context) { stalled_for + rest } else { Duration::ZERO };
-        context.memory.is_stalled.store(stalled_for >= STALL, Ordering::Relaxed);
+        context.memory.stalled_ms.store(stalled_for.as_millis() as u64, Ordering::Relaxed);
         rest = pause(limit, usage);
 
         let changed = context.memory.read(&mut budget, usage);

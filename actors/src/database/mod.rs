@@ -93,6 +93,14 @@ const RETRY: Duration = Duration::from_millis(15);
 /// A put stops waiting for memory this long before its deadline, so that it has the time to commit.
 const MEMORY_MARGIN: Duration = Duration::from_millis(500);
 
+/// The time that a large write is left after its waits, unless that is over half of its time.
+const LARGE_WRITE_MARGIN: Duration = Duration::from_secs(2);
+
+/// When a large write stops waiting for its turn or for memory. If it began later, its outcome might be unknown at the deadline.
+fn last_start(deadline: Instant) -> Instant {
+    deadline - LARGE_WRITE_MARGIN.min(deadline.saturating_duration_since(Instant::now()) / 2)
+}
+
 /// Operations of one call to a partition: bounds the size of its messages.
 const OPS_PER_CALL_MAX: usize = 256;
 
@@ -403,7 +411,7 @@ impl Database {
         let weight = group.ops.iter().map(KeyOp::weight).sum();
         let large = group.ops.iter().map(KeyOp::weight).filter(|&weight| weight > LARGE_BYTES).sum();
         let _turn = if group.writes && weight > LARGE_BYTES {
-            Some(self.context.large_writes.turn(large, context.deadline).await?)
+            Some(self.context.large_writes.turn(large, last_start(context.deadline)).await?)
         } else {
             None
         };
@@ -438,6 +446,10 @@ impl Database {
         let wait_until = context
             .deadline
             .min(Instant::now() + Duration::from_millis(self.context.config.limits.leader_wait_ms));
+        let memory_until = match call.writes && call.weight > LARGE_BYTES {
+            true => last_start(context.deadline),
+            false => context.deadline - MEMORY_MARGIN,
+        };
         let partition = call.partition;
         let mut routes = self.routes.clone();
         let (mut hint, mut woke_at) = (None, None);
@@ -472,7 +484,7 @@ impl Database {
             }
 
             // A leader fails a whole call for lack of memory only while it is freeing some.
-            let until = if why.out_of_memory { context.deadline - MEMORY_MARGIN } else { wait_until };
+            let until = if why.out_of_memory { memory_until } else { wait_until };
             if Instant::now() + RETRY >= until {
                 return Err(why);
             }

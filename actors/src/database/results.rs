@@ -1,9 +1,10 @@
 //! Keeps the results of reads within the memory limit.
 //!
 //! The size of a result is known only once it has been read. A large one is kept if memory has room for encoding it. Otherwise it is
-//! discarded, and the read is repeated with a reservation, until its deadline.
+//! discarded, and the read is repeated with a reservation, until its deadline or until nothing is left that could free memory.
 
 use super::{Database, MEMORY_MARGIN, RETRY, RequestContext};
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::rules::txn_is_write;
 use trandb_backend::{MemoryReservation, wait_for_memory};
@@ -23,6 +24,9 @@ const OP_BYTES: usize = 256;
 
 /// The reservation for the first repetition of a read. It doubles with each further one, up to a quarter of the limit.
 const RETRY_BYTES: u64 = 4 << 20;
+
+/// A read stops waiting once no memory has been freed for this long. Its own statement may hold all of it.
+const STALL: Duration = Duration::from_secs(1);
 
 pub(super) fn value_bytes(result: &Result<KeyResult, Error>) -> usize {
     if let Ok(KeyResult::Value(Some(found))) = result { found.value.len() } else { 0 }
@@ -51,26 +55,40 @@ impl Database {
         context: &RequestContext,
         attempt: impl Fn() -> F,
     ) -> Result<T, Error> {
-        let (mut reservation, mut bytes) = (MemoryReservation::default(), RETRY_BYTES);
+        let (mut reservation, mut bytes, mut since) = (MemoryReservation::default(), RETRY_BYTES, None);
         loop {
             let may_wait = || Instant::now() + RETRY + MEMORY_MARGIN < context.deadline;
             match attempt().await {
                 Err(error) if error.out_of_memory && may_repeat && may_wait() => drop(reservation),
                 result => return result,
             }
-            reservation = Box::pin(self.reserve_for_retry(bytes, context)).await?;
+            let since = *since.get_or_insert_with(Instant::now);
+            reservation = Box::pin(self.reserve_for_retry(bytes, since, context)).await?;
             bytes = bytes.saturating_mul(2).min(self.context.memory.limit().map_or(bytes, |limit| limit / 4));
         }
     }
 
+    /// `since` is when the read first found no room.
     async fn reserve_for_retry(
         &self,
         bytes: u64,
+        since: Instant,
         context: &RequestContext,
     ) -> Result<MemoryReservation, Error> {
-        sleep(RETRY).await;
-        let reserve = || self.context.headroom.reserve(bytes, self.context.now());
-        wait_for_memory(context.deadline - MEMORY_MARGIN, reserve).await
+        let (headroom, memory) = (&self.context.headroom, &self.context.memory);
+        loop {
+            sleep(RETRY).await;
+            let error = match headroom.reserve(bytes, self.context.now()) {
+                Err(error) if error.out_of_memory => error,
+                result => return result,
+            };
+            if since.elapsed().min(memory.stalled_for()) >= STALL && !headroom.has_reservations() {
+                return Err(Error::out_of_memory(format!("{}; no memory is being freed", error.message)));
+            }
+            if Instant::now() + RETRY + MEMORY_MARGIN >= context.deadline {
+                return Err(error);
+            }
+        }
     }
 
     /// Runs a client's request of a transaction once there is room for its operations, and returns once there is room for its response.

@@ -5,7 +5,7 @@
 //!
 //! The count belongs to a task ([`watched`]). Like the time zone, it is lent to the thread while the task is polled.
 
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, state};
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -106,6 +106,15 @@ pub fn reserve(bytes: usize) -> Result<()> {
 #[inline]
 pub fn check_refused() -> Result<()> {
     spend(0)
+}
+
+/// Asks the watch now whether the statement was cancelled or its time is up. For waits, which do no work.
+///
+/// # Errors
+/// `57014`.
+pub fn check_cancelled() -> Result<()> {
+    let refusal = WATCHING.with_borrow(|watching| watching.as_ref()?.watch.check(0).err());
+    refusal.filter(|refusal| refusal.state() == state::QUERY_CANCELED).map_or(Ok(()), Err)
 }
 
 #[inline]

@@ -250,6 +250,10 @@ pub trait Resources: Send + Sync {
     fn has_memory_for(&self, _bytes: u64) -> bool {
         true
     }
+    /// The node's `memory.limit` in bytes, if it has one.
+    fn memory_limit(&self) -> Option<u64> {
+        None
+    }
     /// Whether this node is short of memory or disk space, so that optional work should wait.
     fn is_under_pressure(&self) -> bool {
         false

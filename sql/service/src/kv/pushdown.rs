@@ -327,6 +327,9 @@ impl Work {
     }
 }
 
+/// How often a statement that waits for answers checks for a cancellation. Its workers may wait for the commit of a spilled transaction.
+const CANCEL_CHECK: std::time::Duration = std::time::Duration::from_millis(200);
+
 /// Answers that are on their way. Nobody works on them any more when this is dropped.
 struct Coming {
     workers: JoinSet<()>,
@@ -344,7 +347,13 @@ impl Drop for Coming {
 impl Answers for Coming {
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>> {
         Box::pin(async move {
-            if let Some(answer) = self.answers.recv().await {
+            let answer = loop {
+                match tokio::time::timeout(CANCEL_CHECK, self.answers.recv()).await {
+                    Ok(answer) => break answer,
+                    Err(_) => trandb_sql::budget::check_cancelled()?,
+                }
+            };
+            if let Some(answer) = answer {
                 return answer.map(Some);
             }
             // One who has not come to his end has left rows out.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{Backend, COPY_AGE_MS_MAX, RequestContext};
+use trandb_backend::{Backend, COPY_AGE_MS_MAX, NODE_USES, RequestContext};
 use trandb_cluster::access::{READ_ONLY, SignedIn};
 use trandb_cluster::change::Change;
 use trandb_cluster::colocation::TableHome;
@@ -26,6 +26,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
+use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::{
     AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Keyspaces,
     KvTransaction, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
@@ -75,16 +76,35 @@ impl User {
     }
 }
 
-/// Whether to repeat a failed request after a [`PAUSE`]. One that waits for a large commit gets a new deadline, as if it waited for a lock.
+/// Whether to repeat a failed request after a [`PAUSE`]. One that waits for a large commit gets a new deadline, as if it waited for a lock,
+/// until its statement is cancelled.
 pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
     if error.is_behind_staged_commit() {
+        if check_cancelled().is_err() {
+            return false;
+        }
         context.deadline = Instant::now() + REQUEST_MAX;
     }
     error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline
 }
 
+/// The error of a statement for which the node has no room.
+pub(super) fn out_of_memory(why: Error) -> SqlError {
+    SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+        .detail(why.message)
+        .hint("Run fewer large statements at once, or raise memory.limit.")
+}
+
 /// An error of the database in PostgreSQL's words.
 pub fn translated(error: Error) -> SqlError {
+    if error.is_behind_staged_commit()
+        && let Err(cancelled) = check_cancelled()
+    {
+        return cancelled;
+    }
+    if error.out_of_memory && error.message.starts_with(NODE_USES) {
+        return out_of_memory(error);
+    }
     let state = match error.code {
         ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
         // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
@@ -457,6 +477,10 @@ impl ClusterSessions for Source {
 impl Resources for Source {
     fn has_memory_for(&self, bytes: u64) -> bool {
         self.backend.check_memory(bytes).is_ok()
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        self.backend.memory_limit()
     }
 
     fn is_under_pressure(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Decides whether heavy work for a statement may go on. See `trandb_sql::budget`.
 
+use super::store::out_of_memory;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
@@ -51,11 +52,7 @@ impl Watch for Limits {
         if self.is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(SqlError::canceled());
         }
-        self.backend.check_memory(bytes as u64).map_err(|why| {
-            SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-                .detail(why.message)
-                .hint("Run fewer large statements at once, or raise memory.limit.")
-        })
+        self.backend.check_memory(bytes as u64).map_err(out_of_memory)
     }
 
     fn step_aside(&self) {
