@@ -43,7 +43,7 @@ impl Keys<'_> {
     }
 }
 
-/// The number of a child's parent and its own key. Then its value, if the transaction has a single snapshot.
+/// The number of a child's parent and its own key. Then its value, if that was read and the transaction has a single snapshot.
 type Child = ((usize, Bytes), Option<Bytes>);
 
 fn bytes_of(((_, key), value): &Child) -> usize {
@@ -182,12 +182,6 @@ impl ChildReader<'_> {
                     }
                 }
             }
-        }
-
-        if keeps_values && position.is_some() && !found.children.is_empty() {
-            let keys = found.children.iter().map(|((_, key), _)| key.clone()).collect();
-            let values = exec.store.get_all(&table.rows.keyspace, keys, Reading::Current).await?;
-            found.children.iter_mut().zip(values).for_each(|((_, seen), value)| *seen = value);
         }
         Ok(found)
     }
