@@ -8,13 +8,13 @@ use crate::cursors::Unfetched;
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::Once;
-use trandb_sql_exec::exec::dml::{lock_single_row, run};
+use trandb_sql_exec::exec::dml::{Changed, lock_single_row, run};
 use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
-use trandb_sql_planner::bind::Query;
+use trandb_sql_planner::bind::{Field, Query};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::value::{Row, Value, weight};
@@ -196,7 +196,8 @@ impl Session {
                 self.run_query((query, summary), statement, params, environment, receiver).await
             }
             Planned::Change(change, _) => {
-                self.run_change((change, summary), statement, params, environment).await
+                let receiver = receiver.map(|(receiver, taken)| (receiver, taken, ready.planned.fields()));
+                self.run_change((change, summary), statement, params, environment, receiver).await
             }
             Planned::Other => Err(SqlError::internal("a statement has no plan")),
         };
@@ -285,6 +286,7 @@ impl Session {
         statement: &Statement,
         params: &[Value],
         environment: &Environment,
+        receiver: Option<(&mut dyn Receiver, &mut u64, &[Field])>,
     ) -> Result<Executed> {
         let is_temporary =
             change.table.schema == TEMPORARY && environment.catalog.table(change.table.id).is_some();
@@ -292,12 +294,21 @@ impl Session {
             true => self.refuse_nested_write(statement)?,
             false => self.refuse_read_only(statement)?,
         }
-        let changed = run(change, &mut self.exec(environment, params)).await?;
+        let mut exec = self.exec(environment, params);
+        let mut changed = run(change, &mut exec).await?;
+        let (rows, taken) = match changed.take_rows() {
+            Some(rows) => (rows, 0),
+            None => {
+                let names = summary.shows_names.then_some(environment);
+                Box::pin(read_returned(&mut exec, &mut changed, names, receiver)).await?
+            }
+        };
+        drop(exec);
         self.do_as_told(environment).await?;
         self.note_writes(change, changed.count, environment);
 
-        let rows = change.returning.is_some().then_some(changed.rows);
-        Ok(Executed { rows, count: changed.count, taken: 0, unfetched: None })
+        let rows = change.returning.is_some().then_some(rows);
+        Ok(Executed { rows, count: changed.count, taken, unfetched: None })
     }
 
     /// Sets what functions of a statement have set, and tells channels what these have told them.
@@ -351,6 +362,28 @@ impl Session {
         }
         exec
     }
+}
+
+/// Reads the rows of `RETURNING` from disk. Returns them if there is no receiver, and otherwise the number that it has taken.
+async fn read_returned(
+    exec: &mut Exec<'_>,
+    changed: &mut Changed,
+    names: Option<&Environment>,
+    receiver: Option<(&mut dyn Receiver, &mut u64, &[Field])>,
+) -> Result<(Vec<Row>, u64)> {
+    let Some((receiver, taken, fields)) = receiver else {
+        let mut all = Vec::new();
+        while let Some(mut rows) = changed.next_spilled(exec).await? {
+            exec.charge(weight(&rows))?;
+            all.append(&mut rows);
+        }
+        return Ok((all, 0));
+    };
+    while let Some(rows) = changed.next_spilled(exec).await? {
+        *taken += rows.len() as u64;
+        receiver.take(fields, rows, names).await?;
+    }
+    Ok((Vec::new(), *taken))
 }
 
 /// Runs a query, and hands rows on as soon as they are many. Answers the last ones.

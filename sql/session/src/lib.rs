@@ -10,6 +10,7 @@ mod advisor;
 mod analyze;
 mod answer;
 mod authorize;
+mod before_images;
 mod begin;
 mod building;
 mod catalog_changes;
@@ -465,7 +466,7 @@ impl Session {
     }
 
     fn recorded(&self, store: Box<dyn KvTransaction>) -> Box<WriteBuffer> {
-        Box::new(WriteBuffer::new(store, self.is_cancelled.clone(), self.locks.clone()))
+        Box::new(WriteBuffer::new(store, self.shared.clone(), self.is_cancelled.clone(), self.locks.clone()))
     }
 }
 

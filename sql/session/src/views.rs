@@ -3,6 +3,8 @@
 //! The store keeps only the newest value of a written key. So before a key is overwritten, each statement that is still reading gets
 //! the value that it sees, its before-image. Its snapshot reads are then corrected by these.
 
+use super::Shared;
+use super::before_images::BeforeImages;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +24,7 @@ pub(super) struct View {
     pub(super) shows_writes: bool,
     /// See [`Amendment::Snapshot`].
     snapshot: usize,
-    images: BTreeMap<Arc<str>, BTreeMap<Bytes, Option<Bytes>>>,
+    images: BeforeImages,
     /// Keys whose writes are still buffered. The store has their before-images until the flush.
     pending: BTreeMap<Arc<str>, BTreeSet<Bytes>>,
 }
@@ -70,13 +72,11 @@ impl Views {
     pub(super) fn note_write(&mut self, keyspace: &Arc<str>, key: &Bytes, buffered: Option<&Option<Bytes>>) {
         let own = Some(&mut self.current).filter(|view| view.hides_own_writes);
         for view in self.enclosing.iter_mut().chain(own).filter(|view| view.is_reading()) {
-            let (images, pending) = (
-                view.images.entry(keyspace.clone()).or_default(),
-                view.pending.entry(keyspace.clone()).or_default(),
-            );
+            view.images.note_keyspace(keyspace);
+            let pending = view.pending.entry(keyspace.clone()).or_default();
             match buffered {
-                _ if images.contains_key(key) || pending.contains(key) => {}
-                Some(value) => drop(images.insert(key.clone(), value.clone())),
+                _ if view.images.has_in_memory(keyspace, key) || pending.contains(key) => {}
+                Some(value) => view.images.insert(keyspace, key.clone(), value.clone()),
                 None => drop(pending.insert(key.clone())),
             }
         }
@@ -87,30 +87,52 @@ impl Views {
     }
 
     /// Reads the pending before-images, each at its statement's snapshot.
-    pub(super) async fn read_pending(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
+    pub(super) async fn read_pending(
+        &mut self,
+        store: &mut dyn KvTransaction,
+        shared: &Shared,
+    ) -> Result<()> {
         let innermost = self.current.snapshot;
         for view in self.enclosing.iter_mut().chain([&mut self.current]).filter(|view| view.is_reading()) {
             for (keyspace, keys) in view.pending.iter().filter(|(_, keys)| !keys.is_empty()) {
                 store.amend(Amendment::Snapshot(view.snapshot)).await?;
                 let values = store.get_all(keyspace, keys.iter().cloned().collect(), Reading::Snapshot).await;
                 store.amend(Amendment::Snapshot(innermost)).await?;
-                view.images.entry(keyspace.clone()).or_default().extend(keys.iter().cloned().zip(values?));
+                for (key, value) in keys.iter().zip(values?) {
+                    view.images.insert(keyspace, key.clone(), value);
+                }
             }
             view.pending.clear();
+            view.images.settle(&*shared.database, shared.statement_bytes_max).await?;
         }
         Ok(())
     }
 
-    /// The before-images that a read must apply.
-    pub(super) fn images(&self, keyspace: &str, how: Reading) -> Option<&BTreeMap<Bytes, Option<Bytes>>> {
-        self.current.images.get(keyspace).filter(|_| how == Reading::Snapshot && !self.current.shows_writes)
+    /// Whether a read must apply before-images.
+    pub(super) fn has_images(&self, keyspace: &str, how: Reading) -> bool {
+        self.current.images.has_keyspace(keyspace) && how == Reading::Snapshot && !self.current.shows_writes
+    }
+
+    /// Corrects the values of keys for which [`Self::has_images`] holds.
+    pub(super) async fn correct_values(
+        &mut self,
+        keyspace: &str,
+        keys: &[Bytes],
+        values: &mut [Option<Bytes>],
+    ) -> Result<()> {
+        for (key, value) in keys.iter().zip(values) {
+            if let Some(image) = self.current.images.get(keyspace, key).await? {
+                *value = image;
+            }
+        }
+        Ok(())
     }
 
     /// Corrects a page of a range.
-    pub(super) fn correct(&self, page: Page, range: &Range, is_reverse: bool) -> Page {
-        let Some(images) = self.images(&range.keyspace, range.how) else { return page };
-        let (start, end) = page.bounds(range, is_reverse);
-        let changes = images.range(start..).take_while(|(key, _)| end.as_ref().is_none_or(|end| *key < end));
-        page.overlaid(changes.map(|(key, value)| (key.clone(), value.clone())), is_reverse)
+    pub(super) async fn correct(&mut self, page: Page, range: &Range, is_reverse: bool) -> Result<Page> {
+        match self.has_images(&range.keyspace, range.how) {
+            true => Box::pin(self.current.images.correct(page, range, is_reverse)).await,
+            false => Ok(page),
+        }
     }
 }

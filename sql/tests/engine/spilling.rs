@@ -201,6 +201,37 @@ fn rows_of_a_table_are_inserted_into_it_beyond_memory() {
 }
 
 #[test]
+fn returned_rows_transition_tables_and_before_images_beyond_memory() {
+    let mut sessions = Sessions::new();
+    for text in [
+        "CREATE TABLE t (id int PRIMARY KEY, t text)",
+        "CREATE TABLE log (rows bigint, bytes bigint)",
+        "INSERT INTO t SELECT n, repeat('x', 6000) FROM generate_series(1, 800) AS n",
+        "CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+             INSERT INTO log SELECT (SELECT count(*) FROM o WHERE t > ''), sum(length(t)) FROM n; RETURN NULL; END $$",
+        "CREATE TRIGGER note AFTER UPDATE ON t REFERENCING OLD TABLE o NEW TABLE n EXECUTE FUNCTION note()",
+        "CREATE FUNCTION size(int) RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN RETURN (SELECT length(t) FROM t WHERE id = $1); END $$",
+        "CREATE FUNCTION sizes() RETURNS text STABLE LANGUAGE plpgsql AS $$ BEGIN
+             RETURN concat_ws(' ', (SELECT sum(length(t)) FROM t), (SELECT sum(length(t)) FROM (SELECT t FROM t ORDER BY id DESC LIMIT 790) s));
+         END $$",
+        "CREATE FUNCTION change(text) RETURNS int LANGUAGE plpgsql AS $$ BEGIN EXECUTE $1; RETURN 1; END $$",
+    ] {
+        run(&mut sessions.roomy, text).expect(text);
+        run(&mut sessions.tight, text).expect(text);
+    }
+    let update = "WITH u AS (UPDATE t SET t = t || 'y' RETURNING *) SELECT count(*), sum(length(t)) FROM u";
+    sessions.ask(update, "800|4800800\n");
+    sessions.ask("SELECT * FROM log", "800|4800800\n");
+
+    // The query sees none of the changes of its function. Their images take more than one page.
+    let changes =
+        "change('UPDATE t SET t = id'), change('DELETE FROM t'), change('INSERT INTO t VALUES (0, ''new'')')";
+    sessions
+        .ask(&format!("SELECT {changes}, size(0), size(400), sizes()"), "1|1|1|NULL|6001|4800800 4740790\n");
+    sessions.ask("SELECT * FROM t", "0|new\n");
+}
+
+#[test]
 fn large_computed_values_count_as_memory() {
     let mut sessions = Sessions::new();
     let (large, rows) = ("repeat('x', 20000 - n)", "generate_series(1, 500) n");

@@ -176,8 +176,7 @@ impl<'p> Groups<'p> {
                     }
                     let of_aggregates = 200 * grouping.aggregates.len() + 100;
                     let bytes = by.iter().map(Value::weight).sum::<usize>() + of_aggregates;
-                    // Half of the memory is for who takes the groups.
-                    let is_full = !put_off.is_empty() || !exec.has_room(bytes + exec.memory_max / 2);
+                    let is_full = !put_off.is_empty() || !exec.has_room(bytes);
                     // Rows that make several groups stay together.
                     let may_wait = grouping.sets.is_none() && depth < DEPTH_MAX;
                     if is_full && may_wait && exec.may_keep(self.bytes) {

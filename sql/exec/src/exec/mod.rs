@@ -52,6 +52,7 @@ pub use measured::{Measured, place_of, place_of_node};
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
 pub use single_row::SingleRowQuery;
+pub use spill::spill_bytes;
 
 use crate::exec::dml::Written;
 use crate::kv::{Database, Scratch};

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Routine};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::RoutineCall;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::{Row, Value};
+use trandb_sql_types::value::Value;
 
 /// One firing of a trigger. Rows have the fields of `row_type`: the visible columns, in order.
 pub struct TriggerCall<'a> {
@@ -30,7 +31,7 @@ pub struct TriggerCall<'a> {
     pub args: &'a [String],
     pub old: Option<Arc<[Value]>>,
     pub new: Option<Arc<[Value]>>,
-    pub transition_tables: &'a [(String, Arc<Vec<Row>>)],
+    pub transition_tables: &'a [(String, Arc<dyn TransitionRows>)],
 }
 
 /// A function with its input.
@@ -135,9 +136,9 @@ impl Exec<'_> {
         })
     }
 
-    /// Gives a plan rows that other statements read too.
-    pub fn share_rows(&mut self, id: usize, rows: Arc<Vec<Row>>) {
-        self.named.insert(id, super::Shared::Here(rows));
+    /// Gives a plan a transition table.
+    pub fn share_rows(&mut self, id: usize, rows: Arc<dyn TransitionRows>) {
+        self.named.insert(id, super::Shared::Transition(rows));
     }
 
     /// Returns the trigger function's row, unless that is NULL.

@@ -18,6 +18,7 @@ use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of_node};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
 use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -47,6 +48,8 @@ enum State<'p> {
     Made(SideBySide),
     /// They are on disk.
     Kept(Kept),
+    /// A transition table, and the number of its next batch.
+    Transition(Arc<dyn TransitionRows>, usize),
     /// The rows of a `VALUES` list, which are evaluated one at a time.
     Values(std::slice::Iter<'p, Vec<Expr>>),
     Recursive(Box<Recursive<'p>>),
@@ -316,6 +319,10 @@ impl<'p> Operator<'p> {
                         if batch.is_empty() { None } else { Some(batch) }
                     }
                     State::Kept(kept) => kept.next(exec).await?,
+                    State::Transition(rows, next) => {
+                        *next += 1;
+                        rows.batch(*next - 1).await?
+                    }
                     State::Recursive(recursive) => Box::pin(recursive.next(exec)).await?,
                     State::Traverse(traverse) => Box::pin(traverse.next(exec)).await?,
                     State::Scan(scan) => scan.next(exec).await?,
@@ -426,11 +433,19 @@ impl<'p> Operator<'p> {
                 return match exec.named.get(id).cloned() {
                     Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
                     Some(Shared::Disk(rows)) => Ok(State::Kept(rows)),
+                    Some(Shared::Transition(rows)) => Ok(State::Transition(rows, 0)),
                     None => Err(SqlError::internal("a CTE was not executed")),
                 };
             }
             Plan::Partitioned(scan) => return Ok(self.begin_input(scan.of_all(exec.environment)?).state),
-            Plan::Change(change) => run_part(change, exec).await?.rows,
+            Plan::Change(change) => {
+                let returned = run_part(change, exec).await?.rows;
+                let Some(mut kept) = returned.kept else {
+                    return Ok(State::Held(Held::new(returned.rows, returned.bytes)));
+                };
+                kept.close(exec).await?;
+                return Ok(State::Kept(kept));
+            }
             Plan::Scan(_)
             | Plan::System(_)
             | Plan::Lock { .. }

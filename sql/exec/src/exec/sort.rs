@@ -144,8 +144,7 @@ pub(super) async fn sort<'p>(
             }
             let more = weight(std::slice::from_ref(&row))
                 + computed_weight(keys.iter().map(|key| &key.expr), &values);
-            // Half of the memory is for others.
-            if !exec.has_room(more + exec.memory_max / 2) && exec.may_keep(bytes) {
+            if !exec.has_room(more) && exec.may_keep(bytes) {
                 runs.push(keep_run(keys, &mut all, exec).await?);
                 exec.release(std::mem::take(&mut bytes));
             }

@@ -1,9 +1,10 @@
 //! Rows that were gathered: in memory, and on disk for what is more than a statement may have there.
 
 use super::{BATCH, Exec};
-use crate::kv::Scratch;
+use crate::kv::{Database, Scratch};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, pack, unpack};
@@ -13,6 +14,15 @@ const PART_BYTES: usize = 256 << 10;
 
 /// Pages that are in memory at least, so that a few readers can stand at different places.
 const PAGES_MIN: usize = 6;
+
+/// A statement spills once it holds one part in so many of the node's memory, most of which is a cache.
+const NODE_SHARE: u64 = 8;
+
+/// The memory from which a statement with this limit spills. Half of its limit is left for what cannot be spilled.
+pub fn spill_bytes(memory_max: usize, database: &dyn Database) -> usize {
+    let share = database.memory_limit().map_or(u64::MAX, |limit| limit / NODE_SHARE);
+    share.min(memory_max as u64 / 2) as usize
+}
 
 /// Rows in the order in which they were written. Once they are closed, a clone reads them again.
 #[derive(Default, Clone)]
@@ -83,8 +93,7 @@ impl Gathering {
         weight: usize,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        // Half of the memory is for others.
-        let is_full = self.kept.is_none() && !exec.has_room(weight + exec.memory_max / 2);
+        let is_full = self.kept.is_none() && !exec.has_room(weight);
         if is_full && exec.may_keep(self.bytes + weight) {
             let kept = self.kept.insert(Kept::default());
             for row in self.rows.drain(..) {
@@ -122,17 +131,19 @@ pub(super) enum Shared {
     Here(Arc<Vec<Row>>),
     /// Each reader has a clone.
     Disk(Kept),
+    /// They belong to the statement that has fired a trigger.
+    Transition(Arc<dyn TransitionRows>),
 }
 
 impl Exec<'_> {
-    /// Whether a statement may gather so many bytes more.
+    /// Whether so many more bytes that could go to disk should stay in memory.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
-        self.memory + bytes <= self.memory_max
+        self.memory + bytes <= spill_bytes(self.memory_max, &*self.database)
     }
 
     /// Whether somebody who has gathered so many bytes should put them on disk. Few would only make many small lists.
     pub(super) fn may_keep(&mut self, gathered: usize) -> bool {
-        gathered >= self.memory_max / 8 && self.has_scratch()
+        gathered >= spill_bytes(self.memory_max, &*self.database) / 4 && self.has_scratch()
     }
 
     /// Whether there is a disk for temporary data.
@@ -144,7 +155,7 @@ impl Exec<'_> {
     }
 
     /// How many bytes are written at once: few where there is little memory.
-    fn part_bytes(&self) -> usize {
+    pub(super) fn part_bytes(&self) -> usize {
         PART_BYTES.min(self.memory_max / 16).max(1)
     }
 

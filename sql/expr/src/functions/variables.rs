@@ -1,7 +1,9 @@
 //! The variables of a running function, as the binder sees them.
 
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::plpgsql::{Conflict, Name};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
@@ -21,11 +23,17 @@ pub struct Variables {
     pub is_stored: bool,
 }
 
+/// The rows of one transition table, which may be on disk.
+pub trait TransitionRows: std::fmt::Debug + Send + Sync {
+    /// Reads a batch by its number. None after the last one.
+    fn batch(&self, number: usize) -> BoxFuture<'_, Result<Option<Vec<Row>>>>;
+}
+
 /// The rows that the statement which fired a trigger has changed.
 #[derive(Debug)]
 pub struct TransitionTables {
     pub row_type: Type,
-    pub tables: Vec<(String, Arc<Vec<Row>>)>,
+    pub tables: Vec<(String, Arc<dyn TransitionRows>)>,
 }
 
 impl TransitionTables {

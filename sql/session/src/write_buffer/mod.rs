@@ -7,6 +7,7 @@
 
 mod store;
 
+use super::Shared;
 use super::migration::replaced;
 use super::views::Views;
 use bytes::Bytes;
@@ -47,6 +48,7 @@ pub(super) type Key = (Arc<str>, Bytes);
 /// See the [module](self).
 pub(super) struct WriteBuffer {
     inner: Box<dyn KvTransaction>,
+    shared: Arc<Shared>,
     /// How long the present statement waits for a lock.
     pub(super) lock_timeout: LockTimeout,
     /// The next lock request continues a wait that has taken one step.
@@ -77,6 +79,7 @@ pub(super) struct WriteBuffer {
 impl WriteBuffer {
     pub(super) fn new(
         mut inner: Box<dyn KvTransaction>,
+        shared: Arc<Shared>,
         is_cancelled: Arc<AtomicBool>,
         session_locks: Locks,
     ) -> Self {
@@ -84,6 +87,7 @@ impl WriteBuffer {
         let (waiting, places, new, written, read_whole) = Default::default();
         Self {
             inner,
+            shared,
             lock_timeout: LockTimeout::new(None),
             has_waited: false,
             views: Views::default(),
@@ -141,7 +145,7 @@ impl WriteBuffer {
 
     async fn read_before_images(&mut self) -> Result<()> {
         if self.views.has_pending() {
-            Box::pin(self.views.read_pending(&mut *self.inner)).await
+            Box::pin(self.views.read_pending(&mut *self.inner, &self.shared)).await
         } else {
             Ok(())
         }
@@ -328,7 +332,7 @@ impl WriteBuffer {
             }
             LockAhead::Rows { keyspace, keys, mode, filter, wait, tries_latest } => {
                 self.flush_keys(keyspace, keys).await?;
-                if self.views.images(keyspace, Reading::Snapshot).is_some() {
+                if self.views.has_images(keyspace, Reading::Snapshot) {
                     return Box::pin(lock_latest(&mut *self.inner, ahead)).await;
                 }
                 let wait = wait.min({ self.lock_timeout }.step()?);

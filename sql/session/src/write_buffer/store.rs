@@ -98,7 +98,7 @@ impl KvTransaction for WriteBuffer {
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
             self.check_access(keyspace)?;
-            if self.views.images(keyspace, how).is_some() {
+            if self.views.has_images(keyspace, how) {
                 return Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten());
             }
             let key = (keyspace.clone(), key);
@@ -121,15 +121,12 @@ impl KvTransaction for WriteBuffer {
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             self.flush_keys(keyspace, &keys).await?;
-            let Some(images) = self.views.images(keyspace, how) else {
+            if !self.views.has_images(keyspace, how) {
                 return self.inner.get_all(keyspace, keys, how).await;
-            };
-            let values = self.inner.get_all(keyspace, keys.clone(), how).await?;
-            Ok(keys
-                .iter()
-                .zip(values)
-                .map(|(key, value)| images.get(key).cloned().unwrap_or(value))
-                .collect())
+            }
+            let mut values = self.inner.get_all(keyspace, keys.clone(), how).await?;
+            Box::pin(self.views.correct_values(keyspace, &keys, &mut values)).await?;
+            Ok(values)
         })
     }
 
@@ -140,7 +137,7 @@ impl KvTransaction for WriteBuffer {
                 self.read_whole.insert(range.keyspace.clone());
             }
             let page = self.inner.scan(range.clone()).await?;
-            Ok(self.views.correct(page, &range, false))
+            self.views.correct(page, &range, false).await
         })
     }
 
@@ -148,7 +145,7 @@ impl KvTransaction for WriteBuffer {
         Box::pin(async move {
             self.prepare_scan(&range.keyspace).await?;
             let page = self.inner.scan_reverse(range.clone()).await?;
-            Ok(self.views.correct(page, &range, true))
+            self.views.correct(page, &range, true).await
         })
     }
 
@@ -157,7 +154,7 @@ impl KvTransaction for WriteBuffer {
             for range in &ranges {
                 self.prepare_scan(&range.keyspace).await?;
             }
-            if ranges.iter().any(|range| self.views.images(&range.keyspace, range.how).is_some()) {
+            if ranges.iter().any(|range| self.views.has_images(&range.keyspace, range.how)) {
                 return trandb_sql_exec::kv::scan_each(self, ranges).await;
             }
             self.inner.scan_all(ranges).await
@@ -178,7 +175,7 @@ impl KvTransaction for WriteBuffer {
             if [&*range.keyspace]
                 .into_iter()
                 .chain(fragment.joined_keyspace())
-                .any(|read| self.views.images(read, range.how).is_some())
+                .any(|read| self.views.has_images(read, range.how))
             {
                 return Ok(None);
             }

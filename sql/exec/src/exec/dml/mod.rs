@@ -40,6 +40,7 @@ mod row_table;
 mod run;
 mod source;
 mod statement;
+mod transition;
 mod triggers;
 mod unique;
 mod violations;

@@ -3,20 +3,42 @@
 use super::find::ToChange;
 use super::write::written_version;
 use super::writer::{Locked, Writer};
-use crate::exec::Exec;
 use crate::exec::queue::{Queue, Queued, pop_record};
+use crate::exec::spill::Gathering;
+use crate::exec::{BATCH, Exec};
+use futures_util::future::BoxFuture;
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_expr::plan::{Assignments, Change, Expr, Kind, Plan, SubplanKind, TargetKind};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value};
 
 /// The result of a change.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Changed {
     /// The number of rows.
     pub count: u64,
     /// The rows of `RETURNING`.
-    pub rows: Vec<Row>,
+    pub(in crate::exec) rows: Gathering,
+}
+
+impl Changed {
+    /// Takes the rows of `RETURNING`, unless they are on disk.
+    pub fn take_rows(&mut self) -> Option<Vec<Row>> {
+        self.rows.kept.is_none().then(|| std::mem::take(&mut self.rows.rows))
+    }
+
+    /// Reads the next of those on disk. `exec` has run the change.
+    ///
+    /// # Errors
+    /// Those of the disk, and `57014`.
+    pub fn next_spilled<'f>(&'f mut self, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Option<Vec<Row>>>> {
+        Box::pin(async move {
+            let Some(kept) = &mut self.rows.kept else { return Ok(None) };
+            kept.close(exec).await?;
+            exec.pause(BATCH).await?;
+            kept.next(exec).await
+        })
+    }
 }
 
 /// A change that is running.
@@ -154,8 +176,8 @@ impl<'a> Part<'a> {
             for expr in returning {
                 values.push(exec.of_row(expr, row).await?);
             }
-            exec.charge(values.iter().map(Value::weight).sum())?;
-            self.changed.rows.push(values);
+            let bytes = values.bytes();
+            self.changed.rows.add(std::iter::once(values), bytes, exec).await?;
         }
         exec.bound_queues().await
     }

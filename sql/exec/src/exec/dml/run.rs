@@ -51,7 +51,7 @@ pub fn run_copy_batch<'f>(
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<u64>> {
     Box::pin(async move {
-        exec.charge(written.bytes + written.queued_bytes())?;
+        exec.charge(written.queued_bytes())?;
         exec.scratch = written.scratch.take();
         exec.written = Some(std::mem::take(written));
         let done = run_rows(Part { incoming, ..Part::new(change, condition) }, exec)

@@ -15,7 +15,7 @@ use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_catalog::deferred::TableSet;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::{Row, Value};
+use trandb_sql_types::value::Value;
 
 /// The state that all changes of one statement share.
 #[derive(Default)]
@@ -34,8 +34,6 @@ pub struct Written {
     rewrites: u64,
     /// The tables that it has written to.
     pub(super) tables: TableSet,
-    /// The memory of its transition tables.
-    pub(super) bytes: usize,
     /// The memory that the queues have taken since they were last settled.
     pub(super) growth: usize,
     /// The file of the queues, between two batches of `COPY`.
@@ -79,7 +77,7 @@ impl Written {
     /// The memory of its queues.
     pub(super) fn queued_bytes(&self) -> usize {
         self.foreign_keys.as_deref().map_or(0, ForeignKeyQueue::bytes)
-            + self.triggers.as_deref().map_or(0, |triggers| triggers.causes.bytes())
+            + self.triggers.as_deref().map_or(0, TriggerQueue::bytes)
             + self.unique.as_deref().map_or(0, Queue::bytes)
             + self.touched.as_deref().map_or(0, KeySet::bytes)
     }
@@ -91,7 +89,7 @@ impl Written {
             queue.settle(is_full, exec).await?;
         }
         if let Some(queue) = &mut self.triggers {
-            queue.causes.settle(is_full, exec).await?;
+            queue.settle(is_full, exec).await?;
         }
         if let Some(queue) = &mut self.unique {
             queue.settle(is_full, exec).await?;
@@ -146,13 +144,6 @@ impl Exec<'_> {
         }
         let pages = touched.pages_of(&key);
         Ok(!pages.is_empty() && Box::pin(is_on_pages(&key, pages, self)).await?)
-    }
-
-    /// Accounts for a row of a transition table.
-    pub(super) fn charge_captured(&mut self, row: &[Value]) -> Result<()> {
-        let bytes = size_of::<Row>() + row.iter().map(Value::weight).sum::<usize>();
-        self.pending().bytes += bytes;
-        self.charge(bytes)
     }
 
     pub(super) fn count_rewrite(&mut self) {

@@ -1,6 +1,7 @@
 //! Firing triggers. `AFTER` triggers are queued until the end of the statement, and deferred ones until the commit.
 
 use super::member::{Layout, Member, Members};
+use super::transition::TransitionTable;
 use crate::exec::queue::{Definitions, Queue, Queued, pop_number, pop_record, values_bytes};
 use crate::exec::{Exec, TriggerCall};
 use crate::kv::Fault;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{BuiltInTrigger, ObjectId, Table, Trigger, TriggerEvent, TriggerTiming};
 use trandb_sql_catalog::deferred::TriggerCause;
 use trandb_sql_catalog::stored::{row_key, row_value};
+use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::TargetKind;
 use trandb_sql_planner::bind::write_rules;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -24,18 +26,33 @@ type Transition<T> = (T, T);
 /// The `AFTER` triggers that a statement has yet to fire.
 #[derive(Default)]
 pub(super) struct TriggerQueue {
-    pub(super) causes: Queue<TriggerCause>,
+    causes: Queue<TriggerCause>,
     count: usize,
     /// The last position of each queued statement trigger, by its OID and event. It fires only there, after the last row.
     statements: BTreeMap<(ObjectId, TriggerEvent), usize>,
     /// The operations whose `BEFORE` statement triggers have fired.
     begun: BTreeSet<Operation>,
-    transitions: BTreeMap<Operation, Transition<Vec<Row>>>,
+    transitions: BTreeMap<Operation, Transition<TransitionTable>>,
 }
 
 impl TriggerQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.causes.is_empty()
+    }
+
+    /// Its size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        self.causes.bytes()
+            + self.transitions.values().map(|(old, new)| old.bytes() + new.bytes()).sum::<usize>()
+    }
+
+    /// See [`Queue::settle`].
+    pub(super) async fn settle(&mut self, is_full: bool, exec: &mut Exec<'_>) -> Result<()> {
+        for (old, new) in self.transitions.values_mut() {
+            old.settle(is_full, exec).await?;
+            new.settle(is_full, exec).await?;
+        }
+        self.causes.settle(is_full, exec).await
     }
 }
 
@@ -270,31 +287,26 @@ pub(super) fn capture(
     old: Option<(&Layout, &[Value])>,
     new: Option<&[Value]>,
     exec: &mut Exec<'_>,
-) -> Result<()> {
+) {
     let operation = (target.id, event_of(&old, &new));
     let triggers = || target.triggers.iter().filter(|trigger| trigger.events.contains(&operation.1));
     if let Some((layout, old)) = old.filter(|_| triggers().any(|trigger| trigger.old_table.is_some())) {
-        exec.charge_captured(old)?;
-        exec.pending()
-            .triggers()
-            .transitions
-            .entry(operation)
-            .or_default()
-            .0
-            .push(visible(target, &layout.in_target(old)));
+        let (row, written) = (visible(target, &layout.in_target(old)), exec.pending());
+        let bytes = written.triggers().transitions.entry(operation).or_default().0.push(row);
+        written.growth += bytes;
     }
     if let Some(new) = new.filter(|_| triggers().any(|trigger| trigger.new_table.is_some())) {
-        exec.charge_captured(new)?;
-        exec.pending().triggers().transitions.entry(operation).or_default().1.push(visible(target, new));
+        let (row, written) = (visible(target, new), exec.pending());
+        let bytes = written.triggers().transitions.entry(operation).or_default().1.push(row);
+        written.growth += bytes;
     }
-    Ok(())
 }
 
 /// Fires the statement's `AFTER` triggers, or defers them.
 pub(super) async fn fire_queued(exec: &mut Exec<'_>) -> Result<()> {
     let TriggerQueue { mut causes, statements, transitions, .. } =
         *exec.pending().triggers.take().unwrap_or_default();
-    let transitions: BTreeMap<Operation, Transition<Arc<Vec<Row>>>> = transitions
+    let transitions: BTreeMap<Operation, Transition<Arc<TransitionTable>>> = transitions
         .into_iter()
         .map(|(operation, (old, new))| (operation, (old.into(), new.into())))
         .collect();
@@ -314,8 +326,10 @@ pub(super) async fn fire_queued(exec: &mut Exec<'_>) -> Result<()> {
         }
         let (old, new) = transitions.get(&(cause.table.id, cause.event)).cloned().unwrap_or_default();
         let named = [(&trigger.old_table, old), (&trigger.new_table, new)];
-        let tables: Vec<_> =
-            named.into_iter().filter_map(|(name, rows)| Some((name.clone()?, rows))).collect();
+        let tables: Vec<_> = named
+            .into_iter()
+            .filter_map(|(name, rows)| Some((name.clone()?, rows as Arc<dyn TransitionRows>)))
+            .collect();
         call(&cause, &tables, exec).await?;
     }
 }
@@ -395,7 +409,7 @@ fn call_built_in(
 
 async fn call(
     cause: &TriggerCause,
-    transition_tables: &[(String, Arc<Vec<Row>>)],
+    transition_tables: &[(String, Arc<dyn TransitionRows>)],
     exec: &mut Exec<'_>,
 ) -> Result<Option<Arc<[Value]>>> {
     let (trigger, catalog) = (cause.trigger(), &exec.environment.catalog);

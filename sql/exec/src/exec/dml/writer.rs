@@ -139,7 +139,7 @@ impl<'a> Writer<'a> {
             old.map(|old| (&old.member.layout, &old.row.values[..])),
             Some(&row),
             exec,
-        )?;
+        );
         Ok(row)
     }
 
@@ -230,7 +230,7 @@ impl<'a> Writer<'a> {
                 Some((&old.member.layout, &old.row.values)),
                 None,
                 exec,
-            )?;
+            );
         }
         Ok(is_deleted)
     }

@@ -158,8 +158,7 @@ impl<'p> JoinState<'p> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(more) = running.next(exec).await? {
             let added = weight(&more);
-            // Half of the memory is for others.
-            let is_full = !exec.has_room(added + exec.memory_max / 2);
+            let is_full = !exec.has_room(added);
             if is_full && exec.may_keep(bytes + added) {
                 rows.extend(more);
                 self.split(rows, running, exec).await?;

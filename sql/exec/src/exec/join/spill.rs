@@ -62,8 +62,7 @@ impl<'p> JoinState<'p> {
             exec.charge(added)?;
             bytes += added;
             rows.extend(more);
-            // Half of the memory is for others.
-            if !exec.has_room(added + exec.memory_max / 2) {
+            if !exec.has_room(added) {
                 break;
             }
         }
