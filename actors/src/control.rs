@@ -11,9 +11,6 @@ use trandb_cluster::span::Territory;
 use trandb_cluster::{EncodedKey, PartitionId};
 use trandb_runtime::backup::Repository;
 
-/// How long a membership change or a transfer may take before whoever asked asks again.
-pub(crate) const CONTROL_DEADLINE: Duration = Duration::from_secs(70);
-
 /// The actor. See the module.
 pub(crate) struct NodeControl;
 
@@ -59,6 +56,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         }
         ControlCall::BaseProgress(target) => {
             crate::partition::base_progress(context, target).await.map(ControlAnswer::BaseProgress)
+        }
+        ControlCall::CopyPage(page) => {
+            Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlAnswer::Copied)
         }
         ControlCall::Announce(announcements) => {
             crate::database::tell_clients(context, &announcements);

@@ -83,6 +83,7 @@ const PATHS: &[Path] = &[
     ("deadlocks", Source::Metric("trandb_txn_deadlocks_total")),
     ("reads by followers", Source::Metric("trandb_follower_reads_total")),
     ("splits and merges", Source::Metric("trandb_reshapes_total")),
+    ("pages copied by a source's leader", Source::Line("a page was copied for the controller")),
     ("bytes of runs shared", Source::Metric("trandb_run_shared_bytes_total")),
     ("lists of dropped keyspaces shortened", Source::Line("shortening the list of dropped keyspaces")),
     ("moves by the planner", Source::Metric("trandb_replica_moves_total")),

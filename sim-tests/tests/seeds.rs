@@ -153,6 +153,7 @@ fn storms_include_splits_and_data_models() {
     for path in [
         "splits and merges",
         "bytes of runs shared",
+        "pages copied by a source's leader",
         "leveled merges",
         "size-tiered merges",
         "data model audits",

@@ -1,17 +1,25 @@
 //! Copies versions with their timestamps from a source of a split or merge to its targets: those that the targets do not share.
+//!
+//! The controller asks the source's leader to copy each page. It copies a page itself if that fails, which is safe even if the other copy
+//! still runs: both send a key's versions oldest first, and a target skips those that it has.
 
+use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
+use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use futures_util::future::try_join_all;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use trandb_cluster::calls::CopyPage;
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
 use trandb_cluster::layout::Reshape;
 use trandb_cluster::limits::BATCH_WRITES_MAX;
 use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep, is_moved};
 use trandb_cluster::settings::COPY_RATE;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
-use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp};
 
 /// The size of a page, and of a log entry unless one version is larger.
 const PAGE_BYTES: usize = 256 << 10;
@@ -20,11 +28,28 @@ const PAGE_BYTES: usize = 256 << 10;
 const PATIENCE: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Versions after the first timestamp and up to the second. Without the first, the snapshot at the second.
+/// How long a source's leader may take for a page.
+const DELEGATED_MAX: Duration = Duration::from_secs(10);
+
+/// See [`CopyPage::window`].
 pub(super) type Window = (Option<Timestamp>, Timestamp);
 
 pub(super) fn request() -> RequestContext {
     RequestContext::until(Instant::now() + Duration::from_secs(10))
+}
+
+/// Copies a page for the controller. Returns the first key of the next one.
+pub(crate) async fn copy_delegated(
+    context: &Arc<NodeContext>,
+    page: CopyPage,
+) -> Result<Option<EncodedKey>, String> {
+    let (database, state) = (Database::new(context.clone()), context.system());
+    let reshape = state.layout.reshapes.get(&page.reshape).ok_or("the split or merge is not known here")?;
+    let copier = Copier { database: &database, id: page.reshape, reshape };
+    let copied = timeout(DELEGATED_MAX, copier.copy_page(page)).await.map_err(|error| error.to_string())?;
+    let next = copied.map_err(|error| error.message)?;
+    tracing::debug!(reshape = copier.id, "a page was copied for the controller");
+    Ok(next)
 }
 
 /// See the module.
@@ -53,27 +78,52 @@ impl Copier<'_> {
         window: Window,
         is_throttled: bool,
     ) -> Result<(), Error> {
-        self.copy_keyspaces(source, None, window, is_throttled).await
+        self.copy_pages(source, window, is_throttled, false).await
     }
 
     /// Copies a window of the keys that a gather moves to its destination.
     pub(super) async fn copy_gathered(&self, window: Window) -> Result<(), Error> {
-        let relocated = self.reshape.relocation.as_ref().map(|relocation| &relocation.keyspaces);
         for (source, span) in &self.reshape.sources {
             let has_successor = self.reshape.sharing_targets().any(|(_, target)| target == span);
-            self.copy_keyspaces(*source, relocated.filter(|_| has_successor), window, true).await?;
+            self.copy_pages(*source, window, true, has_successor).await?;
         }
         Ok(())
     }
 
-    /// Copies a window of some keyspaces, or of all.
-    async fn copy_keyspaces(
+    async fn copy_pages(
         &self,
         source: PartitionId,
-        keyspaces: Option<&BTreeSet<KeyspaceId>>,
         window: Window,
         is_throttled: bool,
+        is_relocated_only: bool,
     ) -> Result<(), Error> {
+        let mut next = Some(HistoryScan::all_keys().0);
+        while let Some(start) = next {
+            let page = CopyPage { reshape: self.id, source, start, window, is_throttled, is_relocated_only };
+            let answer = self.delegate(&page).await;
+            next = match answer {
+                Some(ControlAnswer::Copied(next)) => next,
+                _ => self.copy_page(page).await?,
+            };
+        }
+        Ok(())
+    }
+
+    /// Asks the source's leader to copy a page. None if that is this node, or if it fails.
+    async fn delegate(&self, page: &CopyPage) -> Option<ControlAnswer> {
+        let context = self.database.context();
+        let leader = context
+            .leader(page.source)
+            .filter(|leader| *leader != context.node && context.cluster_version() >= ClusterVersion::V10)?;
+        let make = |reply| ControlMessage::Control(ControlCall::CopyPage(page.clone()), reply);
+        context.hub.call(leader, "control", DELEGATED_MAX, 256, make).await.ok()?.ok()
+    }
+
+    /// Returns the first key of the next page.
+    async fn copy_page(&self, page: CopyPage) -> Result<Option<EncodedKey>, Error> {
+        let CopyPage { source, start, window, is_throttled, is_relocated_only, .. } = page;
+        let relocation = self.reshape.relocation.as_ref().filter(|_| is_relocated_only);
+        let keyspaces = relocation.map(|relocation| &relocation.keyspaces);
         let first_wanted = |key: EncodedKey| match keyspaces {
             Some(wanted) => {
                 wanted.range(key.keyspace()..).next().map(|id| EncodedKey::from_parts(*id, b"").max(key))
@@ -81,20 +131,19 @@ impl Copier<'_> {
             None => Some(key),
         };
         let is_wanted = |key: &EncodedKey| keyspaces.is_none_or(|wanted| wanted.contains(&key.keyspace()));
-        let (first, end) = HistoryScan::all_keys();
-        let mut next = Some(first);
-        while let Some(start) = next.and_then(first_wanted) {
-            let mut page = self.read(source, ScanPosition::at(start.clone()), &end, window).await?;
-            // Pages list a key's versions newest first, and targets need the oldest first. So a key is never copied in part.
-            next = page.next.map(|next| next.key);
-            page.versions.retain(|version| next.as_ref() != Some(&version.key) && is_wanted(&version.key));
-            if next.as_ref() == Some(&start) {
-                self.copy_long_history(source, &start, window, is_throttled).await?;
-                next = Some(start.successor());
-            }
-            self.write(source, page.versions, is_throttled).await?;
+        let Some(start) = first_wanted(start) else { return Ok(None) };
+
+        let end = HistoryScan::all_keys().1;
+        let mut page = self.read(source, ScanPosition::at(start.clone()), &end, window).await?;
+        // Pages list a key's versions newest first, and targets need the oldest first. So a key is never copied in part.
+        let mut next = page.next.map(|next| next.key);
+        page.versions.retain(|version| next.as_ref() != Some(&version.key) && is_wanted(&version.key));
+        if next.as_ref() == Some(&start) {
+            self.copy_long_history(source, &start, window, is_throttled).await?;
+            next = Some(start.successor());
         }
-        Ok(())
+        self.write(source, page.versions, is_throttled).await?;
+        Ok(next)
     }
 
     /// Copies a key whose versions fill more than a page: finds windows of about one page, and copies the oldest first.
@@ -161,6 +210,7 @@ impl Copier<'_> {
         }
         let writes = parts.into_iter().map(|(target, part)| self.write_to(target, part, is_throttled));
         try_join_all(writes.collect::<Vec<_>>()).await?;
+        metrics::counter!("trandb_reshape_copied_bytes_total").increment(bytes as u64);
         if is_throttled {
             let rate = self.database.context().system().layout.settings.get(COPY_RATE);
             sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64)).await;

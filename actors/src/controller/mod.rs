@@ -12,8 +12,9 @@ mod leaders;
 mod reshape;
 mod share;
 
+pub(crate) use copy::copy_delegated;
+
 use crate::context::{NodeContext, Sweep, propose};
-use crate::control::CONTROL_DEADLINE;
 use crate::database::Database;
 use crate::mailboxes::{ControlCall, ControlMessage};
 use crate::survey::Survey;
@@ -31,6 +32,9 @@ use trandb_cluster::placement::{
 use trandb_cluster::system::{SystemCommand, SystemState};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Epoch, NodeId, PartitionId};
+
+/// How long a membership change or a transfer may take before it is requested again.
+const CONTROL_DEADLINE: Duration = Duration::from_secs(70);
 
 /// How often the controller looks.
 const INTERVAL: Duration = Duration::from_millis(500);

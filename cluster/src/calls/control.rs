@@ -4,7 +4,7 @@ use crate::access::SignedIn;
 use crate::system::{SystemApplied, SystemCommand};
 use crate::version::ClusterVersion;
 use crate::wire::Announcement;
-use crate::{Epoch, Error, NodeId, PartitionId};
+use crate::{EncodedKey, Epoch, Error, NodeId, PartitionId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -75,6 +75,25 @@ pub enum ControlCall {
     SystemRaft(NodeId, Bytes),
     /// Of a node with a replica of a split's or merge's target: how far it is with its first state. Needs cluster version 10.
     BaseProgress(PartitionId),
+    /// Of the leader of a split's or merge's source: copy a page of its versions to the targets. Needs cluster version 10.
+    CopyPage(CopyPage),
+}
+
+/// A page of the versions that a split or merge copies.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CopyPage {
+    /// The ID of the split or merge.
+    pub reshape: u64,
+    /// The partition that has the versions.
+    pub source: PartitionId,
+    /// The page's first key.
+    pub start: EncodedKey,
+    /// Versions after the first timestamp and up to the second. Without the first, the snapshot at the second.
+    pub window: (Option<Timestamp>, Timestamp),
+    /// The copy keeps to the configured rate, and waits for memory and disk space.
+    pub is_throttled: bool,
+    /// Only the keyspaces that the relocation moves are copied.
+    pub is_relocated_only: bool,
 }
 
 /// A part of another node's query.
@@ -115,6 +134,8 @@ pub enum ControlAnswer {
     Workload(Bytes),
     /// The progress of a target's replica.
     BaseProgress(BaseProgress),
+    /// The first key of the next page, if there is one.
+    Copied(Option<EncodedKey>),
 }
 
 /// How far a replica of a split's or merge's target is with its first state.

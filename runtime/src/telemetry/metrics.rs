@@ -107,6 +107,12 @@ pub const METRICS: &[Metric] = &[
         "Attempts of splits and merges that this node has driven, by outcome.",
     ),
     row(
+        "trandb_reshape_copied_bytes_total",
+        Counter,
+        &[],
+        "Bytes of versions that this node has copied to the targets of splits and merges.",
+    ),
+    row(
         "trandb_reshape_pause_seconds",
         SECONDS,
         &[],
