@@ -14,9 +14,12 @@ use trandb_cluster::{EncodedKey, KeyspaceId};
 /// Between two looks whether there is anything new to tell.
 const TELL: Duration = Duration::from_secs(1);
 
-/// One request in so many is sampled, and so many samples are kept.
-const SAMPLE_EVERY: u64 = 61;
+/// At least one request in so many is sampled, and so many samples are kept.
+const SAMPLE_EVERY_MAX: u64 = 61;
 const SAMPLES_MAX: usize = 128;
+
+/// The samples per second of a partition that is just busy enough to be split. They must be complete before the first attempt.
+const SAMPLES_PER_SECOND: u64 = 16;
 
 /// One replica's counters. Those of what was done count only where it leads.
 #[derive(Debug, Default)]
@@ -30,6 +33,8 @@ pub(crate) struct Load {
     writes: AtomicU64,
     turn_nanos: AtomicU64,
     usage: Mutex<Arc<BTreeMap<KeyspaceId, Usage>>>,
+    /// The requests that are skipped between two samples.
+    sample_gap: AtomicU64,
     /// Keys of recent requests, oldest first.
     sample: Mutex<VecDeque<EncodedKey>>,
 }
@@ -87,7 +92,8 @@ impl Load {
 
     fn count(&self, counter: &AtomicU64, count: usize, key: Option<&EncodedKey>) {
         let before = counter.fetch_add(count as u64, Ordering::Relaxed);
-        if let Some(key) = key.filter(|_| before % SAMPLE_EVERY + count as u64 >= SAMPLE_EVERY) {
+        let every = self.sample_gap.load(Ordering::Relaxed) + 1;
+        if let Some(key) = key.filter(|_| before % every + count as u64 >= every) {
             let mut sample = self.sample.lock().expect("no holder of the lock panics");
             if sample.len() == SAMPLES_MAX {
                 sample.pop_front();
@@ -95,6 +101,12 @@ impl Load {
             // A copy, because the key shares the buffer of its request.
             sample.push_back(EncodedKey::from_parts(key.keyspace(), &key.user_key()));
         }
+    }
+
+    /// Samples often enough for a split at so many requests per second. An odd interval does not skip alternating requests.
+    pub(crate) fn set_split_rate(&self, rate: u64) {
+        let every = (rate / SAMPLES_PER_SECOND).min(SAMPLE_EVERY_MAX) | 1;
+        self.sample_gap.store(every - 1, Ordering::Relaxed);
     }
 
     /// Keys of recent requests, oldest first.

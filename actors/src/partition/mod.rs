@@ -51,6 +51,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
 use trandb_cluster::partition::PartitionState;
+use trandb_cluster::settings::SPLIT_RATE;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_replica::{Input, Replica};
 use trandb_runtime::fault::pace;
@@ -308,6 +309,7 @@ impl Partition {
     fn tick(&mut self) {
         self.update_history_ms();
         self.flush_bytes = self.context.flush_bytes();
+        self.replica.load().set_split_rate(self.context.system().layout.settings.get(SPLIT_RATE));
         self.tend_cache();
         if !self.is_collecting {
             self.collect();
