@@ -157,6 +157,9 @@ fn a_million_newer_outcomes_take_16_mib() {
         bench.apply(txns.into_iter().map(commit).collect());
         if newer % 1024 == 0 {
             checkpoint(&mut bench.state);
+            // As a replica does. The queue of garbage counts as memory too.
+            bench.state.raise_gc_floor(bench.now);
+            bench.state.gc_step(usize::MAX);
         }
         bytes = bytes.max(bench.state.bytes());
     }
