@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Object, Table};
+use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::store::{
     Amendment, Begin, Lease, Lock, LockAhead, LockedAhead, Once, Page, Put, Range, Reading, Snapshot,
     TransactionList, Values,
@@ -47,15 +48,26 @@ struct Private {
     is_ingested: bool,
     /// The savepoints that are older than the keyspace. Rolling back to one of them drops it.
     savepoints: usize,
-    /// No written key is above this. None after a load that the transaction has handed out.
+    /// No written key is above this, except those of large values. None after a load that the transaction has handed out.
     highest_key: Option<Vec<u8>>,
 }
 
 impl Private {
-    /// Whether a key is above all that were written.
+    /// Whether a key is known to be above all that were written.
     fn is_beyond(&self, key: &[u8]) -> bool {
-        self.highest_key.as_deref().is_some_and(|highest| highest < key)
+        self.highest_key.as_deref().is_some_and(|highest| highest < key) && !key.starts_with(LARGE_VALUES)
     }
+}
+
+/// A keyspace, and whether its large values are meant instead of its other keys.
+type Region = (Arc<str>, bool);
+
+fn region_of(put: &Put) -> Region {
+    (put.keyspace.clone(), put.key.starts_with(LARGE_VALUES))
+}
+
+fn in_same_keyspace(one: &Put, other: &Put) -> bool {
+    Arc::ptr_eq(&one.keyspace, &other.keyspace) || one.keyspace == other.keyspace
 }
 
 /// See the [module](self).
@@ -132,7 +144,7 @@ impl Ingesting {
         let is_bulk = std::mem::take(&mut self.expects_bulk)
             || puts.len() >= self.database.bulk_rows()
             || puts.iter().map(Put::bytes).sum::<usize>() >= BULK_BYTES;
-        for Put { keyspace, .. } in puts {
+        for Put { keyspace, .. } in puts.chunk_by(in_same_keyspace).filter_map(<[Put]>::first) {
             match self.private.get_mut(keyspace).filter(|private| !private.is_ingested) {
                 Some(private) if is_bulk && private.savepoints >= self.savepoints.len() => {
                     private.is_ingested = true
@@ -143,21 +155,22 @@ impl Ingesting {
         }
     }
 
-    /// The ingested keyspaces that these puts write at once: one of their puts may be refused, or undone, or is a delete.
-    fn immediate_keyspaces(&mut self, puts: &[Put]) -> BTreeSet<Arc<str>> {
-        let (mut immediate, can_defer) = (BTreeSet::new(), self.database.can_ingest_sorted());
-        for put in puts {
-            let Some(private) = self.private.get_mut(&put.keyspace) else { continue };
-            let is_absent = private.is_beyond(&put.key);
-            if let Some(highest) = private.highest_key.as_mut().filter(|_| is_absent) {
-                put.key[..].clone_into(highest);
-            }
-            let is_plain = put.value.is_some() && (is_absent || !put.is_new);
-            let is_small = put.key.len() <= DEFERRED_BYTES_MAX.0 && put.bytes() <= DEFERRED_BYTES_MAX.1;
-            let is_deferred =
-                can_defer && is_plain && is_small && private.savepoints >= self.savepoints.len();
-            if !is_deferred && !immediate.contains(&put.keyspace) {
-                immediate.insert(put.keyspace.clone());
+    /// The regions that these puts write at once: one of their puts may be refused, or undone, or is a delete.
+    fn immediate_regions(&mut self, puts: &[Put]) -> BTreeSet<Region> {
+        let (mut immediate, can_ingest) = (BTreeSet::new(), self.database.can_ingest_sorted());
+        for same in puts.chunk_by(in_same_keyspace) {
+            let Some(private) = self.private.get_mut(&same[0].keyspace) else { continue };
+            let can_defer = can_ingest && private.savepoints >= self.savepoints.len();
+            for put in same {
+                let is_absent = private.is_beyond(&put.key);
+                if let Some(highest) = private.highest_key.as_mut().filter(|_| is_absent) {
+                    put.key[..].clone_into(highest);
+                }
+                let is_plain = put.value.is_some() && (is_absent || !put.is_new);
+                let is_small = put.key.len() <= DEFERRED_BYTES_MAX.0 && put.bytes() <= DEFERRED_BYTES_MAX.1;
+                if !(can_defer && is_plain && is_small) {
+                    immediate.insert(region_of(put));
+                }
             }
         }
         immediate
@@ -165,15 +178,20 @@ impl Ingesting {
 
     async fn write_mixed(&mut self, puts: Vec<Put>) -> Result<usize> {
         self.classify(&puts);
-        let (count, immediate) = (puts.len(), self.immediate_keyspaces(&puts));
-        let (mut buffered, mut direct, mut deferred) = (Vec::new(), Vec::new(), Vec::with_capacity(count));
-        for (place, put) in puts.into_iter().enumerate() {
-            if !self.private.contains_key(&put.keyspace) {
-                buffered.push((place, put));
-            } else if immediate.contains(&put.keyspace) {
-                direct.push((place, put));
-            } else {
-                deferred.push(put);
+        let (count, immediate) = (puts.len(), self.immediate_regions(&puts));
+        let is_private = |same: &[Put]| self.private.contains_key(&same[0].keyspace);
+        let (mut buffered, mut direct, mut deferred) = (Vec::new(), Vec::new(), Vec::new());
+        if immediate.is_empty() && puts.chunk_by(in_same_keyspace).all(is_private) {
+            deferred = puts;
+        } else {
+            for (place, put) in puts.into_iter().enumerate() {
+                if !self.private.contains_key(&put.keyspace) {
+                    buffered.push((place, put));
+                } else if immediate.contains(&region_of(&put)) {
+                    direct.push((place, put));
+                } else {
+                    deferred.push(put);
+                }
             }
         }
         let (direct_places, direct): (Vec<usize>, Vec<Put>) = direct.into_iter().unzip();
@@ -184,7 +202,7 @@ impl Ingesting {
         if !deferred.is_empty() {
             self.loads.write(deferred, &mut *self.inner).await?;
         }
-        for keyspace in &immediate {
+        for (keyspace, _) in &immediate {
             self.loads.flush(keyspace, &mut *self.inner).await?;
         }
         self.log_undo(&direct).await?;

@@ -1,6 +1,6 @@
 //! The sorted loads of a transaction: one for each ingested keyspace with writes that are not durable yet.
 
-use super::interrupted;
+use super::{in_same_keyspace, interrupted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::store::Put;
@@ -53,7 +53,7 @@ impl Loads {
 
     /// Takes puts that have values and cannot be duplicates.
     pub(super) async fn write(&mut self, puts: Vec<Put>, store: &mut dyn KvTransaction) -> Result<()> {
-        for same in puts.chunk_by(|one, other| one.keyspace == other.keyspace) {
+        for same in puts.chunk_by(in_same_keyspace) {
             let keyspace = &same[0].keyspace;
             if !self.running.contains_key(keyspace) {
                 let load = self.create(keyspace, SqlError::internal("an unconditional write was refused"));
