@@ -132,6 +132,11 @@ impl SortedBatch {
         self.bytes.len()
     }
 
+    /// The size of its keys and values.
+    pub(crate) fn payload_bytes(&self) -> usize {
+        self.bytes.len() - self.count * HEADER_BYTES
+    }
+
     /// Its puts by partition. None if the map has no partition for a key.
     pub fn split(&self, map: &PartitionMap) -> Option<Vec<(PartitionId, Self)>> {
         let (start, end) = self.range();
@@ -171,6 +176,11 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
+    /// With room for a first batch of about so many bytes.
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { open: Vec::with_capacity(bytes.min(BYTES_MAX)), ..Self::default() }
+    }
+
     /// Adds a put. With `is_new`, an existing value is kept and reported as a duplicate.
     ///
     /// # Errors

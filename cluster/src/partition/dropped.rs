@@ -125,19 +125,18 @@ impl PartitionState {
         if self.checkpoints.is_running() || !self.pins.is_empty() || self.lifecycle.is_pinned() {
             return 0;
         }
-        let before = self.counters.versions;
-        while let Some(&keyspace) = self.purged.in_memory.last() {
+        let (before, mut keys_left) = (self.counters.versions, keys_max);
+        while let Some(&keyspace) = self.purged.in_memory.last().filter(|_| keys_left > 0) {
             let (start, end) = bounds_of(keyspace);
-            let keys: Vec<_> =
-                self.keys.range(start..end).rev().take(keys_max).map(|chain| chain.to_key()).collect();
-            for chain in keys.iter().filter_map(|key| self.keys.remove(key.as_bytes())) {
+            let Some(chains) = self.keys.remove_last(start.as_bytes(), end.as_bytes(), keys_left) else {
+                self.purged.in_memory.pop();
+                continue;
+            };
+            keys_left -= chains.len();
+            for chain in chains {
                 chain.versions().for_each(|version| self.counters.version_removed(version));
                 self.counters.key_removed(chain.key());
             }
-            if !keys.is_empty() {
-                break;
-            }
-            self.purged.in_memory.pop();
         }
         (before - self.counters.versions) as usize
     }

@@ -137,7 +137,7 @@ impl PartitionState {
     }
 
     fn add_block(&mut self, batch: &SortedBatch, timestamp: Timestamp, is_cached: bool) {
-        let mut block = BlockBuilder::default();
+        let mut block = BlockBuilder::with_capacity(batch.count(), batch.payload_bytes());
         let (mut usage, mut digest) = (Usage::default(), Digest::default());
         let mut chains = Vec::with_capacity(if is_cached { batch.count() } else { 0 });
         for BatchPut { key, value, .. } in batch.puts() {

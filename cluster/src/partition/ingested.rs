@@ -91,6 +91,9 @@ impl IngestedEntries {
         bytes_max: usize,
     ) -> bool {
         while let Some(block) = self.blocks.front() {
+            if end.is_none() {
+                output.reserve(block.bytes().min(bytes_max));
+            }
             while let Some(entry) = block.get(self.nth) {
                 if end.is_some_and(|end| end <= entry.key) {
                     return true;

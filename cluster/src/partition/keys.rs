@@ -185,6 +185,21 @@ impl Keys {
         Some(removed)
     }
 
+    /// Removes and returns up to `count_max` of the last keys of a range, from one leaf. None if the range has no keys.
+    pub(super) fn remove_last(&mut self, start: &[u8], end: &[u8], count_max: usize) -> Option<Vec<Chain>> {
+        let (first, last) = (self.place(start), self.place(end));
+        let (leaf, places) = (first.leaf..=last.leaf).rev().find_map(|leaf| {
+            let high = if leaf == last.leaf { last.nth } else { self.leaves[leaf].chains.len() };
+            let low = if leaf == first.leaf { first.nth } else { 0 };
+            (low < high).then(|| (leaf, low.max(high.saturating_sub(count_max))..high))
+        })?;
+        self.leaves[leaf].tags.drain(places.clone());
+        let removed = self.leaves[leaf].chains.drain(places).collect();
+        self.join_small(leaf);
+        self.join_small(leaf.saturating_sub(1));
+        Some(removed)
+    }
+
     /// Joins a leaf with the next one if they are half of a leaf together, and both complete or both partial.
     fn join_small(&mut self, leaf: usize) {
         let Some([first, second]) = self.leaves.get(leaf..leaf + 2) else { return };

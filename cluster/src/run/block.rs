@@ -151,6 +151,17 @@ pub struct BlockBuilder {
 }
 
 impl BlockBuilder {
+    /// With room for a block of so many entries without an expiry, whose keys and values have so many bytes.
+    pub(crate) fn with_capacity(entries: usize, bytes: usize) -> Self {
+        let bytes = bytes + entries * ENTRY_OVERHEAD_BYTES + 2 * OFFSET_BYTES;
+        Self { bytes: Vec::with_capacity(bytes), offsets: Vec::with_capacity(entries) }
+    }
+
+    /// Makes room for so many more bytes of entries.
+    pub(crate) fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
+    }
+
     /// Appends an entry.
     pub fn add(&mut self, entry: Entry<'_>) {
         let key_length = u16::try_from(entry.key.len()).expect("keys have a limit");
@@ -191,7 +202,9 @@ impl BlockBuilder {
     /// The block, without a trailer. There must be an entry.
     pub(crate) fn into_block(mut self) -> Block {
         let (offsets, len) = (self.bytes.len(), self.offsets.len());
-        Block { bytes: self.finish(&[]).into(), offsets, len }
+        let mut bytes = std::mem::take(&mut self.bytes);
+        self.append_offsets(offsets, &mut bytes);
+        Block { bytes: bytes.into(), offsets, len }
     }
 
     /// Returns the encoded block and starts an empty one.
@@ -199,11 +212,17 @@ impl BlockBuilder {
         let mut block = Vec::with_capacity(self.bytes() + trailer.len() + 2 * OFFSET_BYTES);
         block.extend_from_slice(&self.bytes);
         block.extend_from_slice(trailer);
-        let ends = [self.bytes.len() as u32, self.offsets.len() as u32];
-        block.extend(self.offsets.iter().chain(&ends).flat_map(|number| number.to_le_bytes()));
+        self.append_offsets(self.bytes.len(), &mut block);
         self.bytes.clear();
         self.offsets.clear();
         block
+    }
+
+    fn append_offsets(&self, trailer: usize, block: &mut Vec<u8>) {
+        block.reserve_exact((self.offsets.len() + 2) * OFFSET_BYTES);
+        for number in self.offsets.iter().chain(&[trailer as u32, self.offsets.len() as u32]) {
+            block.extend_from_slice(&number.to_le_bytes());
+        }
     }
 }
 

@@ -59,13 +59,19 @@ pub fn row_key(table: &Table, values: &[Value]) -> Bytes {
 
 fn index_key(table: &Table, index: &Index, values: &[Value]) -> KeyBuilder {
     let mut key = KeyBuilder::default();
+    build_key(table, index, values, &mut key);
+    key
+}
+
+/// Replaces a key by the columns that a row has in an index.
+pub fn build_key(table: &Table, index: &Index, values: &[Value], key: &mut KeyBuilder) {
+    key.clear();
     for &IndexColumn { column, descending, .. } in &index.columns {
         let (value, ty) = table
             .place(column)
             .map_or((&Value::Null, Type::Unknown), |place| (&values[place], table.columns[place].ty()));
         key.push(value, Part { ty, descending });
     }
-    key
 }
 
 /// The key of a row's entry in an index, and the entry's value. Where equal entries may be, the row's key is part of the entry's.

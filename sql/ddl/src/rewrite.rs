@@ -10,10 +10,11 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{LoadState, Object, ObjectId, Sequence, Table};
+use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::large::{Encoded, may_split, split};
 use trandb_sql_catalog::rewritten::RowRewriter;
 use trandb_sql_catalog::store::{Amendment, Page, Range, Reading, Taken};
-use trandb_sql_catalog::stored::row_key;
+use trandb_sql_catalog::stored::build_key;
 use trandb_sql_exec::kv::SortedLoad;
 use trandb_sql_exec::kv::large::salt;
 use trandb_sql_exec::kv::rows::scan_rows;
@@ -116,6 +117,7 @@ impl Schema<'_> {
                 self.store.amend(Amendment::ExpectBulk).await?;
             }
         }
+        let mut new_key = KeyBuilder::default();
         loop {
             for (key, old) in &page.entries {
                 rewriter.row.read(key, old)?;
@@ -130,12 +132,14 @@ impl Schema<'_> {
                     return Err(contains_nulls(table, &column.name));
                 }
 
-                let (key, value) = (row_key(table, &rewriter.row.values), rewriter.value(old)?);
+                build_key(table, &table.rows, &rewriter.row.values, &mut new_key);
+                let (key, value) = (new_key.as_bytes(), rewriter.value(old)?);
                 match &mut load {
-                    Some(load) if !may_split(table, value) => load.push(&key, value, true),
+                    Some(load) if !may_split(table, value) => load.push(key, value, true),
                     load => {
                         let encoded =
-                            split(table, &key, Bytes::copy_from_slice(value), &|| salt(self.database))?;
+                            split(table, key, Bytes::copy_from_slice(value), &|| salt(self.database))?;
+                        let key = Bytes::copy_from_slice(key);
                         self.put_row(keyspace, (key, encoded), &duplicate, load.as_mut()).await?;
                     }
                 }

@@ -81,6 +81,7 @@ fn no_modifier() -> i32 {
 
 impl Column {
     /// Its type.
+    #[inline]
     pub fn ty(&self) -> Type {
         self.user_type.or_else(|| Type::of_oid(self.type_id)).unwrap_or(Type::Unknown)
     }
@@ -92,6 +93,7 @@ impl Column {
     }
 
     /// Its type's modifier.
+    #[inline]
     pub fn modifier(&self) -> Modifier {
         Modifier(self.modifier)
     }

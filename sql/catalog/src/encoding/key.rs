@@ -81,6 +81,9 @@ pub fn check_type(ty: Type) -> Result<()> {
     }
 }
 
+/// Most keys fit in this, beside the text of their first column, and need no second allocation.
+const USUAL_BYTES: usize = 32;
+
 /// Builds a key, column by column.
 #[derive(Debug, Clone, Default)]
 pub struct KeyBuilder {
@@ -91,18 +94,16 @@ pub struct KeyBuilder {
 impl KeyBuilder {
     /// Adds a column.
     pub fn push(&mut self, value: &Value, part: Part) {
-        /// Most keys fit, and need no second allocation.
-        const USUAL_BYTES: usize = 32;
         let start = self.bytes.len();
-        self.bytes.reserve(USUAL_BYTES.saturating_sub(start));
+        if start == 0 {
+            self.bytes.reserve(USUAL_BYTES + value.as_text().map_or(0, str::len));
+        }
         encode(value, &mut self.bytes);
         if part.descending {
             self.bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
         }
         if self.columns == 0 {
-            if self.bytes.iter().any(|byte| matches!(*byte, ESCAPE | SEPARATOR)) {
-                self.bytes = escape(&self.bytes);
-            }
+            escape(&mut self.bytes);
             self.bytes.push(SEPARATOR);
         }
         self.columns += 1;
@@ -120,6 +121,19 @@ impl KeyBuilder {
         self.bytes.extend_from_slice(row);
     }
 
+    /// Begins another key in the same allocation.
+    #[inline]
+    pub fn clear(&mut self) {
+        self.bytes.clear();
+        self.columns = 0;
+    }
+
+    /// The key so far.
+    #[inline]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// The key.
     #[inline]
     pub fn finish(self) -> Bytes {
@@ -127,16 +141,24 @@ impl KeyBuilder {
     }
 }
 
-fn escape(bytes: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(bytes.len() + 2);
-    for &byte in bytes {
-        match byte {
-            ESCAPE => out.extend([ESCAPE, 1]),
-            SEPARATOR => out.extend([ESCAPE, 2]),
-            other => out.push(other),
+fn escape(bytes: &mut Vec<u8>) {
+    let is_special = |byte: u8| matches!(byte, ESCAPE | SEPARATOR);
+    let (length, added) = (bytes.len(), bytes.iter().filter(|byte| is_special(**byte)).count());
+    bytes.resize(length + added, 0);
+
+    // From the end, so that no byte is overwritten before it has moved.
+    let (mut from, mut to) = (length, length + added);
+    while from < to {
+        (from, to) = (from - 1, to - 1);
+        let byte = bytes[from];
+        if is_special(byte) {
+            bytes[to] = if byte == ESCAPE { 1 } else { 2 };
+            to -= 1;
+            bytes[to] = ESCAPE;
+        } else {
+            bytes[to] = byte;
         }
     }
-    out
 }
 
 /// Takes the first column apart from the rest.
@@ -255,12 +277,13 @@ fn encode_int(number: i64, out: &mut Vec<u8>) {
 fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(tag::BYTES);
     out.reserve(bytes.len() + 3);
-    for piece in bytes.split_inclusive(|byte| *byte == 0) {
-        out.extend_from_slice(piece);
-        if piece.ends_with(&[0]) {
-            out.push(0xff);
-        }
+    let mut rest = bytes;
+    while let Some(zero) = memchr::memchr(0, rest) {
+        out.extend_from_slice(&rest[..=zero]);
+        out.push(0xff);
+        rest = &rest[zero + 1..];
     }
+    out.extend_from_slice(rest);
     out.extend([0, 1]);
 }
 

@@ -2,6 +2,7 @@
 
 use crate::catalog::{Index, Table};
 use crate::encoding::{Cell, KeyBuilder, Part, each_key_column};
+use crate::store::PackedPut;
 use bytes::Bytes;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -10,6 +11,16 @@ use trandb_sql_types::value::Value;
 pub trait IndexKind: Sync {
     /// The entries of a row, sorted and without duplicates.
     fn entries(&self, row: IndexedRow<'_>) -> Vec<Entry>;
+
+    /// The same for a bulk load. A kind may build the keys in `key` instead of allocating them.
+    fn visit_entries(
+        &self,
+        row: IndexedRow<'_>,
+        _key: &mut KeyBuilder,
+        visit: &mut dyn FnMut(PackedPut<'_>),
+    ) {
+        self.entries(row).iter().for_each(|entry| visit(entry.as_put()));
+    }
 
     /// The prefix of the entries whose leading columns have these values.
     fn search_key(&self, values: KeyBuilder) -> KeyBuilder {
@@ -62,6 +73,10 @@ pub struct Entry {
 impl Entry {
     pub(super) fn of_key(key: Bytes) -> Self {
         Self { key, value: Bytes::new(), is_unique: false }
+    }
+
+    pub(super) fn as_put(&self) -> PackedPut<'_> {
+        PackedPut { key: &self.key, value: &self.value, is_new: self.is_unique }
     }
 
     /// Whether another row with the same entry key violates a constraint.

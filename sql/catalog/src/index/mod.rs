@@ -19,6 +19,8 @@ pub use search::{SearchColumn, SearchOperator, TokenQuery};
 pub use tokens::row_key_of;
 
 use crate::catalog::{Index, IndexMethod, Table};
+use crate::encoding::KeyBuilder;
+use crate::store::PackedPut;
 use bytes::Bytes;
 use trandb_sql_types::value::Value;
 
@@ -38,6 +40,18 @@ pub fn entries(table: &Table, index: &Index, values: &[Value], row_key: &Bytes) 
         kind_of(index).entries(IndexedRow { table, index, values, key: row_key })
     } else {
         Vec::new()
+    }
+}
+
+/// [`entries`] for a bulk load. `key` only lends its allocation.
+pub fn visit_entries(
+    (table, index): (&Table, &Index),
+    (values, row_key): (&[Value], &Bytes),
+    key: &mut KeyBuilder,
+    visit: &mut dyn FnMut(PackedPut<'_>),
+) {
+    if table.is_in(index, values) {
+        kind_of(index).visit_entries(IndexedRow { table, index, values, key: row_key }, key, visit);
     }
 }
 

@@ -3,8 +3,9 @@
 use super::kind::{Entry, IndexKind, IndexedRow};
 use super::markers;
 use crate::catalog::Index;
-use crate::encoding::encode_row;
-use crate::stored::entry_key;
+use crate::encoding::{KeyBuilder, encode_row};
+use crate::store::PackedPut;
+use crate::stored::{build_key, entry_key, is_alone};
 
 pub(super) struct Ordered;
 
@@ -24,6 +25,18 @@ impl IndexKind for Ordered {
                 encode_row(included.filter_map(|column| row.cell(column.id)), &[]).unwrap_or_default();
         }
         vec![entry]
+    }
+
+    fn visit_entries(&self, row: IndexedRow<'_>, key: &mut KeyBuilder, visit: &mut dyn FnMut(PackedPut<'_>)) {
+        if row.index.is_automatic || !stored_columns(row.index).is_empty() {
+            return self.entries(row).iter().for_each(|entry| visit(entry.as_put()));
+        }
+        build_key(row.table, row.index, row.values, key);
+        let is_new = is_alone(row.table, row.index, row.values);
+        if !is_new {
+            key.push_row(row.key);
+        }
+        visit(PackedPut { key: key.as_bytes(), value: if is_new { &row.key[..] } else { &[] }, is_new });
     }
 }
 

@@ -4,7 +4,8 @@ use crate::{Schema, SchemaHost};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Index, Table};
-use trandb_sql_catalog::index::entries;
+use trandb_sql_catalog::encoding::KeyBuilder;
+use trandb_sql_catalog::index::{entries, visit_entries};
 use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::rewritten::SparseRow;
 use trandb_sql_catalog::store::{Page, Put, Range, Reading};
@@ -166,12 +167,15 @@ pub fn push_entries(
     (table, index): (&Table, &Index),
     load: &mut SortedLoad,
 ) -> Result<()> {
+    let mut entry_key = KeyBuilder::default();
     for (key, value) in rows {
         row.read(key, value)?;
-        for entry in entries(table, index, &row.values, key) {
-            reserve(entry.key.len() + entry.value.len())?;
-            load.push(&entry.key, &entry.value, entry.is_unique());
-        }
+        let mut bytes = 0;
+        visit_entries((table, index), (&row.values[..], key), &mut entry_key, &mut |entry| {
+            bytes += entry.bytes();
+            load.push(entry.key, entry.value, entry.is_new);
+        });
+        reserve(bytes)?;
     }
     Ok(())
 }

@@ -27,10 +27,9 @@ pub fn puts_of(
     encoded: Encoded,
     is_new: bool,
 ) -> impl Iterator<Item = Put> + use<> {
-    let keyspace = table.rows.keyspace.clone();
-    let row = Put { keyspace: keyspace.clone(), key, value: Some(encoded.row), is_new };
-    let value = move |(key, value)| Put { keyspace: keyspace.clone(), key, value, is_new: false };
-    std::iter::once(row).chain(encoded.writes.into_iter().map(value))
+    let put = |key, value, is_new| Put { keyspace: table.rows.keyspace.clone(), key, value, is_new };
+    let values: Vec<Put> = encoded.writes.into_iter().map(|(key, value)| put(key, value, false)).collect();
+    std::iter::once(put(key, Some(encoded.row), is_new)).chain(values)
 }
 
 /// Fetches values. Those that do not exist are left out.

@@ -42,7 +42,7 @@ impl Source {
         let (backend, context) = (self.backend.clone(), self.user.context(REQUEST_MAX));
         let keyspace = backend.keyspace(Some(keyspace));
         let task = tokio::spawn(async move {
-            let (keyspace, mut builder) = (keyspace?, BatchBuilder::default());
+            let (keyspace, mut builder) = (keyspace?, BatchBuilder::with_capacity(puts.0.len() * 9 / 8));
             puts.iter().try_for_each(|(_, put)| builder.add(keyspace, put.key, put.value, put.is_new))?;
             drop(puts);
             backend.ingest(builder.finish()?, context).await

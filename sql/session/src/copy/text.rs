@@ -5,6 +5,7 @@
 use super::{CopyIn, Format, ROW_BYTES_MAX};
 use memchr::{memchr_iter, memchr3};
 use std::borrow::Cow;
+use trandb_sql_expr::functions::fit;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
@@ -15,6 +16,9 @@ pub(super) enum LineEnd {
     LineFeed,
     CarriageReturn,
 }
+
+/// The fields of a line; none for NULL.
+type Fields<'l> = Vec<Option<Cow<'l, str>>>;
 
 fn malformed(message: impl Into<String>) -> SqlError {
     SqlError::new(state::BAD_COPY_FILE_FORMAT, message)
@@ -32,7 +36,7 @@ impl CopyIn {
         self.buffer.extend(bytes);
         let buffer = std::mem::take(&mut self.buffer);
         let mut rest = &buffer[..];
-        let mut rows = Vec::new();
+        let (mut rows, mut fields) = (Vec::new(), Vec::new());
         while !rest.is_empty() && !self.is_over {
             let (line, after) = rest.split_at(self.format.line_length(rest));
             let (line_end, after) = match after {
@@ -44,7 +48,7 @@ impl CopyIn {
             };
             rest = after;
             self.line += 1;
-            rows.extend(self.parse_line(line, line_end).map_err(|error| self.place(error))?);
+            rows.extend(self.parse_line(line, line_end, &mut fields).map_err(|error| self.place(error))?);
         }
         if self.is_over {
             rest = &[];
@@ -56,8 +60,13 @@ impl CopyIn {
         Ok(rows)
     }
 
-    /// None for the header and the end marker.
-    fn parse_line(&mut self, line: &[u8], line_end: Option<LineEnd>) -> Result<Option<Vec<Value>>> {
+    /// None for the header and the end marker. `fields` only lends its allocation.
+    fn parse_line<'l>(
+        &mut self,
+        line: &'l [u8],
+        line_end: Option<LineEnd>,
+        fields: &mut Fields<'l>,
+    ) -> Result<Option<Vec<Value>>> {
         if line == b"\\." {
             self.is_over = true;
             return Ok(None);
@@ -75,8 +84,11 @@ impl CopyIn {
             return Ok(None);
         }
 
-        let fields =
-            if self.format.is_csv { self.format.csv_fields(line) } else { self.format.text_fields(line) }?;
+        fields.clear();
+        match self.format.is_csv {
+            true => self.format.csv_fields(line, fields)?,
+            false => self.format.text_fields(line, fields)?,
+        }
         if let Some(missing) = self.places.get(fields.len()) {
             return Err(malformed(format!(
                 "missing data for column \"{}\"",
@@ -88,7 +100,10 @@ impl CopyIn {
         }
         if is_header {
             let names = self.places.iter().map(|place| &self.change.table.columns[*place].name);
-            return match names.zip(fields).find(|(name, field)| field.as_deref() != Some(name.as_str())) {
+            return match names
+                .zip(fields.iter())
+                .find(|(name, field)| field.as_deref() != Some(name.as_str()))
+            {
                 Some((name, _)) => {
                     Err(malformed(format!("column name mismatch in header line: expected \"{name}\"")))
                 }
@@ -96,11 +111,11 @@ impl CopyIn {
             };
         }
         let mut row = Vec::with_capacity(self.change.table.columns.len());
-        for (field, place) in fields.into_iter().zip(&self.places) {
+        for (field, place) in fields.iter().zip(&self.places) {
             let column = &self.change.table.columns[*place];
             let ty = column.ty();
-            let value = field.map_or(Ok(Value::Null), |field| from_text(&field, ty))?;
-            row.push(trandb_sql_expr::functions::fit(value, ty, column.modifier(), false)?);
+            let value = field.as_deref().map_or(Ok(Value::Null), |field| from_text(field, ty))?;
+            row.push(if column.modifier < 0 { value } else { fit(value, ty, column.modifier(), false)? });
         }
         Ok(Some(row))
     }
@@ -137,9 +152,10 @@ impl Format {
             .map(move |end| &line[std::mem::replace(&mut start, end + delimiter.len_utf8())..end])
     }
 
-    fn text_fields<'l>(&self, line: &'l str) -> Result<Vec<Option<Cow<'l, str>>>> {
+    fn text_fields<'l>(&self, line: &'l str, fields: &mut Fields<'l>) -> Result<()> {
         if !line.contains('\\') {
-            return Ok(self.split(line).map(|raw| (raw != self.null).then_some(raw.into())).collect());
+            fields.extend(self.split(line).map(|raw| (raw != self.null).then_some(Cow::Borrowed(raw))));
+            return Ok(());
         }
         let mut is_escaped = false;
         let is_delimiter = |character: char| {
@@ -147,20 +163,21 @@ impl Format {
             is_escaped = !is_escaped && character == '\\';
             is_delimiter
         };
-        line.split(is_delimiter)
-            .map(|raw| (raw != self.null).then(|| unescape(raw).map(Cow::Owned)).transpose())
-            .collect()
+        for raw in line.split(is_delimiter) {
+            fields.push((raw != self.null).then(|| unescape(raw)).transpose()?);
+        }
+        Ok(())
     }
 
-    fn csv_fields<'l>(&self, line: &'l str) -> Result<Vec<Option<Cow<'l, str>>>> {
+    fn csv_fields<'l>(&self, line: &'l str, fields: &mut Fields<'l>) -> Result<()> {
         let Self { delimiter, quote, escape, null, .. } = self;
         if !line.contains(*quote) {
             let field = |(at, raw): (usize, &'l str)| {
-                (raw != null || self.force_not_null.contains(at)).then_some(raw.into())
+                (raw != null || self.force_not_null.contains(at)).then_some(Cow::Borrowed(raw))
             };
-            return Ok(self.split(line).enumerate().map(field).collect());
+            fields.extend(self.split(line).enumerate().map(field));
+            return Ok(());
         }
-        let mut fields = Vec::new();
         let (mut field, mut is_quoted, mut was_quoted) = (String::new(), false, false);
         let mut characters = line.chars().peekable();
         loop {
@@ -191,7 +208,7 @@ impl Format {
                     fields.push((!is_null).then_some(field.into()));
                     was_quoted = false;
                     if end.is_none() {
-                        return Ok(fields);
+                        return Ok(());
                     }
                 }
             }
@@ -200,15 +217,15 @@ impl Format {
 }
 
 /// Resolves the backslash sequences of a field in the text format.
-fn unescape(raw: &str) -> Result<String> {
+fn unescape(raw: &str) -> Result<Cow<'_, str>> {
     if !raw.contains('\\') {
-        return Ok(raw.to_owned());
+        return Ok(Cow::Borrowed(raw));
     }
     let mut out = Vec::with_capacity(raw.len());
     let mut rest = raw.as_bytes();
     loop {
         let (byte, after) = match rest {
-            [] | [b'\\'] => return utf8(&out).map(str::to_owned),
+            [] | [b'\\'] => return utf8(&out).map(|text| Cow::Owned(text.to_owned())),
             [b'\\', b'0'..=b'7', ..] => number(&rest[1..], 8, 3),
             [b'\\', b'x', digit, ..] if digit.is_ascii_hexdigit() => number(&rest[2..], 16, 2),
             [b'\\', b'n', after @ ..] => (b'\n', after),

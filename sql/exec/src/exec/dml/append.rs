@@ -64,8 +64,9 @@ pub(super) async fn append(
     part.changed.count += rows.len() as u64;
     while rows.len() > 0 {
         // For the error of a duplicate key: the rows, and the row and the index of each put.
-        let (mut written, mut origins) = (Vec::new(), Vec::new());
-        let (mut puts, mut bytes, mut checked) = (Vec::with_capacity(rows.len().min(BATCH)), 0, Ok(()));
+        let expected = rows.len().min(BATCH);
+        let (mut written, mut origins) = (Vec::with_capacity(expected), Vec::with_capacity(expected));
+        let (mut puts, mut bytes, mut checked) = (Vec::with_capacity(expected), 0, Ok(()));
         while puts.len() < BATCH
             && bytes < REQUEST_BYTES
             && let Some(given) = rows.next()

@@ -15,6 +15,12 @@ type Slot = ([u64; 2], usize);
 
 pub(super) const SLOT_BYTES: usize = size_of::<Slot>();
 
+const PREFIX_BYTES: usize = 16;
+
+/// Fewer slots with equal bytes, and those whose keys agree in so many bytes, are sorted by their whole keys.
+const DEEPER_SLOTS_MIN: usize = 8;
+const DEPTH_MAX: usize = 8 * PREFIX_BYTES;
+
 enum Block {
     InMemory(PackedPuts),
     /// Its number in the temporary file.
@@ -35,10 +41,34 @@ impl Run {
 }
 
 fn prefix(key: &[u8]) -> [u64; 2] {
-    let (mut bytes, length) = ([0; 16], key.len().min(16));
-    bytes[..length].copy_from_slice(&key[..length]);
-    let number = u128::from_be_bytes(bytes);
+    let padded = || {
+        let mut bytes = [0; PREFIX_BYTES];
+        bytes[..key.len()].copy_from_slice(key);
+        bytes
+    };
+    let number = u128::from_be_bytes(key.first_chunk().copied().unwrap_or_else(padded));
     [(number >> 64) as u64, number as u64]
+}
+
+/// Sorts slots that hold their keys' bytes from `depth` on, and whose keys agree before that.
+///
+/// Reading a key misses the processor's cache. Many keys with the same start are therefore read once for their next bytes, and not for
+/// each comparison.
+fn sort(slots: &mut [Slot], puts: &PackedPuts, depth: usize) {
+    let key = |offset: usize| puts.at(offset).map_or(&[][..], |put| put.key);
+    slots.sort_unstable_by_key(|([high, low], _)| u128::from(*high) << 64 | u128::from(*low));
+
+    let depth = depth + PREFIX_BYTES;
+    for same in slots.chunk_by_mut(|one, other| one.0 == other.0).filter(|same| same.len() > 1) {
+        if same.len() < DEEPER_SLOTS_MIN || depth >= DEPTH_MAX {
+            same.sort_unstable_by_key(|&(_, offset)| (key(offset), Reverse(offset)));
+            continue;
+        }
+        for (bytes, offset) in same.iter_mut() {
+            *bytes = prefix(key(*offset).get(depth..).unwrap_or_default());
+        }
+        sort(same, puts, depth);
+    }
 }
 
 /// See the [module](self). Of puts with equal keys, the last one that was added comes first.
@@ -51,6 +81,8 @@ pub(super) struct Runs {
     order: Vec<usize>,
     /// The last key that the merge has returned.
     last_key: Option<Vec<u8>>,
+    /// The size of its last batch.
+    batch_bytes: usize,
     /// A put that had to be new has the key of another one.
     pub(super) has_duplicates: bool,
 }
@@ -60,14 +92,12 @@ impl Runs {
         self.runs.len()
     }
 
-    /// Sorts puts as a new run in memory.
-    pub(super) fn add(&mut self, puts: &PackedPuts) -> Result<()> {
-        let mut slots: Vec<Slot> = puts.iter().map(|(offset, put)| (prefix(put.key), offset)).collect();
+    /// Sorts so many puts as a new run in memory.
+    pub(super) fn add(&mut self, puts: &PackedPuts, count: usize) -> Result<()> {
+        let mut slots: Vec<Slot> = Vec::with_capacity(count);
+        slots.extend(puts.iter().map(|(offset, put)| (prefix(put.key), offset)));
         spend(slots.len() * slots.len().max(1).ilog2() as usize * STEP)?;
-        let rest = |offset: usize| (puts.at(offset).map(|put| put.key), Reverse(offset));
-        slots.sort_unstable_by(|left, right| {
-            left.0.cmp(&right.0).then_with(|| rest(left.1).cmp(&rest(right.1)))
-        });
+        sort(&mut slots, puts, 0);
 
         let (mut run, mut block) = (Run::default(), PackedPuts::default());
         for put in slots.into_iter().filter_map(|(_, offset)| puts.at(offset)) {
@@ -107,7 +137,7 @@ impl Runs {
 
     /// The next puts, with distinct keys, up to the first of these limits. Empty at the end of the merge.
     pub(super) async fn next(&mut self, count_max: usize, bytes_max: usize) -> Result<PackedPuts> {
-        let (mut batch, mut count) = (PackedPuts::default(), 0);
+        let (mut batch, mut count) = (PackedPuts(Vec::with_capacity(self.batch_bytes * 9 / 8)), 0);
         while count < count_max
             && batch.0.len() < bytes_max
             && let Some(position) = self.order.pop()
@@ -128,6 +158,7 @@ impl Runs {
             self.enqueue(position);
         }
         spend(batch.0.len())?;
+        self.batch_bytes = batch.0.len().min(bytes_max);
         Ok(batch)
     }
 
@@ -161,4 +192,30 @@ impl Runs {
 
 fn damaged() -> SqlError {
     SqlError::internal("the temporary file of a bulk load cannot be read")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_with_long_common_starts_are_sorted_and_the_last_put_comes_first() {
+        let mut puts = PackedPuts::default();
+        for number in 0..2000_usize {
+            // Zeros equal the padding of a shorter key.
+            let start = vec![(number % 2) as u8; [0, 15, 16, 40, DEPTH_MAX + 3][number % 5]];
+            let end = [(number * 7 % 3) as u8, (number * 11 % 13) as u8];
+            puts.push(PackedPut {
+                key: &[&start[..], &end[..number % 3]].concat(),
+                value: &[],
+                is_new: false,
+            });
+        }
+        let mut slots: Vec<Slot> = puts.iter().map(|(offset, put)| (prefix(put.key), offset)).collect();
+        sort(&mut slots, &puts, 0);
+
+        let mut expected: Vec<_> = puts.iter().map(|(offset, put)| (put.key, Reverse(offset))).collect();
+        expected.sort_unstable();
+        assert!(slots.iter().map(|slot| slot.1).eq(expected.iter().map(|(_, offset)| offset.0)));
+    }
 }

@@ -75,7 +75,8 @@ impl Stream {
 
     /// The memory that it holds between two rounds of [`Self::advance`].
     pub(super) fn bytes(&self) -> usize {
-        self.gathered_bytes() + self.in_flight.iter().map(|(_, bytes)| bytes).sum::<usize>()
+        let unused = self.gathered.0.capacity() - self.gathered.0.len();
+        self.gathered_bytes() + unused + self.in_flight.iter().map(|(_, bytes)| bytes).sum::<usize>()
     }
 
     fn gathered_bytes(&self) -> usize {
@@ -112,9 +113,13 @@ impl Stream {
             || self.is_flushing && self.gathered_count > 0
         {
             let batch = self.take_gathered();
+            if !self.is_flushing {
+                self.gathered.0.reserve_exact(batch.0.len().min(BATCH_BYTES) * 9 / 8);
+            }
             self.send(batch).await?;
         } else {
             if std::mem::take(&mut self.is_flushing) {
+                self.gathered = PackedPuts::default();
                 self.wait_until(0).await?;
             }
             return Ok(false);
@@ -137,8 +142,8 @@ impl Stream {
     async fn sort(&mut self) -> Result<()> {
         // The merge may replace their keys.
         self.wait_until(0).await?;
-        let gathered = self.take_gathered();
-        self.runs.add(&gathered)?;
+        let (count, gathered) = (self.gathered_count, self.take_gathered());
+        self.runs.add(&gathered, count)?;
         drop(gathered);
 
         let database = self.database.clone();

@@ -19,7 +19,10 @@ pub fn fit(value: Value, ty: Type, modifier: Modifier, is_explicit: bool) -> Res
             let length = text.chars().count();
             let max = modifier.characters().unwrap_or(length);
             if length < max && ty == Type::Char {
-                return from_text(&format!("{text}{}", " ".repeat(max - length)), ty);
+                let mut padded = Vec::with_capacity(text.len() + max - length);
+                padded.extend_from_slice(text.as_bytes());
+                padded.resize(text.len() + max - length, b' ');
+                return Ok(Value::Character(str::from_utf8(&padded).expect("blanks follow a text").into()));
             }
             if length <= max {
                 return Ok(if ty == Type::Char { Value::Character(text) } else { Value::Text(text) });
