@@ -33,6 +33,8 @@ pub(crate) struct Load {
     writes: AtomicU64,
     turn_nanos: AtomicU64,
     usage: Mutex<Arc<BTreeMap<KeyspaceId, Usage>>>,
+    /// Counts the changes of `usage`.
+    usage_changes: AtomicU64,
     /// The requests that are skipped between two samples.
     sample_gap: AtomicU64,
     /// Keys of recent requests, oldest first.
@@ -63,7 +65,11 @@ impl Load {
     }
 
     pub(crate) fn set_usage(&self, usage: BTreeMap<KeyspaceId, Usage>) {
-        *self.usage.lock().expect("no holder of the lock panics") = Arc::new(usage);
+        let mut known = self.usage.lock().expect("no holder of the lock panics");
+        if **known != usage {
+            *known = Arc::new(usage);
+            self.usage_changes.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Keys and bytes of each keyspace in this partition.
@@ -128,17 +134,24 @@ impl Load {
 /// Has the router tell the other nodes when something has changed. Runs until the node stops.
 pub(crate) async fn tell_loads(context: Arc<NodeContext>) {
     let mut told = Vec::new();
-    let mut shown = Shown::default();
+    let (mut shown, mut shown_changes) = (Shown::default(), None);
     let mut every = tokio::time::interval(TELL);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         every.tick().await;
-        let loads: Vec<PartitionLoad> =
-            context.local.load().values().map(|replica| replica.load().now()).collect();
+        let local = context.local.load_full();
+        let loads: Vec<PartitionLoad> = local.values().map(|replica| replica.load().now()).collect();
         if loads != told {
             told = loads;
-            shown.show(&context);
             context.tell_router(RouterMessage::Publish);
+        }
+
+        // The gauges visit every keyspace, and reads do not change them.
+        let usage_changes: u64 =
+            local.values().map(|replica| replica.load().usage_changes.load(Ordering::Relaxed)).sum();
+        let changes = Some((usage_changes, context.routes.borrow().changes));
+        if std::mem::replace(&mut shown_changes, changes) != changes {
+            shown.show(&context);
         }
     }
 }

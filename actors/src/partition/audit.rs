@@ -39,6 +39,11 @@ const CHECK_KEYS_PER_STEP: usize = 4096;
 /// Bytes of values that it hashes: less than a millisecond.
 const CHECK_BYTES_PER_STEP: usize = 2 << 20;
 
+/// After a walk, a sleeping partition pauses for one tick per so many versions in memory, and at most for so many ticks. Otherwise an idle
+/// node would hash a large SQL catalog every second.
+const VERSIONS_PER_PAUSED_TICK: u64 = 256;
+const PAUSED_TICKS_MAX: u64 = 30;
+
 /// Ticks from one round of questions to the next.
 const TICKS_PER_ROUND: u32 = 2;
 
@@ -71,6 +76,8 @@ pub(super) struct Rebuild {
 pub(super) struct Audit {
     /// Ticks since the last round began.
     ticks: u32,
+    /// Ticks until the next walk begins, if the partition goes on sleeping.
+    paused_ticks: u64,
     /// A round is under way.
     asking: bool,
     /// The log index at which all voters last agreed, if they did so in the last round.
@@ -153,7 +160,15 @@ impl Partition {
 
     /// One step of the walk.
     fn walk(&mut self) {
-        let checked = self.state(|state| state.check_step(CHECK_KEYS_PER_STEP, CHECK_BYTES_PER_STEP));
+        // The ticks of a resting partition are rare already.
+        if self.audit.paused_ticks > 0 && self.ticks.sleeps() && !self.ticks.is_resting {
+            self.audit.paused_ticks -= 1;
+            return;
+        }
+        let (checked, versions) = self
+            .state(|state| (state.check_step(CHECK_KEYS_PER_STEP, CHECK_BYTES_PER_STEP), state.versions()));
+        self.audit.paused_ticks =
+            checked.map_or(0, |_| PAUSED_TICKS_MAX.min(versions / VERSIONS_PER_PAUSED_TICK));
         let Some(Checked::Damaged { found, kept }) = checked else { return };
         if std::mem::replace(&mut self.audit.damaged, true) {
             return;

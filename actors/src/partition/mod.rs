@@ -330,24 +330,27 @@ impl Partition {
 
     fn tell_gauges(&mut self) {
         let (id, gauges, mut shown) = (self.id, &self.context.gauges, self.shown);
-        let (load, usage, applied) = self.core(|core| {
+        let changed = self.core(|core| {
             let (state, group, applied) = (core.state(), core.group(), core.applied().id.index);
             let sizes = [state.live_keys(), state.versions(), state.bytes()];
             let waiting = [core.queued_bytes(), state.held().len(), state.open_intents(), core.locked_keys()];
             let leads = group.leads() && !group.is_cut_off(self.context.now());
             let raft = [group.term(), leads.into(), applied, group.last().index.saturating_sub(applied)];
-            // Looking the gauges up is most of the tick of an idle partition.
-            if shown.replace((sizes, waiting, raft)) != Some((sizes, waiting, raft)) {
-                gauges.partition(id, sizes[0], sizes[1], sizes[2], waiting[0]);
-                gauges.held(id, waiting[1], waiting[2], waiting[3]);
-                gauges.raft(id, group.term(), leads, applied, raft[3]);
+            // The gauges and the usage of each keyspace would be most of the tick of an idle partition.
+            if shown.replace((sizes, waiting, raft)) == Some((sizes, waiting, raft)) {
+                return None;
             }
+            gauges.partition(id, sizes[0], sizes[1], sizes[2], waiting[0]);
+            gauges.held(id, waiting[1], waiting[2], waiting[3]);
+            gauges.raft(id, group.term(), leads, applied, raft[3]);
+
             let usage = state.usage();
             let internal = usage.get(&trandb_cluster::KeyspaceId::INTERNAL).map_or(0, |usage| usage.bytes);
             let load = (state.live_keys(), state.live_bytes() - internal, state.log_measure());
             // A partition that is being filled or is retired has a second copy of its keys.
-            (load, if state.is_serving() { usage } else { Default::default() }, applied)
+            Some((load, if state.is_serving() { usage } else { Default::default() }, applied))
         });
+        let Some((load, usage, applied)) = changed else { return };
         self.shown = shown;
         self.replica.load().holds(load.0, load.1, load.2);
         self.replica.load().set_usage(usage);

@@ -31,6 +31,8 @@ impl UncommittedRows {
 struct Count {
     rows: u64,
     attempted_at: Option<i64>,
+    /// The version of the catalog and the rows with which the table existed and needed no statistics. It saves lookups on an idle node.
+    checked: Option<(i64, u64)>,
 }
 
 /// The committed changes since each table was last analyzed.
@@ -62,16 +64,26 @@ impl ModifiedRows {
 
     /// The tables that need new statistics.
     pub(super) fn due(&self, catalog: &Catalog, now: i64) -> Vec<ObjectId> {
-        let needs_statistics = |id: ObjectId, count: &Count| {
-            count.attempted_at.is_none_or(|at| now.abs_diff(at) >= INTERVAL_MICROS)
-                && catalog.table(id).is_some_and(|table| is_due(table, count.rows))
-        };
-        self.counts().iter().filter(|(id, count)| needs_statistics(**id, count)).map(|(id, _)| *id).collect()
+        let mut due = Vec::new();
+        for (&id, count) in self.counts().iter_mut() {
+            let current = Some((catalog.version, count.rows));
+            if count.checked == current
+                || count.attempted_at.is_some_and(|at| now.abs_diff(at) < INTERVAL_MICROS)
+            {
+                continue;
+            }
+            match catalog.table(id) {
+                Some(table) if is_due(table, count.rows) => due.push(id),
+                Some(_) => count.checked = current,
+                None => {}
+            }
+        }
+        due
     }
 
     /// Resets a table's count at the start of an attempt, and returns it.
     pub(super) fn take(&self, table: ObjectId, now: i64) -> u64 {
-        let earlier = self.counts().insert(table, Count { rows: 0, attempted_at: Some(now) });
+        let earlier = self.counts().insert(table, Count { rows: 0, attempted_at: Some(now), checked: None });
         earlier.map_or(0, |count| count.rows)
     }
 
@@ -79,6 +91,10 @@ impl ModifiedRows {
     pub(super) fn prune<C: AsRef<Catalog>>(&self, current: impl FnOnce() -> C) {
         let mut counts = self.counts();
         let catalog = current();
-        counts.retain(|id, _| catalog.as_ref().table(*id).is_some());
+        let catalog = catalog.as_ref();
+        counts.retain(|id, count| {
+            count.checked.is_some_and(|(version, _)| version == catalog.version)
+                || catalog.table(*id).is_some()
+        });
     }
 }
