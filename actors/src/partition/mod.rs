@@ -292,8 +292,12 @@ impl Partition {
     /// Forgets more of the past; further steps follow as long as they find something.
     fn collect(&mut self) {
         self.is_collecting = false;
-        let (gone, has_more) = self.state(|state| (state.gc_step(COLLECT_MAX), state.has_garbage()));
-        if gone > 0 && has_more {
+        let (has_freed, has_more) = self.state(|state| {
+            // A step may only shorten the queue, if its keys were evicted meanwhile.
+            let before = state.bytes();
+            (state.gc_step(COLLECT_MAX) > 0 || state.bytes() < before, state.has_garbage())
+        });
+        if has_freed && has_more {
             self.is_collecting = true;
             self.me.send_after(COLLECT_PAUSE, || PartitionMessage::Local(LocalPartition::Collect));
         } else if has_more && self.context.memory.is_short() && !self.state(|state| state.has_runs()) {
