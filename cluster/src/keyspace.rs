@@ -175,12 +175,12 @@ impl KeyKind {
             let bytes = key.len();
             return Err(Error::invalid(format!("the key has {bytes} bytes, the limit is {bytes_max}")));
         }
-        match std::str::from_utf8(key) {
-            Err(error) if self == Self::Text => {
-                Err(Error::invalid(format!("the key is not UTF-8 at byte {}", error.valid_up_to())))
-            }
-            _ => Ok(()),
+        if self == Self::Text
+            && let Err(error) = std::str::from_utf8(key)
+        {
+            return Err(Error::invalid(format!("the key is not UTF-8 at byte {}", error.valid_up_to())));
         }
+        Ok(())
     }
 }
 

@@ -116,3 +116,28 @@ fn indexes_are_loaded_beside_a_writer_and_survive_a_crash() {
     cluster.nodes[0].restart();
     check(&mut connect(&cluster.nodes[0].ports.postgres));
 }
+
+#[test]
+#[ignore = "ci"]
+fn large_values_keep_a_load_in_sorted_batches() {
+    const ROWS: u64 = 4000;
+    let cluster = Cluster::single(&[]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    run(&mut client, "BEGIN; CREATE TABLE t (id int PRIMARY KEY, pad text)");
+    let mut copy = client.copy_in("COPY t FROM STDIN").expect("begins");
+    let length = |id: u64| match id {
+        2 | 3000 => 20_000,
+        1500 => 2 << 20,
+        _ => 100,
+    };
+    for id in 1..=ROWS {
+        writeln!(copy, "{id}\t{}", "x".repeat(length(id))).expect("is sent");
+    }
+    assert_eq!(copy.finish().expect("is loaded"), ROWS);
+    run(&mut client, "COMMIT");
+
+    let ingested = cluster.nodes[0].metric(INGESTED, &[]);
+    assert!(ingested >= ROWS as f64, "{ingested}");
+    let bytes: usize = (1..=ROWS).map(length).sum();
+    assert_eq!(ask(&mut client, "SELECT sum(length(pad)) FROM t"), bytes.to_string());
+}

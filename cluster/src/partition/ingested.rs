@@ -10,6 +10,9 @@ use std::sync::Arc;
 /// Blocks that wait for a checkpoint. Further batches are installed key by key.
 const BLOCKS_MAX: usize = if cfg!(test) { 6 } else { 4096 };
 
+/// A step of a flush makes room for the entries of so many blocks at once.
+const RESERVED_BLOCKS_MAX: usize = 16;
+
 #[derive(Debug)]
 struct Pending {
     block: Block,
@@ -90,10 +93,13 @@ impl IngestedEntries {
         end: Option<&[u8]>,
         bytes_max: usize,
     ) -> bool {
+        if end.is_none() && output.bytes() == 0 {
+            // The last entry may end beyond the limit.
+            let wanted = bytes_max.saturating_add(bytes_max / 16);
+            let sizes = self.blocks.iter().take(RESERVED_BLOCKS_MAX).map(Block::bytes);
+            output.reserve(sizes.sum::<usize>().min(wanted));
+        }
         while let Some(block) = self.blocks.front() {
-            if end.is_none() {
-                output.reserve(block.bytes().min(bytes_max));
-            }
             while let Some(entry) = block.get(self.nth) {
                 if end.is_some_and(|end| end <= entry.key) {
                     return true;

@@ -167,13 +167,15 @@ impl BlockBuilder {
         let key_length = u16::try_from(entry.key.len()).expect("keys have a limit");
         let expires = entry.expires.filter(|_| entry.value.is_some());
         self.offsets.push(self.bytes.len() as u32);
-        self.bytes.extend_from_slice(&entry.timestamp.0.to_le_bytes());
-        self.bytes.extend_from_slice(&key_length.to_le_bytes());
-        self.bytes.push(match (entry.value, expires) {
+        let mut header = [0; HEADER_BYTES];
+        header[..8].copy_from_slice(&entry.timestamp.0.to_le_bytes());
+        header[8..10].copy_from_slice(&key_length.to_le_bytes());
+        header[10] = match (entry.value, expires) {
             (None, _) => TOMBSTONE,
             (Some(_), None) => VALUE,
             (Some(_), Some(_)) => EXPIRING_VALUE,
-        });
+        };
+        self.bytes.extend_from_slice(&header);
         self.bytes.extend_from_slice(entry.key);
         if let Some(expires) = expires {
             self.bytes.extend_from_slice(&expires.0.to_le_bytes());

@@ -1,7 +1,7 @@
 //! Bulk passes over a table that decode only the columns that they need.
 
 use crate::catalog::{Column, Table};
-use crate::encoding::{Cell, copy_cells, encode_row};
+use crate::encoding::{Cell, append_row, copy_cells};
 use crate::row_version::VERSION_CELL;
 use crate::stored::RowReader;
 use bytes::Bytes;
@@ -104,7 +104,7 @@ impl<'a> RowRewriter<'a> {
                 let (column, value) = (&self.table.columns[place], &self.row.values[place]);
                 Cell { id: column.id, ty: column.ty(), value, writes_null: column.missing.is_some() }
             });
-            self.value.extend_from_slice(&encode_row(cells, &[])?);
+            append_row(cells, &[], &mut self.value)?;
         }
         copy_cells(old, |id| self.omitted.binary_search(&id).is_err(), &mut self.value)?;
         Ok(&self.value)

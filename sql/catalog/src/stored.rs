@@ -2,7 +2,7 @@
 
 use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::encoding::{
-    Cell, KeyBuilder, Locator, Part, Pointer, decode_columns, decode_row, each_key_column, encode_row,
+    Cell, KeyBuilder, Locator, Part, Pointer, append_row, decode_columns, decode_row, each_key_column,
     is_exact, is_part_of_pointers, pointers,
 };
 use crate::row_version::{RowVersion, VERSION_CELL, scan_column};
@@ -126,6 +126,27 @@ pub(crate) fn encode_columns(
     version: RowVersion,
     omitted: &[u32],
 ) -> Result<Bytes> {
+    let mut out = Vec::with_capacity(128);
+    append_columns(table, (values, others), version, omitted, &mut out)?;
+    Ok(out.into())
+}
+
+/// [`versioned_value`] for a new row, in a buffer that was used before.
+///
+/// # Errors
+/// As of [`row_value`].
+pub fn build_value(table: &Table, values: &[Value], version: RowVersion, out: &mut Vec<u8>) -> Result<()> {
+    out.clear();
+    append_columns(table, (values, &[]), version, &[], out)
+}
+
+fn append_columns(
+    table: &Table,
+    (values, others): (&[Value], &[(u64, Bytes)]),
+    version: RowVersion,
+    omitted: &[u32],
+    out: &mut Vec<u8>,
+) -> Result<()> {
     let version = if version == RowVersion::NONE { Value::Null } else { version.into() };
     let version = Cell { id: VERSION_CELL, ty: Type::Int8, value: &version, writes_null: false };
     let cell = |(column, value)| {
@@ -139,7 +160,7 @@ pub(crate) fn encode_columns(
             writes_null: column.missing.is_some(),
         })
     };
-    encode_row(table.columns.iter().zip(values).filter_map(cell).chain([version]), others)
+    append_row(table.columns.iter().zip(values).filter_map(cell).chain([version]), others, out)
 }
 
 /// Reads some columns of a table's rows, and makes rows of these alone.

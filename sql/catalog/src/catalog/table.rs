@@ -316,6 +316,6 @@ impl Table {
     /// Whether a column's value stands in the row's key alone.
     #[inline]
     pub fn is_in_key(&self, column: &Column) -> bool {
-        is_exact(column.ty()) && self.rows.columns.iter().any(|part| part.column == column.id)
+        self.rows.columns.iter().any(|part| part.column == column.id) && is_exact(column.ty())
     }
 }

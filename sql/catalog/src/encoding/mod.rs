@@ -5,10 +5,10 @@ mod row;
 
 pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
-pub(crate) use row::Locator;
 pub use row::pointers::{
     LARGE_VALUES, Loaded, Pointer, Wanted, has_pointers, missing_value, pointers, requests, resolve,
     rows_per_page, unloaded_bytes, wanted_pointers, without_values,
 };
 pub(crate) use row::pointers::{copy_cells, is_part_of_pointers, move_out};
 pub use row::{Cell, decode_columns, decode_decimal, decode_int, decode_row, decode_value, encode_row};
+pub(crate) use row::{Locator, append_row};

@@ -80,13 +80,11 @@ fn stored(ty: Type) -> Type {
 }
 
 fn put_int(number: i64, out: &mut Vec<u8>) {
-    let bytes = number.to_le_bytes();
-    let fill = if number < 0 { 0xff } else { 0 };
-    let mut length = 8;
-    while length > 1 && bytes[length - 1] == fill && (bytes[length - 2] ^ fill) & 0x80 == 0 {
-        length -= 1;
-    }
-    out.extend(&bytes[..length]);
+    // With the sign bit. A copy of a fixed size needs no call.
+    let bits = 65 - (number ^ (number >> 63)).leading_zeros() as usize;
+    let length = out.len() + bits.div_ceil(8);
+    out.extend_from_slice(&number.to_le_bytes());
+    out.truncate(length);
 }
 
 /// Decodes a cell that holds an integer of one to eight bytes.
@@ -167,16 +165,26 @@ fn mark(id: u32, is_null: bool) -> u64 {
 /// `0A000` for values that cannot be stored.
 pub fn encode_row<'a>(columns: impl IntoIterator<Item = Cell<'a>>, others: &[(u64, Bytes)]) -> Result<Bytes> {
     let mut out = Vec::with_capacity(128);
+    append_row(columns, others, &mut out)?;
+    Ok(out.into())
+}
+
+/// The same at the end of a buffer.
+pub(crate) fn append_row<'a>(
+    columns: impl IntoIterator<Item = Cell<'a>>,
+    others: &[(u64, Bytes)],
+    out: &mut Vec<u8>,
+) -> Result<()> {
     for Cell { id, ty, value, writes_null } in columns {
         if value.is_null() && !writes_null {
             continue;
         }
-        put_number(mark(id, value.is_null()), &mut out);
+        put_number(mark(id, value.is_null()), out);
         if let Value::Text(text) | Value::Character(text) = value
             && matches!(ty, Type::Text | Type::Varchar | Type::Char)
         {
             out.reserve(text.len() + TAIL_BYTES);
-            put_number(text.len() as u64, &mut out);
+            put_number(text.len() as u64, out);
             out.extend_from_slice(text.as_bytes());
             continue;
         }
@@ -184,7 +192,7 @@ pub fn encode_row<'a>(columns: impl IntoIterator<Item = Cell<'a>>, others: &[(u6
         let length_at = out.len();
         out.push(0);
         if !value.is_null() {
-            put_value(value, ty, &mut out)?;
+            put_value(value, ty, out)?;
         }
         match out.len() - length_at - 1 {
             short @ 0..0x80 => out[length_at] = short as u8,
@@ -196,11 +204,11 @@ pub fn encode_row<'a>(columns: impl IntoIterator<Item = Cell<'a>>, others: &[(u6
         }
     }
     for (id, bytes) in others {
-        put_number(*id, &mut out);
-        put_number(bytes.len() as u64, &mut out);
+        put_number(*id, out);
+        put_number(bytes.len() as u64, out);
         out.extend(bytes);
     }
-    Ok(out.into())
+    Ok(())
 }
 
 /// Reads a row into `values`, which hold what columns have that are not in it. `place` says which column stands at which place, and of which

@@ -140,6 +140,8 @@ pub struct CopyIn {
     line_end: Option<LineEnd>,
     /// Rows so far.
     pub count: u64,
+    /// The size of the input that they came from.
+    input_bytes: u64,
     is_over: bool,
     pub(super) load: Load,
 }
@@ -162,6 +164,7 @@ impl CopyIn {
             line: 0,
             line_end: None,
             count: 0,
+            input_bytes: 0,
             is_over: false,
             load: Load::Starting,
         })

@@ -17,6 +17,9 @@ use trandb_sql_types::value::Row;
 /// The bytes of input in one batch.
 const COPIED_AT_ONCE: usize = 256 << 10;
 
+/// About so many rows of a batch are ingested at once.
+const PIECE_ROWS: usize = 800;
+
 /// The number under which the plan finds the rows of a batch.
 const INCOMING: usize = usize::MAX;
 
@@ -101,7 +104,7 @@ impl Session {
                 return Ok(None);
             }
             let incoming = std::mem::take(&mut copy.incoming);
-            let result = self.copy_rows(copy, &incoming, is_last).await;
+            let result = self.copy_pieces(copy, &incoming, is_last).await;
             let result = match result {
                 Ok(()) if is_last && is_alone => self.end_implicit().await,
                 other => other,
@@ -114,6 +117,22 @@ impl Session {
             }
             Ok(is_last.then(|| Answer::Done(format!("COPY {}", copy.count))))
         })
+    }
+
+    /// Rows that are ingested need no request for each batch, so they go in pieces that stay in the processor's cache.
+    async fn copy_pieces(&mut self, copy: &mut CopyIn, mut bytes: &[u8], is_last: bool) -> Result<()> {
+        let keyspace = &copy.change.table.rows.keyspace;
+        let is_ingested = self.open.as_ref().is_some_and(|open| open.store.has_ingested(keyspace));
+        let row_bytes = copy.input_bytes.checked_div(copy.count).filter(|_| is_ingested);
+        let piece_bytes =
+            row_bytes.map_or(usize::MAX, |bytes| (bytes as usize + 1).saturating_mul(PIECE_ROWS));
+        copy.input_bytes += bytes.len() as u64;
+        while bytes.len() / 2 > piece_bytes {
+            let (piece, rest) = bytes.split_at(piece_bytes);
+            self.copy_rows(copy, piece, false).await?;
+            bytes = rest;
+        }
+        self.copy_rows(copy, bytes, is_last).await
     }
 
     async fn copy_rows(&mut self, copy: &mut CopyIn, bytes: &[u8], is_last: bool) -> Result<()> {

@@ -46,13 +46,14 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
             Value::Int(number.cast_unsigned().into())
         }
         Type::Int2 | Type::Int4 | Type::Int8 | Type::Oid | Type::Xid | Type::Xid8 => {
-            let digits = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
-            if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-                return Err(invalid(text, ty));
-            }
+            let error = || {
+                let digits = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
+                let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+                if is_number { out_of_range(text, ty) } else { invalid(text, ty) }
+            };
             let (least, greatest) = bounds(ty);
             let number = trimmed.parse::<i64>().ok().filter(|number| (least..=greatest).contains(number));
-            Value::Int(number.ok_or_else(|| out_of_range(text, ty))?)
+            Value::Int(number.ok_or_else(error)?)
         }
         Type::Regclass
         | Type::Regtype

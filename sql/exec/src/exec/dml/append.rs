@@ -1,6 +1,6 @@
 //! A fast path for bulk inserts into a table without triggers or constraints other than `NOT NULL` and unique keys.
 //!
-//! The statement reads nothing, and its keys need no locks: either the table has no unique key, or it is being ingested. So the rows need
+//! The statement does not read the table, and its keys need no locks: either the table has no unique key, or it is being ingested. So the rows need
 //! neither the `Writer` nor the session's write buffer.
 
 use super::insert::whole_row;
@@ -8,11 +8,13 @@ use super::part::Part;
 use super::write;
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use crate::kv::large::{puts_of, salt};
+use bytes::{Bytes, BytesMut};
 use trandb_sql_catalog::catalog::{Deferral, Index};
-use trandb_sql_catalog::index::entries;
+use trandb_sql_catalog::encoding::KeyBuilder;
+use trandb_sql_catalog::index::visit_entries;
 use trandb_sql_catalog::large::split;
 use trandb_sql_catalog::store::Put;
-use trandb_sql_catalog::stored::{row_key, versioned_value};
+use trandb_sql_catalog::stored::{build_key, build_value};
 use trandb_sql_expr::plan::{ChangeKind, Expr, Plan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
@@ -23,17 +25,39 @@ pub(super) const ROWS_MIN: usize = 64;
 /// A request ends at this size.
 const REQUEST_BYTES: usize = 1 << 20;
 
-/// Whether a change can take this path.
+/// The size of an allocation that small keys and values share.
+const ARENA_BYTES: usize = 8 << 10;
+
+#[derive(Default)]
+struct Arena(BytesMut);
+
+impl Arena {
+    fn copy(&mut self, bytes: &[u8]) -> Bytes {
+        if bytes.is_empty() || bytes.len() > ARENA_BYTES / 8 {
+            return Bytes::copy_from_slice(bytes);
+        }
+        if self.0.capacity() < bytes.len() {
+            self.0 = BytesMut::with_capacity(ARENA_BYTES);
+        }
+        self.0.extend_from_slice(bytes);
+        self.0.split().freeze()
+    }
+}
+
+/// Whether a change can take this path. That may become true when its table begins to be ingested.
 pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
     let (change, table) = (part.change, &part.change.table);
     let ChangeKind::Insert { source, defaults, conflict: None, .. } = &change.kind else { return false };
-    let reads_nothing = || match source {
+    let is_ingested = exec.store.has_ingested(&table.rows.keyspace);
+    let misses_new_rows = || match source {
         Plan::Values(rows) => rows.iter().flatten().all(|value| !value.needs_database()),
-        other => matches!(other, Plan::Named { .. }),
+        Plan::Named { .. } => true,
+        // Its first batches may be too small to start ingest.
+        query => is_ingested && !query.may_read(table.id),
     };
     let is_plain =
         |index: &Index| !index.is_building && !index.is_automatic && index.deferral == Deferral::Never;
-    let needs_no_locks = match exec.store.has_ingested(&table.rows.keyspace) {
+    let needs_no_locks = match is_ingested {
         true => {
             let is_unchecked = !table.has_primary_key() && table.indexes.is_empty();
             table.indexes.iter().all(is_plain) && (is_unchecked || table.hypertable.is_none())
@@ -49,7 +73,7 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
         && change.rules.checks.is_empty()
         && change.rules.partition.is_none();
     let is_outermost = part.is_whole_statement && !change.has_overlap && exec.environment.frame.depth == 0;
-    needs_no_locks && is_bare && computes_little && has_no_conditions && is_outermost && reads_nothing()
+    needs_no_locks && is_bare && computes_little && has_no_conditions && is_outermost && misses_new_rows()
 }
 
 pub(super) async fn append(
@@ -61,6 +85,7 @@ pub(super) async fn append(
     let (table, mut rows) = (&part.change.table, rows.into_iter());
     let (version, has_key) = (write::written_version(exec), table.has_primary_key());
     let is_ingested = exec.store.has_ingested(&table.rows.keyspace);
+    let (mut key_buffer, mut value_buffer, mut arena) = (KeyBuilder::default(), Vec::new(), Arena::default());
     part.changed.count += rows.len() as u64;
     while rows.len() > 0 {
         // For the error of a duplicate key: the rows, and the row and the index of each put.
@@ -82,16 +107,19 @@ pub(super) async fn append(
             }
             WRITE_OBSERVERS.iter().for_each(|observer| observer.row_written(table, &row, exec));
 
-            let (key, value) = (row_key(table, &row), versioned_value(table, &row, &[], version)?);
+            build_key(table, &table.rows, &row, &mut key_buffer);
+            build_value(table, &row, version, &mut value_buffer)?;
+            let (key, value) = (arena.copy(key_buffer.as_bytes()), arena.copy(&value_buffer));
             let (first, encoded) = (puts.len(), split(table, &key, value, &|| salt(&*exec.database))?);
             puts.extend(puts_of(table, key, encoded, has_key));
             origins.resize(puts.len(), (written.len(), &table.rows));
             for index in &table.indexes {
-                for entry in entries(table, index, &row, &puts[first].key) {
-                    let (keyspace, is_new) = (index.keyspace.clone(), entry.is_unique());
-                    puts.push(Put { keyspace, key: entry.key, value: Some(entry.value), is_new });
-                    origins.push((written.len(), index));
-                }
+                let row_key = puts[first].key.clone();
+                visit_entries((table, index), (&row[..], &row_key), &mut key_buffer, &mut |entry| {
+                    let (key, value) = (arena.copy(entry.key), Some(arena.copy(entry.value)));
+                    puts.push(Put { keyspace: index.keyspace.clone(), key, value, is_new: entry.is_new });
+                });
+                origins.resize(puts.len(), (written.len(), index));
             }
             bytes += puts[first..].iter().map(Put::bytes).sum::<usize>();
             written.push(row);

@@ -73,9 +73,16 @@ async fn insert_all(
     };
 
     let mut next = Some(std::mem::take(&mut part.incoming));
-    let (mut appends, mut conflicts) = (None, conflict.map(Conflicts::new));
+    let mut conflicts = conflict.map(Conflicts::new);
+    // Whether the table was being ingested, and whether the rows could then be appended.
+    let mut appends: Option<(bool, bool)> = None;
     while let Some(mut rows) = next {
-        if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
+        let is_ingested =
+            rows.len() >= append::ROWS_MIN && exec.store.has_ingested(&change.table.rows.keyspace);
+        appends.take_if(|(was_ingested, _)| is_ingested && !*was_ingested);
+        if rows.len() >= append::ROWS_MIN
+            && appends.get_or_insert_with(|| (is_ingested, append::applies(part, exec))).1
+        {
             Box::pin(append::append(part, std::mem::take(&mut rows), (places, defaults), exec)).await?;
         }
         if let Some(conflicts) =

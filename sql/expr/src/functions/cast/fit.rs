@@ -6,6 +6,14 @@ use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::datetime::TimeTz;
 use trandb_sql_types::value::{Value, from_text};
 
+fn padded(text: &str, blanks: usize) -> String {
+    const BLANKS: &str = "                                                                ";
+    let mut padded = String::with_capacity(text.len() + blanks);
+    padded.push_str(text);
+    (0..blanks / BLANKS.len()).for_each(|_| padded.push_str(BLANKS));
+    padded + &BLANKS[..blanks % BLANKS.len()]
+}
+
 /// Fits a value into its type's modifier. What is too long is an error, unless it is only blanks or the cast was written out.
 ///
 /// # Errors
@@ -19,10 +27,7 @@ pub fn fit(value: Value, ty: Type, modifier: Modifier, is_explicit: bool) -> Res
             let length = text.chars().count();
             let max = modifier.characters().unwrap_or(length);
             if length < max && ty == Type::Char {
-                let mut padded = Vec::with_capacity(text.len() + max - length);
-                padded.extend_from_slice(text.as_bytes());
-                padded.resize(text.len() + max - length, b' ');
-                return Ok(Value::Character(str::from_utf8(&padded).expect("blanks follow a text").into()));
+                return Ok(Value::Character(padded(&text, max - length).into()));
             }
             if length <= max {
                 return Ok(if ty == Type::Char { Value::Character(text) } else { Value::Text(text) });
