@@ -92,28 +92,29 @@ impl Coordinator {
         if !self.needs_commit() {
             return Some(Plan::Nothing);
         }
-        let mut effects: BTreeMap<PartitionId, Effects> = BTreeMap::new();
+        let mut all: BTreeMap<PartitionId, Parts> = BTreeMap::new();
+        for (key, value) in self.writes.iter() {
+            let write =
+                self.put_of(key, &self.check_of(key), value.clone(), self.lifetimes.get(key).copied());
+            all.entry(partition_of(key)?).or_default().with_room(write.weight()).writes.push(write);
+        }
+        let first_written = all.keys().next().copied();
         for (key, check) in self.checks.iter() {
             for read in self.reads_of(key, check, self.writes.contains_key(key)) {
-                effects.entry(partition_of(key)?).or_default().reads.push(read);
+                let weight = read.key.as_bytes().len() + 32;
+                all.entry(partition_of(key)?).or_default().with_room(weight).reads.push(read);
             }
         }
         for range in &self.ranges {
             for partition in partitions_in(&range.start, &range.end) {
-                effects.entry(partition).or_default().ranges.push(range.clone());
+                all.entry(partition).or_default().with_room(range.weight()).ranges.push(range.clone());
             }
         }
-        for (key, value) in self.writes.iter() {
-            let write =
-                self.put_of(key, &self.check_of(key), value.clone(), self.lifetimes.get(key).copied());
-            effects.entry(partition_of(key)?).or_default().writes.push(write);
-        }
-        if effects.is_empty() && self.has_spilled() {
+        if all.is_empty() && self.has_spilled() {
             return Some(Plan::Nothing);
         }
-        let writes = effects.iter().find(|(_, effects)| !effects.writes.is_empty());
-        let anchor = *writes.or(effects.first_key_value())?.0;
-        let parts = effects.into_iter().map(|(partition, effects)| (partition, cut(effects)));
+        let anchor = first_written.or(all.keys().next().copied())?;
+        let parts = all.into_iter().map(|(partition, parts)| (partition, parts.finish()));
         Some(Plan::anchored(anchor, parts.collect()))
     }
 
@@ -166,33 +167,31 @@ impl Coordinator {
     }
 }
 
-/// Cuts what one partition has to do into entries of a bounded size.
-fn cut(effects: Effects) -> Vec<Effects> {
-    let mut cut = Vec::new();
-    let mut part = Effects::default();
-    let (mut count, mut bytes) = (0, 0);
-    let mut room = |part: &mut Effects, cut: &mut Vec<Effects>, weight: usize| {
-        if count > 0 && (count == BATCH_WRITES_MAX || bytes + weight > BATCH_BYTES_MAX) {
-            cut.push(std::mem::take(part));
-            (count, bytes) = (0, 0);
+/// What one partition has to do, in entries of a bounded size.
+#[derive(Default)]
+struct Parts {
+    full: Vec<Effects>,
+    last: Effects,
+    /// The items and bytes of the last part.
+    count: usize,
+    bytes: usize,
+}
+
+impl Parts {
+    /// The part to which the caller adds an item of this weight.
+    fn with_room(&mut self, weight: usize) -> &mut Effects {
+        if self.count > 0 && (self.count == BATCH_WRITES_MAX || self.bytes + weight > BATCH_BYTES_MAX) {
+            let writes = Vec::with_capacity(self.last.writes.len());
+            self.full.push(std::mem::replace(&mut self.last, Effects { writes, ..Effects::default() }));
+            (self.count, self.bytes) = (0, 0);
         }
-        count += 1;
-        bytes += weight;
-    };
-    for write in effects.writes {
-        room(&mut part, &mut cut, write.weight());
-        part.writes.push(write);
+        self.count += 1;
+        self.bytes += weight;
+        &mut self.last
     }
-    for read in effects.reads {
-        room(&mut part, &mut cut, read.key.as_bytes().len() + 32);
-        part.reads.push(read);
+
+    fn finish(mut self) -> Vec<Effects> {
+        self.full.push(self.last);
+        self.full
     }
-    for range in effects.ranges {
-        room(&mut part, &mut cut, range.weight());
-        part.ranges.push(range);
-    }
-    if !part.is_empty() {
-        cut.push(part);
-    }
-    cut
 }

@@ -58,6 +58,8 @@ pub(super) struct Windows<'p> {
 pub(super) struct Order<'p> {
     pub(super) keys: &'p [SortKey],
     by: Each<'p>,
+    /// The keys' columns, if all keys are columns. Rows are then compared in place.
+    columns: Option<Vec<usize>>,
 }
 
 /// The partition whose rows are answered.
@@ -88,7 +90,11 @@ impl<'p> Windows<'p> {
         Self {
             input: Operator::new(input, outer.clone()),
             partition: Each::new(partition),
-            order: Order { keys, by: Each::of_keys(keys) },
+            order: Order {
+                keys,
+                by: Each::of_keys(keys),
+                columns: keys.iter().map(|key| key.expr.as_column()).collect(),
+            },
             columns: calls.iter().map(Column::new).collect(),
             counts_groups: calls.iter().any(counts_groups),
             ahead: Vec::new().into_iter(),
@@ -210,6 +216,7 @@ impl<'p> Windows<'p> {
         }
         open.done += count;
         let mut rows = from_disk.unwrap_or_else(|| open.members.take());
+        rows.iter_mut().for_each(|row| row.reserve_exact(results.len()));
         for values in results {
             rows.iter_mut().zip(values).for_each(|(row, value)| row.push(value));
         }
@@ -230,6 +237,17 @@ impl Order<'_> {
             Peers { first: last.end, end: last.end, group: last.group + usize::from(last.end > 0) };
         if self.keys.is_empty() {
             peers.end = members.len();
+            return Ok(peers);
+        }
+        if let (Members::Here(rows), Some(columns)) = (&*members, &self.columns)
+            && let [first, rest @ ..] = &rows[peers.first..]
+        {
+            let is_peer = |row: &&Row| {
+                columns.iter().zip(self.keys).all(|(&at, key)| {
+                    order(std::slice::from_ref(key), &first[at..=at], &row[at..=at]).is_eq()
+                })
+            };
+            peers.end += 1 + rest.iter().take_while(is_peer).count();
             return Ok(peers);
         }
         let (mut first, mut values) = (None, Row::new());

@@ -276,7 +276,10 @@ impl<'p> ToChange<'p> {
             && let Some(mut more) = self.source.next(exec).await?
         {
             bytes += more.iter().map(|found| found.row.bytes()).sum::<usize>();
-            rows.append(&mut more);
+            match rows.is_empty() {
+                true => rows = more,
+                false => rows.append(&mut more),
+            }
         }
         if self.source.is_reading() && !can_alternate(self.plan, part) {
             Box::pin(self.source.gather(exec)).await?;
