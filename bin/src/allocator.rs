@@ -8,7 +8,7 @@
 use std::ffi::{CStr, c_char};
 use std::ptr;
 use trandb_cluster::memory::Usage;
-use trandb_runtime::memory::{Meter, SystemMeter};
+use trandb_runtime::memory::{Meter, SystemMeter, mapped_bytes};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -40,6 +40,10 @@ impl Meter for JemallocMeter {
     fn usage(&self) -> Option<Usage> {
         let usage = SystemMeter.usage()?;
         Some(Usage { allocated: allocated(), ..usage })
+    }
+
+    fn code_bytes(&self) -> u64 {
+        mapped_bytes()
     }
 
     fn release(&self) {

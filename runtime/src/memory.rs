@@ -5,6 +5,7 @@
 //! kernel's interface.
 
 use std::path::Path;
+use std::sync::Arc;
 use sysinfo::{MemoryRefreshKind, System};
 use trandb_cluster::memory::Usage;
 
@@ -12,6 +13,11 @@ use trandb_cluster::memory::Usage;
 pub trait Meter: Send + Sync + 'static {
     /// As of now; none where that is not known, and then nothing is limited.
     fn usage(&self) -> Option<Usage>;
+
+    /// The resident bytes of the program's code, which the system can drop and read again.
+    fn code_bytes(&self) -> u64 {
+        0
+    }
 
     /// Returns freed pages to the system now, instead of some seconds later.
     fn release(&self) {}
@@ -25,6 +31,42 @@ pub trait Meter: Send + Sync + 'static {
         self.release();
         self.usage()
     }
+}
+
+/// The part of `memory.limit` that the program's code never takes. Eviction cannot free code, so a small node would stay full.
+const DATA_BYTES_MIN: u64 = 96 << 20;
+
+/// Counts at most `code_bytes_max` of the program's code as resident.
+struct CappedCode {
+    meter: Arc<dyn Meter>,
+    code_bytes_max: u64,
+}
+
+impl Meter for CappedCode {
+    fn usage(&self) -> Option<Usage> {
+        let (usage, excess) =
+            (self.meter.usage()?, self.meter.code_bytes().saturating_sub(self.code_bytes_max));
+        Some(Usage { resident: usage.resident.saturating_sub(excess), ..usage })
+    }
+
+    fn release(&self) {
+        self.meter.release();
+    }
+}
+
+/// The meter of a node with this limit. See [`DATA_BYTES_MIN`].
+pub fn meter_for(limit: Option<u64>, meter: Arc<dyn Meter>) -> Arc<dyn Meter> {
+    match limit.filter(|limit| *limit < 2 * DATA_BYTES_MIN) {
+        Some(limit) => Arc::new(CappedCode { meter, code_bytes_max: limit.saturating_sub(DATA_BYTES_MIN) }),
+        None => meter,
+    }
+}
+
+/// The resident bytes of this process that are mapped from files. Zero where the system does not say.
+pub fn mapped_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let kib = status.lines().find_map(|line| line.strip_prefix("RssFile:")?.split_whitespace().next());
+    kib.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10
 }
 
 /// Knows nothing: for the simulation, in whose process several nodes live, and for tests.
@@ -143,6 +185,23 @@ mod tests {
         assert_eq!(available(&[groups, (own, "9223372036854771712\n")]), Some(8 * GIB), "no limit");
         let cpu = "/sys/fs/cgroup/memory/c/memory.limit_in_bytes";
         assert_eq!(available(&[groups, (cpu, "1\n")]), Some(8 * GIB), "not a group of this process");
+    }
+
+    #[test]
+    fn code_leaves_a_small_node_room_for_data() {
+        struct Idle;
+        impl Meter for Idle {
+            fn usage(&self) -> Option<Usage> {
+                Some(Usage { allocated: None, resident: 90 << 20 })
+            }
+
+            fn code_bytes(&self) -> u64 {
+                60 << 20
+            }
+        }
+        let resident = |mib: u64| meter_for(Some(mib << 20), Arc::new(Idle)).usage().unwrap().resident >> 20;
+        assert_eq!([128, 160, 256].map(resident), [62, 90, 90]);
+        assert!(mapped_bytes() > 0);
     }
 
     #[test]

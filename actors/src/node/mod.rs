@@ -65,6 +65,7 @@ use trandb_cluster::forming::normalize;
 use trandb_cluster::system::{LEVEL, NodeAddresses};
 use trandb_cluster::{ClusterId, NodeId};
 use trandb_runtime::config::Config;
+use trandb_runtime::memory::meter_for;
 use trandb_runtime::net::Listener;
 use trandb_runtime::peer::{PeerHub, PeerOptions};
 use trandb_runtime::strangers::Places;
@@ -234,7 +235,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
         receptionist,
         clock: options.clock,
         random: options.random,
-        meter: options.meter,
+        meter: meter_for(memory_bytes, options.meter),
         net: options.net,
     };
     Ok((OpenedNode { beginning, parts }, Listeners { native, http, postgres, grpc }))
