@@ -61,6 +61,9 @@ use trandb_runtime::raft::witness;
 /// nothing.
 const COLLECT_MAX: usize = 512;
 
+/// The same while memory is needed. It must outpace a spilled commit, of which each entry supersedes up to 1,024 versions.
+const URGENT_COLLECT_MAX: usize = 4096;
+
 /// Between two steps while there is more to forget. All partitions may have garbage at once.
 const COLLECT_PAUSE: Duration = Duration::from_millis(1);
 
@@ -292,10 +295,11 @@ impl Partition {
     /// Forgets more of the past; further steps follow as long as they find something.
     fn collect(&mut self) {
         self.is_collecting = false;
+        let steps = if self.context.memory.is_evicting() { URGENT_COLLECT_MAX } else { COLLECT_MAX };
         let (has_freed, has_more) = self.state(|state| {
             // A step may only shorten the queue, if its keys were evicted meanwhile.
             let before = state.bytes();
-            (state.gc_step(COLLECT_MAX) > 0 || state.bytes() < before, state.has_garbage())
+            (state.gc_step(steps) > 0 || state.bytes() < before, state.has_garbage())
         });
         if has_freed && has_more {
             self.is_collecting = true;
