@@ -7,7 +7,7 @@ use crate::context::NodeContext;
 use metrics::gauge;
 use std::collections::BTreeMap;
 use trandb_cluster::KeyspaceId;
-use trandb_cluster::keyspace::Usage;
+use trandb_cluster::keyspace::{Usage, is_hidden};
 use trandb_cluster::table::RoutingTable;
 
 /// Keyspaces of which a node tells the others, at the most: all of its gossip must fit into a heartbeat. Of more, those that have most here
@@ -65,7 +65,9 @@ impl Shown {
     pub(crate) fn show(&mut self, context: &NodeContext) {
         let usage = usage_here(context);
         let table = context.routes.borrow().table.clone();
-        for (id, name) in usage.keys().filter_map(|id| Some((*id, table.keyspace_name(*id)?))) {
+        let named = usage.keys().filter_map(|id| Some((*id, table.keyspace_name(*id)?)));
+        // A keyspace that is being restored gets its name at the end.
+        for (id, name) in named.filter(|(_, name)| !is_hidden(name)) {
             if self.0.len() == SHOWN_MAX {
                 break;
             }
