@@ -93,12 +93,12 @@ const RETRY: Duration = Duration::from_millis(15);
 /// A put stops waiting for memory this long before its deadline, so that it has the time to commit.
 const MEMORY_MARGIN: Duration = Duration::from_millis(500);
 
-/// The time that a large write is left after its waits, unless that is over half of its time.
-const LARGE_WRITE_MARGIN: Duration = Duration::from_secs(2);
+/// The time that a large read or write is left after its waits, unless that is over half of its time.
+const LARGE_MARGIN: Duration = Duration::from_secs(2);
 
-/// When a large write stops waiting for its turn or for memory. If it began later, its outcome might be unknown at the deadline.
+/// When a large read or write stops waiting for its turn or for memory. If it began later, its response might miss the deadline.
 fn last_start(deadline: Instant) -> Instant {
-    deadline - LARGE_WRITE_MARGIN.min(deadline.saturating_duration_since(Instant::now()) / 2)
+    deadline - LARGE_MARGIN.min(deadline.saturating_duration_since(Instant::now()) / 2)
 }
 
 /// Operations of one call to a partition: bounds the size of its messages.

@@ -3,7 +3,7 @@
 //! The size of a result is known only once it has been read. A large one is kept if memory has room for encoding it. Otherwise it is
 //! discarded, and the read is repeated with a reservation, until its deadline or until nothing is left that could free memory.
 
-use super::{Database, MEMORY_MARGIN, RETRY, RequestContext};
+use super::{Database, MEMORY_MARGIN, RETRY, RequestContext, last_start};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::rules::txn_is_write;
@@ -55,25 +55,28 @@ impl Database {
         context: &RequestContext,
         attempt: impl Fn() -> F,
     ) -> Result<T, Error> {
-        let (mut reservation, mut bytes, mut since) = (MemoryReservation::default(), RETRY_BYTES, None);
+        let (mut reservation, mut bytes, mut wait) = (MemoryReservation::default(), RETRY_BYTES, None);
         loop {
-            let may_wait = || Instant::now() + RETRY + MEMORY_MARGIN < context.deadline;
-            match attempt().await {
-                Err(error) if error.out_of_memory && may_repeat && may_wait() => drop(reservation),
+            let error = match attempt().await {
+                Err(error) if error.out_of_memory && may_repeat => error,
                 result => return result,
+            };
+            drop(reservation);
+            let (since, until) = *wait.get_or_insert_with(|| (Instant::now(), last_start(context.deadline)));
+            if Instant::now() + RETRY >= until {
+                return Err(error);
             }
-            let since = *since.get_or_insert_with(Instant::now);
-            reservation = Box::pin(self.reserve_for_retry(bytes, since, context)).await?;
+            reservation = Box::pin(self.reserve_for_retry(bytes, since, until)).await?;
             bytes = bytes.saturating_mul(2).min(self.context.memory.limit().map_or(bytes, |limit| limit / 4));
         }
     }
 
-    /// `since` is when the read first found no room.
+    /// `since` is when the read first found no room, and `until` when it gives up.
     async fn reserve_for_retry(
         &self,
         bytes: u64,
         since: Instant,
-        context: &RequestContext,
+        until: Instant,
     ) -> Result<MemoryReservation, Error> {
         let (headroom, memory) = (&self.context.headroom, &self.context.memory);
         loop {
@@ -85,7 +88,7 @@ impl Database {
             if since.elapsed().min(memory.stalled_for()) >= STALL && !headroom.has_reservations() {
                 return Err(Error::out_of_memory(format!("{}; no memory is being freed", error.message)));
             }
-            if Instant::now() + RETRY + MEMORY_MARGIN >= context.deadline {
+            if Instant::now() + RETRY >= until {
                 return Err(error);
             }
         }
