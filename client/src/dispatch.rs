@@ -123,6 +123,7 @@ impl Dispatch {
     async fn retry(self: &Arc<Self>, task: &Task, sent_to: &mut NodeId) -> Result<Response, Error> {
         let mut failed_at: Option<Arc<Node>> = None;
         for attempt in 1.. {
+            let began = Instant::now();
             let joined = self.join(task.deadline).await;
             if joined.is_ok() {
                 self.refresh_if_old();
@@ -149,8 +150,11 @@ impl Dispatch {
             let backoff =
                 self.jitter.shorten(pause(attempt, self.options.retry_pause, self.options.retry_pause_max));
             let wait = lock(&self.bucket).take(now, remaining).map(|turn| turn.max(backoff));
+            // An overloaded node has made this attempt wait. A shorter one would end in a timeout, which tells the caller less.
+            let is_overloaded = failure.error.code == ErrorCode::Overloaded;
+            let needed = if is_overloaded { ATTEMPT_MIN.max(2 * (now - began)) } else { ATTEMPT_MIN };
             match wait {
-                Some(wait) if wait + ATTEMPT_MIN < remaining => tokio::time::sleep(wait).await,
+                Some(wait) if wait + needed < remaining => tokio::time::sleep(wait).await,
                 _ => return Err(self.with_refusals(failure.error)),
             }
             lock(&self.metrics).retries += 1;
