@@ -123,7 +123,7 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long/chaos: writes 480 MB, one put at a time"]
 fn overwriting_the_same_keys_never_fills_memory() {
     const KEYS: usize = 64;
     // Seconds of history, and what was given back and is still resident, stay away from the bound.

@@ -7,7 +7,11 @@ use postgres::{Client, NoTls};
 
 /// A node with little memory and one thread, and a table of 3,000 rows.
 fn start() -> (Cluster, Client) {
-    let settings = [("TRANDB_MEMORY__LIMIT", "512MiB"), ("TRANDB_NODE__THREADS", "1")];
+    start_with_memory("512MiB")
+}
+
+fn start_with_memory(limit: &str) -> (Cluster, Client) {
+    let settings = [("TRANDB_MEMORY__LIMIT", limit), ("TRANDB_NODE__THREADS", "1")];
     let cluster = Cluster::start_with(
         1,
         &["--partitions", "2"],
@@ -45,7 +49,8 @@ fn expect(client: &mut Client, statement: &str, answer: &str) {
 #[test]
 #[ignore = "ci"]
 fn the_deepest_statements_run_and_deeper_ones_are_refused() {
-    let (_cluster, mut client) = start();
+    // The stacks of earlier statements stay resident, and the parser reserves 350 MiB for the longest text.
+    let (_cluster, mut client) = start_with_memory("1GiB");
     let mut bound = |max: usize, answer: &str, refusal: &str, make: fn(usize) -> String| {
         expect(&mut client, &make(max), answer);
         expect(&mut client, &make(max + 1), refusal);
