@@ -23,6 +23,9 @@ const LOADED_KEYS_MIN: usize = if cfg!(test) { 1 } else { 32 };
 /// Scans with a limit up to this always cache what they load.
 const SHORT_SCAN_KEYS: u32 = 256;
 
+/// A page of keys alone ends once so many bytes of values were read from disk for it, so that it meets its deadline.
+const SKIPPED_BYTES_MAX: usize = 8 << 20;
+
 /// How much more a page can take.
 #[derive(Debug, Clone, Copy)]
 struct Room {
@@ -155,12 +158,14 @@ pub struct DiskScan {
     rest: RangeScan,
     room: Room,
     entries: Vec<(EncodedKey, Versioned)>,
+    /// See [`SKIPPED_BYTES_MAX`].
+    skipped_bytes: usize,
 }
 
 impl DiskScan {
     /// Nothing is read yet.
     pub fn new(scan: RangeScan) -> Self {
-        Self { room: Room::of(&scan), rest: scan, entries: Vec::new() }
+        Self { room: Room::of(&scan), rest: scan, entries: Vec::new(), skipped_bytes: 0 }
     }
 
     /// The remaining range and the snapshot.
@@ -220,9 +225,13 @@ impl DiskScan {
                 return Some(self.finish(true));
             }
             if self.rest.keys_only {
+                self.skipped_bytes += found.value.len();
                 found.value = Bytes::new();
             }
             self.entries.push((key, found));
+            if self.skipped_bytes > SKIPPED_BYTES_MAX {
+                return Some(self.finish(true));
+            }
         }
         self.narrow(if scan.is_reverse { &start } else { &end }.clone());
         None
