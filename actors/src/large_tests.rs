@@ -28,7 +28,7 @@ fn a_checkpoint_rests_only_where_there_is_lag_and_not_for_long() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_value_waits_for_its_turn_until_its_deadline() {
+async fn a_large_value_waits_for_its_turn_while_it_can_still_meet_its_deadline() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.node.threads = 2);
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
@@ -46,7 +46,8 @@ async fn a_large_value_waits_for_its_turn_until_its_deadline() {
     let turn = node.database().context().large_writes.turn(0, asked + patient).await.expect("nobody has it");
     let error = within("second", 2 * LARGE_BYTES, short).await.expect_err("it is not its turn");
     assert_eq!(error.code, ErrorCode::Overloaded, "{error}");
-    assert!((short..patient).contains(&asked.elapsed()), "refused after {:?}", asked.elapsed());
+    // Half of its time is left for the write itself.
+    assert!((short / 2..patient).contains(&asked.elapsed()), "refused after {:?}", asked.elapsed());
     within("small", 10, patient).await.expect("small values wait for no turn");
 
     let waiting = within("third", 2 * LARGE_BYTES, patient);
