@@ -115,7 +115,7 @@ impl<C: Caller> Replica<C> {
         Refusal::CutOff(Error::unavailable(format!("{} has heard from no majority of its replicas", self.id)))
     }
 
-    /// Refuses what would otherwise wait until the others are back. What was proposed may still be done.
+    /// Refuses the requests that would wait for an unreachable majority. Proposed entries may still commit.
     pub(crate) fn refuse_cut_off(&mut self, effects: &mut Effects<C>) {
         let refusal = self.cut_off();
         self.writes.refuse_unproposed(&refusal, effects);

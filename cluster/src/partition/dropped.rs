@@ -28,7 +28,7 @@ pub(super) type Dropped = BTreeMap<KeyspaceId, EncodedKey>;
 /// Keyspaces that were purged.
 #[derive(Debug, Default)]
 pub(super) struct Purged {
-    /// Those that are not in `forgotten`.
+    /// Purged keyspaces that `forgotten` does not cover.
     pub(super) listed: BTreeSet<KeyspaceId>,
     pub(super) forgotten: Forgotten,
     /// Those that may still have keys in memory.

@@ -167,7 +167,7 @@ impl Coordinator {
     }
 }
 
-/// What one partition has to do, in entries of a bounded size.
+/// A partition's reads and writes, divided into log entries of a bounded size.
 #[derive(Default)]
 struct Parts {
     full: Vec<Effects>,

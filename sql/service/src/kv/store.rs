@@ -76,7 +76,7 @@ impl User {
     }
 }
 
-/// Whether to repeat a failed request after a [`PAUSE`]. One that waits for a large commit gets a new deadline, as if it waited for a lock,
+/// Whether to repeat a failed request after a [`PAUSE`]. A request behind a large commit gets a new deadline, like a lock wait,
 /// until its statement is cancelled.
 pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
     if error.is_behind_staged_commit() {
