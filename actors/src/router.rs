@@ -2,7 +2,7 @@
 //!
 //! Looking a key up never queues behind it: it publishes an immutable [`Routes`] whenever the partition map
 //! or a leader changes, and everyone reads the latest one. Leaders are known from this node's own replicas at
-//! once and from other nodes' heartbeats, which say what each of them leads; the higher term wins.
+//! once and from other nodes' heartbeats, which say what each of them leads. The higher term wins, and within a term the leader's report.
 //!
 //! Publishing copies the leaders of all groups, so a cluster with many of them publishes its changes in batches.
 
@@ -47,8 +47,6 @@ pub(crate) struct RouterState {
     leaders: Leaders,
     /// The last gossip of each peer, and the parts of it that are not kept elsewhere.
     heard: BTreeMap<NodeId, (Bytes, Gossip)>,
-    /// Peers whose gossip is read again although it has not changed.
-    contradicted: BTreeSet<NodeId>,
     flush_clock: AlarmClock,
     /// Leaders or members have changed since the last flush.
     is_urgent: bool,
@@ -74,7 +72,6 @@ impl Actor for RouterActor {
             me,
             leaders,
             heard: BTreeMap::new(),
-            contradicted: BTreeSet::new(),
             flush_clock: AlarmClock::default(),
             is_urgent: false,
         };
@@ -115,9 +112,15 @@ impl Actor for RouterActor {
     }
 }
 
+/// Whether a peer says that it leads the group in this term. It lists its groups in order.
+fn reports_term(gossip: &Gossip, group: PartitionId, term: u64) -> bool {
+    gossip.leads.binary_search_by_key(&(group, term), |&(group, term, ..)| (group, term)).is_ok()
+}
+
 impl RouterState {
     fn map_changed(&mut self) {
         let system = self.context.system();
+        let is_new = self.routes.table.epoch() != system.epoch;
         let mut table = self.routes.table.followed_by(&system);
         let to_reach = self.context.system_to_reach();
         if to_reach.epoch > system.epoch {
@@ -133,6 +136,9 @@ impl RouterState {
         self.publish();
         self.context.transactions.locking().held.follow(self.routes.table.map());
         self.gossip();
+        if is_new {
+            self.context.hub.expedite_gossip();
+        }
     }
 
     fn moved(&mut self, node: NodeId, to: String) {
@@ -143,9 +149,11 @@ impl RouterState {
     }
 
     fn seen(&mut self, group: PartitionId, lead: Lead) {
-        // A follower's view may be older than what its leader has said.
-        self.contradicted.extend(lead.leader);
-        self.learn([(group, lead)]);
+        // A follower's view may be older than its leader's gossip, which an idle leader does not send again.
+        let gossip = lead.leader.and_then(|leader| self.heard.get(&leader));
+        if !gossip.is_some_and(|(_, gossip)| reports_term(gossip, group, lead.term)) {
+            self.learn([(group, lead)]);
+        }
     }
 
     fn learn(&mut self, news: impl IntoIterator<Item = (PartitionId, Lead)>) {
@@ -205,8 +213,7 @@ impl RouterState {
         self.heard.retain(|node, _| heard.contains_key(node));
         let mut has_other_loads = self.heard.len() != known;
         for (&node, bytes) in heard {
-            let is_contradicted = self.contradicted.remove(&node);
-            if !is_contradicted && self.heard.get(&node).is_some_and(|(known, _)| known == bytes) {
+            if self.heard.get(&node).is_some_and(|(known, _)| known == bytes) {
                 continue;
             }
             // A peer of a newer version may say more, or say it differently; then its leads are learned from
@@ -214,7 +221,8 @@ impl RouterState {
             let Ok(mut gossip) = wire::decode::<Gossip>(bytes) else { continue };
             self.note_cpu(node, std::mem::take(&mut gossip.cpu));
             self.usage.insert(node, std::mem::take(&mut gossip.usage));
-            for (group, term, applied, voters) in std::mem::take(&mut gossip.leads) {
+            for &mut (group, term, applied, ref mut voters) in &mut gossip.leads {
+                let voters = std::mem::take(voters);
                 let learners = gossip.learners.remove(&group).unwrap_or_default();
                 news.push((group, Lead { term, leader: Some(node), applied, voters, learners }));
             }
@@ -355,3 +363,7 @@ impl RouterState {
         });
     }
 }
+
+#[cfg(test)]
+#[path = "router_tests.rs"]
+mod tests;

@@ -202,7 +202,12 @@ impl System {
             self.send(to, &message);
         }
         if !output.committed.is_empty() {
+            let epoch = self.context.system().epoch;
             let results = self.machine.apply(output.committed)?;
+            // The proposer of a new map waits until all nodes have it.
+            if self.context.system().epoch != epoch {
+                self.group(|group| group.announce_commit(self.context.now()));
+            }
             for (id, applied) in results {
                 if let Some((proposed, reply)) =
                     self.proposals.pop_front_if(|(proposed, _)| proposed.index <= id.index)

@@ -324,6 +324,7 @@ impl<C: Caller> Replica<C> {
         }
         replayed.into_iter().try_for_each(|entry| self.add_to_backlog(entry))?;
         self.set_suspect(false);
+        effects.members_changed = true;
         Ok(effects)
     }
 

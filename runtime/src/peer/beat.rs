@@ -9,6 +9,7 @@
 use super::envelope::Kind;
 use super::handshake::HANDSHAKE_MAX;
 use super::hub::Hub;
+use super::link::Link;
 use super::options::PeerState;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -23,20 +24,35 @@ pub const GOSSIP_BYTES_MAX: usize = 960 << 10;
 /// get through a handshake that was under way.
 const SUSPECT_MAX: std::time::Duration = HANDSHAKE_MAX;
 
+/// The pause after expedited gossip, for each peer. It bounds the additional messages of a node to 1,000 per second.
+const EXPEDITED_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
+
 /// Beats until the hub stops.
 pub(super) async fn run(hub: Arc<Hub>) {
     let mut every = tokio::time::interval(hub.heartbeat);
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut gossips = hub.gossip.subscribe();
     let mut gossip = Gossip { version: 0, body: Bytes::new() };
+    let mut paused_until = Instant::now();
     loop {
-        tokio::select! {
+        let expedited = async {
+            if Instant::now() < paused_until {
+                tokio::time::sleep_until(paused_until).await;
+            }
+            hub.expedited.notified().await;
+        };
+        let is_heartbeat = tokio::select! {
             biased;
             () = hub.stop.cancelled() => return,
-            _ = every.tick() => {}
-        }
+            _ = every.tick() => true,
+            () = expedited => false,
+        };
         gossip.refresh(&gossips.borrow_and_update());
-        beat_all(&hub, &gossip);
+        if is_heartbeat {
+            beat_all(&hub, &gossip);
+        } else {
+            paused_until = Instant::now() + EXPEDITED_PAUSE * expedite(&hub, &gossip);
+        }
     }
 }
 
@@ -61,6 +77,24 @@ impl Gossip {
         self.body = latest.clone();
         self.version += 1;
     }
+
+    /// The body, if the link has yet to carry it.
+    fn take_for(&self, link: &Link) -> Option<&[u8]> {
+        let is_new = link.gossip_sent.swap(self.version, Ordering::Relaxed) != self.version;
+        (is_new && self.body.len() <= GOSSIP_BYTES_MAX).then_some(&self.body)
+    }
+}
+
+/// Sends new gossip in an additional heartbeat, which does not count towards a peer's silence. Returns the number of messages.
+fn expedite(hub: &Hub, gossip: &Gossip) -> u32 {
+    let (batch, mut sent) = (hub.durable.batch(), 0);
+    for link in hub.peers().iter().filter_map(|peer| peer.open_link()) {
+        if let Some(body) = gossip.take_for(&link) {
+            link.beat(&Kind::Beat { gossip: true, batch }, body, None);
+            sent += 1;
+        }
+    }
+    sent
 }
 
 fn beat_all(hub: &Hub, gossip: &Gossip) {
@@ -86,10 +120,12 @@ fn beat_all(hub: &Hub, gossip: &Gossip) {
         if cfg!(debug_assertions) {
             hub.inject_false_exit(&link);
         }
-        let fresh = link.gossip_sent.swap(gossip.version, Ordering::Relaxed) != gossip.version
-            && gossip.body.len() <= GOSSIP_BYTES_MAX;
-        let body: &[u8] = if fresh { &gossip.body } else { &[] };
-        link.beat(&Kind::Beat { gossip: fresh, batch }, body, hub.timing_for(&link));
+        let body = gossip.take_for(&link);
+        link.beat(
+            &Kind::Beat { gossip: body.is_some(), batch },
+            body.unwrap_or_default(),
+            hub.timing_for(&link),
+        );
         peer.metrics.path(link.relay.is_some(), round_trip);
         slowest = slowest.max(round_trip);
     }

@@ -68,6 +68,8 @@ pub(super) struct Hub {
     pub(super) states: watch::Sender<BTreeMap<NodeId, PeerState>>,
     pub(super) exits: watch::Sender<Exits>,
     pub(super) gossip: watch::Sender<Bytes>,
+    /// Has the gossip sent before the next heartbeat.
+    pub(super) expedited: Notify,
     pub(super) heard: watch::Sender<BTreeMap<NodeId, Bytes>>,
     /// Actors of this node by short name.
     pub(super) actors: watch::Sender<BTreeMap<String, Registered>>,
@@ -130,6 +132,7 @@ impl Hub {
             states: watch::Sender::default(),
             exits: watch::Sender::default(),
             gossip: watch::Sender::default(),
+            expedited: Notify::new(),
             heard: watch::Sender::default(),
             actors: watch::Sender::default(),
             posts: OnceLock::new(),

@@ -279,6 +279,11 @@ impl PeerHub {
         self.hub.gossip.clone()
     }
 
+    /// Sends the gossip without waiting for the next heartbeat. The more peers there are, the more rarely that is done.
+    pub fn expedite_gossip(&self) {
+        self.hub.expedited.notify_one();
+    }
+
     /// What each peer said last, be it up or not.
     pub fn heard(&self) -> watch::Receiver<BTreeMap<NodeId, Bytes>> {
         self.hub.heard.subscribe()

@@ -145,6 +145,21 @@ async fn gossip_is_heard_when_it_changes_and_again_on_a_new_link() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn expedited_gossip_does_not_wait_for_heartbeats_or_count_as_one() {
+    let (_, a, b) = memory_pair().await;
+    let (mut heard, began) = (b.hub.heard(), tokio::time::Instant::now());
+    for round in 0..20u8 {
+        a.hub.gossip().send_replace(Bytes::from(vec![round]));
+        a.hub.expedite_gossip();
+        heard.wait_for(|heard| heard.get(&a.id).is_some_and(|said| said[..] == [round])).await.expect("runs");
+    }
+    assert!(began.elapsed() < 2 * a.hub.hub.heartbeat, "{:?}", began.elapsed());
+    assert!(a.hub.states().borrow()[&b.id].is_up());
+    a.stop().await;
+    b.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_gets_its_id_while_it_runs() {
     let net = MemNet::default();
     let [a, b] = fresh_ids();
