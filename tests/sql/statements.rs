@@ -186,6 +186,12 @@ fn one_new_row_takes_no_transaction() {
     let error = client.batch_execute("INSERT INTO t SELECT generate_series(1, 3000)").expect_err("is there");
     let detail = error.as_db_error().and_then(|error| error.detail());
     assert_eq!(detail, Some("Key (id)=(1) already exists."));
+
+    let create = r#"CREATE TABLE e ("A" text, b int); CREATE UNIQUE INDEX ON e (lower("A"), (b + 1), "A")"#;
+    client.batch_execute(create).expect("is created");
+    let error = client.batch_execute("INSERT INTO e VALUES ('X', 1), ('X', 1)").expect_err("is a duplicate");
+    let detail = error.as_db_error().and_then(|error| error.detail());
+    assert_eq!(detail, Some(r#"Key (lower("A"), (b + 1), "A")=(x, 2, X) already exists."#));
 }
 
 #[test]

@@ -12,7 +12,9 @@ use trandb_sql_catalog::large::{Encoded, encode_update, split};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, Taken};
 use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
+use trandb_sql_expr::functions::definitions::as_index_key;
 use trandb_sql_expr::functions::routines::transaction_id;
+use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::Rules;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::zone::Clock;
@@ -109,21 +111,20 @@ fn shown(table: &Table, row: &[Value]) -> String {
 }
 
 fn key_text(table: &Table, index: &Index, row: &[Value]) -> String {
-    let columns: Vec<(&str, String)> = index
+    let (names, values): (Vec<String>, Vec<String>) = index
         .columns
         .iter()
         .filter_map(|part| {
             let column = table.column(part.column)?;
             let value = &row[table.place(part.column)?];
-            Some((
-                column.name.as_str(),
-                if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) },
-            ))
+            let name = match column.generated.as_ref().filter(|_| column.is_computed()) {
+                Some(expression) => as_index_key(expression.clone()),
+                None => quote_name(&column.name),
+            };
+            Some((name, if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) }))
         })
-        .collect();
-    let names = columns.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-    let values = columns.into_iter().map(|(_, value)| value).collect::<Vec<_>>().join(", ");
-    format!("Key ({names})=({values})")
+        .unzip();
+    format!("Key ({})=({})", names.join(", "), values.join(", "))
 }
 
 pub(in crate::exec) fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {

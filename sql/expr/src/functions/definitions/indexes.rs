@@ -21,14 +21,18 @@ pub(super) fn column_clause(before: &str, table: &Table, ids: &[u32]) -> String 
     clause(before, ids.iter().filter_map(|id| table.column(*id)).map(|column| quote_name(&column.name)))
 }
 
-/// Returns a key column or its expression, which needs parentheses unless it is a call.
+/// An expression as a key of an index, where it needs parentheses unless it is a call.
+pub fn as_index_key(text: String) -> String {
+    if matches!(stored_expression(&text), Ok(Expr::Call(_))) { text } else { format!("({text})") }
+}
+
+/// Returns a key column or its expression.
 pub(crate) fn key_text(table: &Table, id: u32, is_pretty: bool, environment: &Environment) -> Option<String> {
     let column = table.column(id)?;
     let Some(stored) = column.generated.as_ref().filter(|_| column.is_computed()) else {
         return Some(quote_name(&column.name));
     };
-    let shown = environment.shown_expression(stored, Some(table), is_pretty);
-    Some(if matches!(stored_expression(&shown), Ok(Expr::Call(_))) { shown } else { format!("({shown})") })
+    Some(as_index_key(environment.shown_expression(stored, Some(table), is_pretty)))
 }
 
 /// Whether an index enforces uniqueness, at once or at the end of the transaction.

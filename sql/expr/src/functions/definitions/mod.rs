@@ -10,7 +10,7 @@ mod partitions;
 pub use comments::{comments, shared_comments};
 pub use constraints::{Constraint, Rule, action_names, is_primary};
 pub(super) use indexes::key_text;
-pub use indexes::{index_definition, is_unique};
+pub use indexes::{as_index_key, index_definition, is_unique};
 
 use super::environment::Layout;
 use super::names::{find_index, number_of, object};
