@@ -2,7 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
-use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_exec::exec::Host;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
@@ -14,6 +14,9 @@ use trandb_sql_types::value::Value;
 pub trait SchemaHost: Host {
     /// Returns the environment for the rows of a table, in which functions run as its owner.
     fn environment_for(&self, table: ObjectId, statement: &Environment) -> Environment;
+
+    /// Notes that the rows meet the constraints which `after` adds to `before`, and that the commit fails if they change meanwhile.
+    fn note_validated(&mut self, before: &Table, after: &Table);
 
     /// Evaluates an expression that calls sequences or user-defined functions. These may read tables, but not write them.
     fn evaluate<'a>(

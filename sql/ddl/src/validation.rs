@@ -114,6 +114,9 @@ impl Schema<'_> {
             .is_some_and(|old| old.columns.len() < table.columns.len());
         self.check_new_rules(&before, &table, if adds_column { Reading::Snapshot } else { Reading::Checked })
             .await?;
+        if !adds_column && !before.keeps_to_rules_of(&table) {
+            self.store.0.note_validated(&before, &table);
+        }
         self.put_table(table);
         Ok(())
     }

@@ -105,6 +105,7 @@ impl Session {
             changed: Arc::default(),
             keyspaces: Keyspaces::default(),
             unfilled: Vec::new(),
+            validations: Vec::new(),
             own: Vec::new(),
             savepoints: Vec::new(),
             wanted: Wanted::default(),

@@ -10,6 +10,7 @@
 //! the index from the start. The lock only saves work: two builders write the same entries.
 
 use super::index_load::is_worth_loading;
+use super::rules::Validated;
 use super::{Answer, Prepared, Session};
 use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Mark, Object, ObjectId, Table};
 use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, duplicate, fill_next};
@@ -210,7 +211,12 @@ impl Session {
 
     /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
     /// An index or a rule that fails is removed again.
-    pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
+    pub(super) async fn fill_indexes(
+        &mut self,
+        unfilled: Vec<Build>,
+        before: &Catalog,
+        validated: Option<Validated>,
+    ) -> Result<()> {
         let (mut built, mut waited) = (Ok(()), None);
         if !unfilled.is_empty() {
             let mut locks = self.shared.database.begin(Begin::default()).await?;
@@ -227,7 +233,7 @@ impl Session {
             }
             locks.abort().await;
         }
-        let checked = self.check_new_rules(before, waited).await;
+        let checked = self.check_new_rules(before, waited, validated).await;
         // An index was published or removed, or a rule was taken back.
         if !unfilled.is_empty() || checked.is_err() {
             self.shared.database.wait_for_nodes().await;

@@ -178,6 +178,7 @@ impl Session {
         }
         open.keyspaces.back_to(keyspaces);
         open.unfilled = unfilled;
+        open.validations.clear();
         self.go_on().await?;
         self.rebase(committed).await?;
         self.renew_snapshot().await

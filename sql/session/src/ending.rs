@@ -1,5 +1,6 @@
 //! How a transaction ends: commit, failure and rollback.
 
+use super::rules::Validated;
 use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::store::{Amendment, is_temporary};
@@ -44,6 +45,7 @@ impl Session {
             has_new_catalog,
             catalog,
             unfilled,
+            validations,
             written_by,
             settings,
             kept_settings,
@@ -51,6 +53,10 @@ impl Session {
             modified_rows,
             ..
         } = open;
+        let validated = match validations.is_empty() {
+            true => None,
+            false => store.snapshot().await.ok().map(|until| Validated { tables: validations, until }),
+        };
         let settled = store.prepare_commit(&keyspaces.dropped).await;
         // What stood alone runs again after a conflict.
         let new = if is_implicit { Vec::new() } else { store.take_new() };
@@ -97,7 +103,7 @@ impl Session {
             self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
         }
         if has_new_catalog {
-            Box::pin(self.fill_indexes(unfilled, &written_by)).await?;
+            Box::pin(self.fill_indexes(unfilled, &written_by, validated)).await?;
         }
         Ok(())
     }

@@ -135,6 +135,7 @@ struct Open {
     changed: Arc<BTreeSet<ObjectId>>,
     keyspaces: Keyspaces,
     unfilled: Vec<(ObjectId, ObjectId)>,
+    validations: Vec<rules::Validation>,
     own: Vec<ObjectId>,
     savepoints: Vec<savepoints::Savepoint>,
     /// What it does to channels once it is committed.

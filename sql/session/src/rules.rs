@@ -1,15 +1,41 @@
 //! New constraints on tables that others write to. Until every node knows them, rows may be written without them.
 
 use super::Session;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table, UserType};
-use trandb_sql_catalog::store::{Isolation, Reading};
+use trandb_sql_catalog::store::{Isolation, Reading, Snapshot};
 use trandb_sql_ddl::SchemaHost;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
+
+/// A table's definitions before and after a statement that has validated new constraints.
+pub(super) struct Validation {
+    before: Table,
+    after: Table,
+}
+
+impl Validation {
+    /// Whether it has checked all constraints that `new` adds to `old`.
+    fn covers(&self, old: &Table, new: &Table) -> bool {
+        let is_alike = |one: &Table, other: &Table| {
+            (one.id, &one.rows, &one.columns, &one.indexes)
+                == (other.id, &other.rows, &other.columns, &other.indexes)
+                && (&one.checks, &one.foreign_keys) == (&other.checks, &other.foreign_keys)
+        };
+        is_alike(&self.before, old) && is_alike(&self.after, new)
+    }
+}
+
+/// The validations of a committed transaction.
+pub(super) struct Validated {
+    pub(super) tables: Vec<Validation>,
+    /// A moment before the commit. They hold for all writes up to it, because the commit would have failed otherwise.
+    pub(super) until: Snapshot,
+}
 
 /// An object that has gained constraints.
 enum Stricter<'a> {
@@ -32,12 +58,14 @@ fn stricter<'a>(before: &'a Catalog, object: &'a Object) -> Option<Stricter<'a>>
 }
 
 impl Session {
-    /// Checks all rows once more when every node knows the constraints that a transaction has added. If one violates them, they are removed.
+    /// Checks all rows once more when every node knows the constraints that a transaction has added, unless none was written meanwhile.
+    /// If one violates them, they are removed.
     /// `waited` is the outcome of [`Self::wait_for_writers`], if that was done already.
     pub(super) async fn check_new_rules(
         &mut self,
         before: &Catalog,
         mut waited: Option<Result<()>>,
+        validated: Option<Validated>,
     ) -> Result<()> {
         let catalog = self.shared.of_database(self.shared.catalog(false).await?, self.database.as_ref());
         let changed = catalog.changed_objects(before);
@@ -52,6 +80,12 @@ impl Session {
         }
         let mut outcome = Ok(());
         for one in &all {
+            if let (Some(Ok(())), Some(validated), Stricter::Table { old, new }) = (&waited, &validated, one)
+                && validated.tables.iter().any(|validation| validation.covers(old, new))
+                && self.is_unwritten_since(validated.until, (old, new), (before, &catalog)).await
+            {
+                continue;
+            }
             if let Err(error) = waited.clone().transpose().and(self.check_committed_rows(one, &catalog).await)
             {
                 self.take_back(one, &all, &catalog).await?;
@@ -59,6 +93,32 @@ impl Session {
             }
         }
         outcome
+    }
+
+    /// Whether it is certain that nobody has written to a table, or to those that its new foreign keys refer to.
+    async fn is_unwritten_since(
+        &self,
+        since: Snapshot,
+        (old, new): (&Table, &Table),
+        (before, catalog): (&Catalog, &Catalog),
+    ) -> bool {
+        let added = new.foreign_keys.iter().filter(|key| !old.foreign_keys.contains(key));
+        for id in std::iter::once(new.id).chain(added.map(|key| key.to)) {
+            let Some((earlier, table)) = before.table(id).zip(catalog.table(id)) else { return false };
+            let keyspace = &table.rows.keyspace;
+            if table.is_partitioned() || table.hypertable.is_some() || earlier.rows.keyspace != *keyspace {
+                return false;
+            }
+            let mut next = Some(Bytes::new());
+            while let Some(start) = next {
+                // Without the history, the rows are validated again.
+                match self.shared.database.changed_keys(keyspace, start, since).await {
+                    Ok(page) if page.entries.is_empty() && self.go_on().await.is_ok() => next = page.next,
+                    _ => return false,
+                }
+            }
+        }
+        true
     }
 
     async fn check_committed_rows(&mut self, stricter: &Stricter<'_>, catalog: &Arc<Catalog>) -> Result<()> {
@@ -113,6 +173,13 @@ impl SchemaHost for Session {
             .table(table)
             .map_or_else(|| authority.clone(), |_| authority.for_definitions(Some(table), catalog));
         Environment { authority, path: path.clone(), ..self.environment(catalog.clone()) }
+    }
+
+    fn note_validated(&mut self, before: &Table, after: &Table) {
+        if let Some(open) = self.open.as_mut().filter(|_| self.shared.database.can_load_indexes()) {
+            open.validations.retain(|earlier| earlier.after.id != after.id);
+            open.validations.push(Validation { before: before.clone(), after: after.clone() });
+        }
     }
 
     /// A write could go to a keyspace that the change replaces, and would be repeated with each attempt.

@@ -106,6 +106,7 @@ impl Session {
         open.has_new_catalog = savepoint.has_new_catalog;
         open.changed = savepoint.changed.clone();
         open.unfilled.truncate(savepoint.unfilled);
+        open.validations.clear();
         open.wanted.back_to(savepoint.wanted);
         open.deferred.back_to(&savepoint.deferred);
         open.begin.read_only = savepoint.read_only;
