@@ -76,7 +76,7 @@ fn runs_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long/chaos: writes 240 MiB, and sends it to a second node"]
 fn data_beyond_the_memory_limit_survives_a_kill_and_reaches_a_new_replica() {
     const BYTES: usize = 128 << 10;
     let keys = LIMIT as usize * 5 / 4 / BYTES;

@@ -43,7 +43,7 @@ fn refusal(node: &Node, keys: &mut usize, value: &[u8]) -> HttpAnswer {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long/chaos: fills the memory of a node, one put at a time"]
 fn values_are_refused_near_the_limit_until_others_are_deleted() {
     let (node, _folder) = start(LIMIT);
     let value = vec![b'v'; VALUE_BYTES];
