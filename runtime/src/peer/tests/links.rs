@@ -147,7 +147,7 @@ async fn gossip_is_heard_when_it_changes_and_again_on_a_new_link() {
 #[tokio::test(start_paused = true)]
 async fn expedited_gossip_does_not_wait_for_heartbeats_or_count_as_one() {
     let (_, a, b) = memory_pair().await;
-    let (mut heard, began) = (b.hub.heard(), tokio::time::Instant::now());
+    let (mut heard, began) = (b.hub.heard(), Instant::now());
     for round in 0..20u8 {
         a.hub.gossip().send_replace(Bytes::from(vec![round]));
         a.hub.expedite_gossip();
