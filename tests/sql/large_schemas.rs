@@ -55,8 +55,14 @@ pub(crate) fn check_tables(node: &Node, count: usize) {
 #[ignore = "long/scale-out: takes minutes"]
 fn ten_thousand_tables_start_dump_and_back_up() {
     let (count, folder) = (table_count(10_000), tempfile::tempdir().expect("a folder"));
-    let mut cluster = Cluster::start(3, &[]);
-    create_tables(&cluster.nodes[0], 0..count);
+    // One node creates tables several times faster than three.
+    let (mut cluster, first) = (Cluster::start(1, &[]), count * 9 / 10);
+    cli(&cluster, "keyspace create plain");
+    create_tables(&cluster.nodes[0], 0..first);
+    cluster.join();
+    cluster.join();
+    cluster.wait_identical(3);
+    create_tables(&cluster.nodes[1], first..count);
     cluster.client().checkpoint().expect("is answered");
 
     cluster.nodes.iter_mut().for_each(Node::kill9);
@@ -65,7 +71,7 @@ fn ten_thousand_tables_start_dump_and_back_up() {
     // A new node gets the keyspaces in a snapshot of the system group.
     cluster.join();
     cluster.nodes.iter().for_each(|node| check_tables(node, count));
-    assert!(cli(&cluster, "keyspace list").contains("sql-catalog"));
+    assert!(cli(&cluster, "keyspace list").contains("plain"));
 
     let dump = Command::new(PG_DUMP).arg(address(&cluster.nodes[1])).output().expect("pg_dump is installed");
     assert!(dump.status.success(), "{}", String::from_utf8_lossy(&dump.stderr));
