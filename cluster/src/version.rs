@@ -34,11 +34,13 @@ pub enum ClusterVersion {
     V9 = 9,
     /// Ingested and shared runs, transactions that spill, large values stored out of line, and groups that sleep.
     V10 = 10,
+    /// Collations, exclusion constraints, large objects, further SQL types, and logical replication.
+    V11 = 11,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V10;
+    pub const CURRENT: Self = Self::V11;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -72,6 +74,7 @@ impl TryFrom<u32> for ClusterVersion {
             8 => Ok(Self::V8),
             9 => Ok(Self::V9),
             10 => Ok(Self::V10),
+            11 => Ok(Self::V11),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT

@@ -41,7 +41,7 @@ const MAGIC: [u8; 6] = *b"TRANDB";
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 
 /// Counts incompatible changes of what follows a handshake. Two nodes speak the newest version that both know.
-pub const VERSION: u16 = 14;
+pub const VERSION: u16 = 15;
 
 /// The oldest version that this release speaks. Nodes of version 4 use another Raft library.
 pub(super) const VERSION_MIN: u16 = protocol_of(ClusterVersion::V1);
@@ -59,6 +59,7 @@ pub(super) const fn protocol_of(version: ClusterVersion) -> u16 {
         ClusterVersion::V8 => 12,
         ClusterVersion::V9 => 13,
         ClusterVersion::V10 => 14,
+        ClusterVersion::V11 => 15,
     }
 }
 

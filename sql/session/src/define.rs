@@ -229,6 +229,9 @@ impl Session {
                 let feature = format!("{feature} in a stored definition below cluster version 8");
                 return Err(SqlError::unsupported(feature));
             }
+            if !self.shared.database.has_version_11() {
+                object.require_version_10(&catalog)?;
+            }
             if !self.shared.database.has_data_models() {
                 object.require_version_6(version_7_function(object, &catalog))?;
             }

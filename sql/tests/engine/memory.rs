@@ -70,6 +70,7 @@ pub(crate) struct Memory {
     lacks_extended_catalog: bool,
     lacks_data_models: bool,
     lacks_version_8: bool,
+    lacks_version_11: bool,
 }
 
 impl Default for Memory {
@@ -86,6 +87,7 @@ impl Default for Memory {
             lacks_extended_catalog: false,
             lacks_data_models: false,
             lacks_version_8: false,
+            lacks_version_11: false,
         }
     }
 }
@@ -571,6 +573,10 @@ impl VersionGates for Memory {
 
     fn has_version_10(&self) -> bool {
         self.has_version_8()
+    }
+
+    fn has_version_11(&self) -> bool {
+        self.has_version_10() && !self.lacks_version_11
     }
 }
 

@@ -68,7 +68,23 @@ fn interval_fields(object: &Object) -> Option<String> {
         .then(|| "an interval with fields".to_owned())
 }
 
+/// Names the feature of a record that needs a certain cluster version.
+type Detector = fn(&Object, &Catalog) -> Option<String>;
+
+/// The features of cluster version 11.
+const VERSION_11: &[Detector] = &[];
+
 impl Object {
+    /// Names a feature of the record that needs cluster version 11.
+    pub fn version_11_feature(&self, catalog: &Catalog) -> Option<String> {
+        VERSION_11.iter().find_map(|detect| detect(self, catalog))
+    }
+
+    /// Fails with `0A000` if the record needs cluster version 11.
+    pub fn require_version_10(&self, catalog: &Catalog) -> Result<()> {
+        self.version_11_feature(catalog).map_or(Ok(()), |feature| Err(self.needs_version(11, &feature)))
+    }
+
     fn needs_version(&self, version: u32, feature: &str) -> SqlError {
         SqlError::new(
             state::FEATURE_NOT_SUPPORTED,

@@ -426,6 +426,10 @@ impl VersionGates for Source {
     fn has_version_10(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V10
     }
+
+    fn has_version_11(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V11
+    }
 }
 
 impl AccessControl for Source {

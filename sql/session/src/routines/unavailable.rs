@@ -108,6 +108,10 @@ impl VersionGates for Unavailable {
         false
     }
 
+    fn has_version_11(&self) -> bool {
+        self.has_extended_catalog()
+    }
+
     fn has_version_8(&self) -> bool {
         self.has_extended_catalog()
     }
