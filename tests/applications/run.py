@@ -3,6 +3,7 @@
 
 import argparse
 import contextlib
+import importlib
 import subprocess
 import sys
 import tempfile
@@ -10,11 +11,12 @@ import time
 import traceback
 from pathlib import Path
 
-from scenarios import SCENARIOS
 from servers import PASSWORD, Application, Cluster, Server
 
 HERE = Path(__file__).resolve().parent
 TARGET = HERE.parents[1] / "target"
+MODULES = [importlib.import_module(file.stem) for file in HERE.glob("*scenarios.py")]
+SCENARIOS = dict(sorted(item for module in MODULES for item in module.SCENARIOS.items()))
 
 
 def passes(name, options):

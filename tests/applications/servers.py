@@ -14,6 +14,7 @@ from pathlib import Path
 
 PASSWORD = "application-test"
 PROGRAMS = Path(__file__).resolve().parent / "programs"
+JAVA = "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"
 
 # Below the ports that the system assigns by itself, and those of the other tests. None is used twice.
 PORTS = iter(random.sample(range(8000, 10000), 2000))
@@ -135,14 +136,19 @@ class Application:
     def url(self, scheme="postgresql", node=0):
         return f"{scheme}://{self.name}:{PASSWORD}@127.0.0.1:{self.server.ports[node]}/{self.name}"
 
+    def jdbc_url(self, node=0):
+        return f"jdbc:postgresql://127.0.0.1:{self.server.ports[node]}/{self.name}?user={self.name}&password={PASSWORD}"
+
     def start(self, *command, node=0, stdout=None):
         variables = {
             "PATH": f"{self.installed}/bin:{os.environ['PATH']}",
             "NODE_PATH": f"{self.installed}/node_modules",
+            "CLASSPATH": f"{self.installed}/lib/*",
             "HOME": str(self.folder),
             "LANG": "C.UTF-8",
             "DO_NOT_TRACK": "1",
             "DATABASE_URL": self.url(node=node),
+            "JDBC_URL": self.jdbc_url(node),
             "PGHOST": "127.0.0.1",
             "PGPORT": str(self.server.ports[node]),
             "PGUSER": self.name,
