@@ -136,6 +136,8 @@ pub enum Planted {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// The check of an exclusion constraint is not protected against concurrent writers.
+    ExclusionChecksUnguarded,
     /// An update leaves the entry of a spatial index as it is.
     SpatialIndexIgnoresUpdates,
     /// Deleting rows does not invalidate the buckets of continuous aggregates.
@@ -236,6 +238,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("updates-free-kept-values", Planted::UpdatesFreeKeptValues),
     ("triggers-ignore-deletes", Planted::TriggersIgnoreDeletes),
     ("table-locks-ignored", Planted::TableLocksIgnored),
+    ("exclusion-checks-unguarded", Planted::ExclusionChecksUnguarded),
     ("spatial-index-ignores-updates", Planted::SpatialIndexIgnoresUpdates),
     ("deletes-skip-invalidation", Planted::DeletesSkipInvalidation),
     ("writes-ignore-compressed-rows", Planted::WritesIgnoreCompressedRows),

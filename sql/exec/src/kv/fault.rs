@@ -13,6 +13,8 @@ pub enum Fault {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// The check of an exclusion constraint is not protected against concurrent writers.
+    ExclusionChecksUnguarded,
     /// An update leaves the entry of a spatial index as it is.
     SpatialIndexIgnoresUpdates,
     /// Deleting rows does not invalidate the buckets of continuous aggregates.

@@ -552,6 +552,7 @@ impl Runtime for Source {
             Fault::IndexKeepsOutdatedEntries => Planted::IndexKeepsOutdatedEntries,
             Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
             Fault::TableLocksIgnored => Planted::TableLocksIgnored,
+            Fault::ExclusionChecksUnguarded => Planted::ExclusionChecksUnguarded,
             Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
             Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
             Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
