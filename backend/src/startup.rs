@@ -184,6 +184,15 @@ impl Authorization for Startup {
         self.refuse()
     }
 
+    fn rename_role(
+        &self,
+        _name: String,
+        _to: String,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        self.refuse()
+    }
+
     fn rules_for(&self, _user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
         (Arc::default(), None)
     }

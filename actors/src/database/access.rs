@@ -457,6 +457,19 @@ impl Database {
         self.change_access(AccessCommand::SetLogin { name, login }, context).await.map(drop)
     }
 
+    /// Renames the user and the role of a name.
+    pub(crate) async fn rename_role(
+        &self,
+        name: String,
+        to: String,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if !self.is_sql || self.context.cluster_version() < ClusterVersion::V11 {
+            return Err(Error::invalid("only ALTER ROLE renames a role, from cluster version 11 on"));
+        }
+        self.change_access(AccessCommand::Rename { name, to }, context).await.map(drop)
+    }
+
     /// Grants or revokes privileges on SQL objects.
     pub(crate) async fn change_acls(
         &self,

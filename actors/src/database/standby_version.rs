@@ -36,6 +36,10 @@ fn check_logins(access: &Access) -> Result<(), Error> {
     }
 }
 
+fn is_rename(change: &MetadataChange) -> bool {
+    matches!(change, MetadataChange::Access(_, AccessCommand::Rename { .. }))
+}
+
 fn limit_change(change: &mut MetadataChange) -> Result<(), Error> {
     match change {
         MetadataChange::Access(_, command) => match command {
@@ -67,6 +71,11 @@ impl Database {
         context: &RequestContext,
     ) -> Result<(), Error> {
         match response {
+            ReplicationResponse::Metadata(change)
+                if is_rename(change) && self.is_ahead_of(standby_version, ClusterVersion::V11) =>
+            {
+                Err(needs_version(ClusterVersion::V11, "renaming a role"))
+            }
             ReplicationResponse::Metadata(change)
                 if self.is_ahead_of(standby_version, ClusterVersion::V8) =>
             {

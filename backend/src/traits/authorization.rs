@@ -26,6 +26,14 @@ pub trait Authorization {
         context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>>;
 
+    /// Renames the user and the role of a name. Only SQL may call it.
+    fn rename_role(
+        &self,
+        name: String,
+        to: String,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>>;
+
     /// The current rules, and the user if its credentials are still valid.
     fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>);
 

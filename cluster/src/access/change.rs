@@ -94,6 +94,13 @@ pub enum AccessCommand {
         /// Its restrictions.
         login: Login,
     },
+    /// Renames the user and the role of a name, whichever exist. Needs cluster version 11.
+    Rename {
+        /// The current name.
+        name: String,
+        /// The new name, which no user or role may have.
+        to: String,
+    },
 }
 
 impl AccessCommand {
@@ -131,6 +138,7 @@ impl Access {
             AccessCommand::SetLogin { name, login } => {
                 next.users.get_mut(&name).ok_or_else(|| format!("there is no user {name}"))?.login = login;
             }
+            AccessCommand::Rename { name, to } => next = self.renamed(&name, &to)?,
             AccessCommand::DropUser { name } => {
                 let user = next.users.remove(&name).ok_or_else(|| format!("there is no user {name}"))?;
                 next.tokens.retain(|_, token| token.user != user.id);
@@ -241,7 +249,7 @@ impl Access {
     }
 }
 
-fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
+pub(super) fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
     if !any_name {
         return check_name(name).map_err(|_| format!("{name:?} is not a valid user name: {NAMES}"));
     }

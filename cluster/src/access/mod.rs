@@ -16,6 +16,7 @@ mod login;
 mod merge;
 mod meter;
 mod mirror;
+mod rename;
 mod request;
 mod rules;
 

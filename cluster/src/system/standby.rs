@@ -2,7 +2,7 @@
 
 use super::SystemState;
 use super::apply::Refusal;
-use crate::access::Access;
+use crate::access::{Access, AccessCommand};
 use crate::ids::{ClusterId, Epoch};
 use crate::jobs::{JobSpec, JobState, Primary, Progress, STANDBY_PREFIX, staged_prefix};
 use crate::metadata::{Metadata, MetadataChange};
@@ -130,8 +130,16 @@ impl SystemState {
         primary: Access,
         change: MetadataChange,
     ) -> Result<(), Refusal> {
-        let previous = self.active_job(id)?.standby.primary_access.take();
-        let next = self.access.mirroring(previous.as_deref(), &primary);
+        let mut previous = self.active_job(id)?.standby.primary_access.take();
+        let mut own = self.access.clone();
+        // Users are matched by name. A renamed one keeps its ID and password, unless an administrator of the standby has the new name.
+        if let MetadataChange::Access(_, AccessCommand::Rename { name, to }) = &change
+            && let Ok(renamed) = own.renamed(name, to)
+        {
+            own = Arc::new(renamed);
+            previous = previous.map(|previous| previous.renamed(name, to).map_or(previous, Arc::new));
+        }
+        let next = own.mirroring(previous.as_deref(), &primary);
         let stored = Access { roles: BTreeMap::new(), ..primary };
         self.active_job(id)?.standby.primary_access = Some(Arc::new(stored));
         if next != *self.access {

@@ -189,6 +189,15 @@ impl Authorization for FakeDatabase {
         Box::pin(async { Err(Error::invalid("this database has no SQL")) })
     }
 
+    fn rename_role(
+        &self,
+        _name: String,
+        _to: String,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async { Err(Error::invalid("this database has no SQL")) })
+    }
+
     fn rules_for(&self, _user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
         (Arc::default(), None)
     }

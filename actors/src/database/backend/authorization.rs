@@ -49,6 +49,21 @@ impl Authorization for Database {
         })
     }
 
+    fn rename_role(
+        &self,
+        name: String,
+        to: String,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::SignedIn);
+            let asked = Asked { action: "users", on: format!("rename {name} to {to}"), is_write: true };
+            let run = Database::rename_role(&database, name, to, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
     /// Needs no right: SQL decides what it shows of them.
     fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
         let rules = self.rules();
