@@ -26,6 +26,9 @@ fn samples(ty: Type) -> Vec<Value> {
         Type::Tsvector | Type::Tsquery => &["", "a", "ä"],
         Type::Jsonpath => &["$", "strict $.a[*]"],
         Type::Xid | Type::Xid8 => &["0"],
+        Type::PgLsn => &["0/0", "FFFFFFFF/FFFFFFFF"],
+        Type::PgSnapshot | Type::TxidSnapshot => &["1:1:", "1:9223372036854775807:1,5"],
+        Type::Money => &["0", "92233720368547758.07", "-92233720368547758.08"],
         Type::Record => return vec![Value::Record([Value::Null].into())],
         Type::Array(_) => {
             &["{}", "{1,NULL}", "{{1},{2}}", "[-2147483648:-2147483648]={1}", "[2147483646:2147483646]={1}"]

@@ -5,6 +5,7 @@
 use super::{Catalog, Object};
 use serde_json::Value as Json;
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::types::Type;
 
 /// Returns the fields of version 5 in the structure under a key. None if there is no structure to look into.
@@ -68,11 +69,33 @@ fn interval_fields(object: &Object) -> Option<String> {
         .then(|| "an interval with fields".to_owned())
 }
 
+/// Finds a built-in type of version 11 that a record declares, or that one of its definitions names.
+fn version_11_type(object: &Object, _: &Catalog) -> Option<String> {
+    let mut types: Vec<Type> = declared_types(object).into_iter().filter_map(Type::of_oid).collect();
+    for (_, text) in object.clone().definitions_mut() {
+        let words: Vec<String> =
+            significant(text).map(|word| word.name().unwrap_or_else(|| word.text.to_owned())).collect();
+        let qualified = words.windows(3).filter(|words| words[0] == "pg_catalog" && words[1] == ".");
+        types.extend(qualified.filter_map(|words| Type::named(&words[2])));
+    }
+    types.into_iter().find(|ty| ty.needs_version_11()).map(|ty| format!("the type {ty}"))
+}
+
+fn declared_types(object: &Object) -> Vec<u32> {
+    let mut types: Vec<u32> = object.type_members().iter().map(|(.., member)| member.oid()).collect();
+    match object {
+        Object::Table(table) => types.extend(table.columns.iter().map(|column| column.type_id)),
+        Object::Function(routine) => types.extend(routine.type_ids()),
+        _ => {}
+    }
+    types
+}
+
 /// Names the feature of a record that needs a certain cluster version.
 type Detector = fn(&Object, &Catalog) -> Option<String>;
 
 /// The features of cluster version 11.
-const VERSION_11: &[Detector] = &[];
+const VERSION_11: &[Detector] = &[version_11_type];
 
 impl Object {
     /// Names a feature of the record that needs cluster version 11.
@@ -125,13 +148,7 @@ impl Catalog {
     }
 
     fn later_type(&self, object: &Object) -> Option<String> {
-        let mut types: Vec<u32> = object.type_members().iter().map(|(.., member)| member.oid()).collect();
-        match object {
-            Object::Table(table) => types.extend(table.columns.iter().map(|column| column.type_id)),
-            Object::Function(routine) => types.extend(routine.type_ids()),
-            _ => {}
-        }
-        types
+        declared_types(object)
             .into_iter()
             .filter_map(|oid| self.type_of(oid))
             .find(|ty| ty.is_extended())

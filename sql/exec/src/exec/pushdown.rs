@@ -99,8 +99,12 @@ pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
     });
     let (has_version_6, has_version_7) =
         (exec.database.has_extended_catalog(), exec.database.has_data_models());
-    let is_too_new =
-        |part: &Expr| !has_version_6 && is_extended(part) || !has_version_7 && needs_version_7(part);
+    let has_version_11 = exec.database.has_version_11();
+    let is_too_new = |part: &Expr| {
+        !has_version_6 && is_extended(part)
+            || !has_version_7 && needs_version_7(part)
+            || !has_version_11 && part.ty.contains(&Type::needs_version_11)
+    };
     (!known.any(&mut |part| is_bound(part) || is_too_new(part))).then_some(known)
 }
 

@@ -105,6 +105,7 @@ impl<'a> Entry<'a> {
             Type::Bytea | Type::Tsvector | Type::Tsquery | Type::Tid | Type::Xid | Type::Xid8 => {
                 name + suffix
             }
+            Type::Money => format!("cash_{suffix}"),
             ty if ty != Type::Numeric && "ABNSZ".contains(ty.category()) => name + suffix,
             _ => format!("{name}_{suffix}"),
         }

@@ -1,6 +1,7 @@
 //! The running state of an aggregate.
 
 use super::moments::Moments;
+use crate::functions::money;
 use crate::functions::to_json::{iso_timestamp, to_json};
 use crate::plan::{Aggregate, AggregateKind};
 use trandb_sql_types::budget::reserve;
@@ -356,6 +357,7 @@ fn sum(total: &Value, next: &Value) -> Result<Value> {
             Interval::plus(*left, *right)
                 .ok_or_else(|| SqlError::new(state::DATETIME_FIELD_OVERFLOW, "interval out of range"))?,
         ),
+        (Value::Scalar(_), Value::Scalar(_)) => money::add(total, next)?,
         (left, right) => Value::numeric(as_decimal(left).add(&as_decimal(right)).checked()?),
     })
 }

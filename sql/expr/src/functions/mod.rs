@@ -7,7 +7,7 @@
 //! | `cast` | casts, type modifiers and domains |
 //! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
 //! | `text`, `format`, `like`, `pattern`, `regex`, `citext` | strings and patterns |
-//! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time` | other scalar types |
+//! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time`, `money`, `lsn`, `transactions` | other scalar types |
 //! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
 //! | `json`, `trigram`, `tsvector_trigger` | documents and search |
 //! | `geometry` | the formats and accessors of PostGIS |
@@ -34,7 +34,9 @@ mod hashes;
 pub mod json;
 mod legacy;
 mod like;
+mod lsn;
 mod math;
+pub(crate) mod money;
 pub mod names;
 mod network;
 pub mod overload;
@@ -52,6 +54,7 @@ pub mod system;
 pub mod text;
 pub mod time;
 pub mod to_json;
+mod transactions;
 pub mod triggers;
 pub mod trigram;
 mod tsvector_trigger;

@@ -293,7 +293,7 @@ pub fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String
         (Some(own), _) => (own.id, own.schema, &*own.name),
         (_, Some(own)) if own.schema != PG_CATALOG => (own.id, own.schema, &*own.name),
         _ if element == Type::Citext => (element.oid(), catalog.extension_schema("citext"), "citext"),
-        _ if element.is_spatial() => return spatial_type_name(ty, modifier, catalog, path),
+        _ if element.can_be_hidden() => return hideable_type_name(ty, modifier, catalog, path),
         _ => return modifier.describe(ty),
     };
     let is_found = catalog.type_oid_named(&Name { schema: None, name: name.to_owned() }, path) == Some(id);
@@ -301,11 +301,11 @@ pub fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String
         + if modifier.type_oid(ty) == id { "" } else { "[]" }
 }
 
-/// If a type of the user hides it even in its extension's schema, a spatial type is reached through `pg_catalog`.
-fn spatial_type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
+/// If a type of the user hides it even in its own schema, a built-in type is reached through `pg_catalog`.
+fn hideable_type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
     let (schema, name) = (catalog.schema_name(catalog.type_schema(ty)), modifier.describe(ty));
     let is_found = |schema| catalog.type_named(&Name { schema, name: ty.to_string() }, path) == Some(ty);
-    if path.contains(&schema) && is_found(None) {
+    if (schema == "pg_catalog" || path.contains(&schema)) && is_found(None) {
         name
     } else {
         format!("{}.{name}", quote_name(if is_found(Some(schema.clone())) { &schema } else { "pg_catalog" }))

@@ -2,8 +2,8 @@
 
 use super::{
     Function, RowsFunction, access, arithmetic, array, array_shape, array_strings, bits, bytes, citext,
-    definitions, digits, enums, format, from_clause, geometry, hashes, json, math, network, partition,
-    pattern, point, range, records, routines, rows, system, text, time, trigram,
+    definitions, digits, enums, format, from_clause, geometry, hashes, json, lsn, math, money, network,
+    partition, pattern, point, range, records, routines, rows, system, text, time, transactions, trigram,
 };
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, OnceLock};
@@ -23,12 +23,14 @@ static BASIC: Tables = &[
 static SPECIALIZED: Tables = &[
     &[trigram::FUNCTIONS, enums::FUNCTIONS, records::FUNCTIONS, range::FUNCTIONS],
     &[bits::FUNCTIONS, network::FUNCTIONS, citext::FUNCTIONS, point::FUNCTIONS],
+    &[money::FUNCTIONS, lsn::FUNCTIONS, transactions::FUNCTIONS],
     geometry::TABLES,
 ];
 
 static SET_RETURNING: &[&[RowsFunction]] = &[rows::FUNCTIONS, json::ROWS];
 
-static SPECIALIZED_SET_RETURNING: &[&[RowsFunction]] = &[access::ROWS, partition::ROWS, range::ROWS];
+static SPECIALIZED_SET_RETURNING: &[&[RowsFunction]] =
+    &[access::ROWS, partition::ROWS, range::ROWS, transactions::ROWS];
 
 /// Functions that the planner and the executor are compiled without.
 #[derive(Default)]

@@ -163,7 +163,7 @@ impl AggregateKind {
                 let ty = match element {
                     Type::Int2 | Type::Int4 => Type::Int8,
                     Type::Int8 | Type::Numeric => Type::Numeric,
-                    Type::Float4 | Type::Float8 | Type::Interval => element,
+                    Type::Float4 | Type::Float8 | Type::Interval | Type::Money => element,
                     _ => return Some(Err(no_such_function(name, &[element]))),
                 };
                 (Self::Sum, ty)

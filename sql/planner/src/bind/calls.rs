@@ -102,13 +102,13 @@ impl Binder<'_> {
         Ok(call)
     }
 
-    /// The user-defined type that a call such as `app.positive(5)` casts to.
+    /// The type that a call such as `app.positive(5)` casts to, if a stored definition must qualify it.
     pub(super) fn cast_target(&self, call: &ast::Call, args: &[Expr]) -> Option<(Type, Modifier)> {
         let written = (call.is_plain() && args.len() == 1 && !functions::exists(call.name.name()))
             .then(|| ast::TypeName::named(call.name.clone()))?;
         let (ty, modifier) = self.data_type(&written).ok()?;
-        (!ty.is_record() && self.environment.catalog.type_definer(modifier.type_oid(ty)).is_some())
-            .then_some((ty, modifier))
+        let is_users = self.environment.catalog.type_definer(modifier.type_oid(ty)).is_some();
+        (!ty.is_record() && is_users || ty.needs_version_11()).then_some((ty, modifier))
     }
 
     /// `plain_call` takes such a cast without a schema, after the aggregates.

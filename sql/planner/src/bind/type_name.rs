@@ -13,21 +13,8 @@ use trandb_sql_types::value::spatial::check_geodetic;
 const LENGTH_MAX: i64 = 10_485_760;
 
 /// PostgreSQL's types that are not implemented.
-const UNSUPPORTED: &[&str] = &[
-    "box",
-    "circle",
-    "line",
-    "lseg",
-    "macaddr8",
-    "money",
-    "path",
-    "pg_lsn",
-    "pg_snapshot",
-    "polygon",
-    "raster",
-    "txid_snapshot",
-    "xml",
-];
+const UNSUPPORTED: &[&str] =
+    &["box", "circle", "line", "lseg", "macaddr8", "path", "polygon", "raster", "xml"];
 
 /// Searches the catalog for a type or domain.
 type LookUp<'a> = &'a dyn Fn(&QualifiedName) -> Option<(Type, Modifier)>;

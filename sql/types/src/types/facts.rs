@@ -72,6 +72,10 @@ types! {
     Tid 27 1010 6 'U' ["tid"];
     Xid 28 1011 4 'U' ["xid"];
     Xid8 5069 271 8 'U' ["xid8"];
+    PgLsn 3220 3221 8 'U' ["pg_lsn"];
+    PgSnapshot 5038 5039 -1 'U' ["pg_snapshot"];
+    TxidSnapshot 2970 2949 -1 'U' ["txid_snapshot"];
+    Money 790 791 8 'N' ["money"];
     Point 600 1017 16 'G' ["point"];
     Aclitem 1033 1034 12 'U' ["aclitem"];
     Refcursor 1790 2201 -1 'U' ["refcursor"];
@@ -98,7 +102,21 @@ types! {
     AnyCompatibleMultirange 4538 0 -1 'P' ["anycompatiblemultirange"];
 }
 
+/// The OIDs of the types above that cluster version 10 has, sorted. The list is frozen, so a new type is gated by default.
+const VERSION_10: &[u32] = &[
+    16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30, 114, 600, 650, 700, 701, 705, 829, 869, 1033,
+    1042, 1043, 1082, 1083, 1114, 1184, 1186, 1266, 1560, 1562, 1700, 1790, 2202, 2205, 2206, 2249, 2275,
+    2276, 2277, 2278, 2279, 2281, 2283, 2776, 2950, 3500, 3614, 3615, 3734, 3769, 3802, 3831, 3838, 4072,
+    4089, 4096, 4537, 4538, 5069, 5077, 5078, 5079, 5080, 15900, 15902, 15904, 15906, 15908, 15910,
+];
+
 impl Type {
+    /// Whether it or its element type is a built-in type of cluster version 11.
+    pub fn needs_version_11(self) -> bool {
+        let facts = self.element().unwrap_or(self).facts();
+        facts.is_some_and(|facts| VERSION_10.binary_search(&facts.oid).is_err())
+    }
+
     fn facts(self) -> Option<&'static Facts> {
         FACTS.iter().find(|facts| facts.ty == self)
     }

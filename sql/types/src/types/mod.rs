@@ -134,6 +134,14 @@ pub enum Type {
     Xid,
     /// `xid8`
     Xid8,
+    /// `pg_lsn`
+    PgLsn,
+    /// `pg_snapshot`
+    PgSnapshot,
+    /// `txid_snapshot`
+    TxidSnapshot,
+    /// `money`
+    Money,
     /// `point`
     Point,
     /// `aclitem`
@@ -231,6 +239,11 @@ impl Type {
         }
     }
 
+    /// Whether a user's type or table can hide its name. Stored definitions qualify such a type.
+    pub fn can_be_hidden(self) -> bool {
+        self.is_spatial() || self.needs_version_11()
+    }
+
     /// The character between the elements in the text of its arrays.
     #[inline]
     pub fn delimiter(self) -> char {
@@ -292,6 +305,7 @@ impl Type {
     #[inline]
     pub fn lacks_equality(self) -> bool {
         matches!(self, Self::Json | Self::Jsonpath | Self::Point | Self::Box2d | Self::Box3d | Self::Spheroid)
+            || matches!(self, Self::PgSnapshot | Self::TxidSnapshot)
     }
 
     fn check_operator(self, kind: &str, lacks_it: &dyn Fn(Self) -> bool) -> Result<()> {

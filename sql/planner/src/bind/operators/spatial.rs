@@ -65,12 +65,12 @@ impl Binder<'_> {
         }
     }
 
-    /// A stored definition qualifies a spatial type, so that no later type or table of the user can take its place.
-    pub(in crate::bind) fn mention_spatial_type(&self, written: &TypeName) {
+    /// A stored definition qualifies a type that can be hidden, so that no later type or table of the user can take its place.
+    pub(in crate::bind) fn mention_hideable_type(&self, written: &TypeName) {
         let Environment { catalog, path, .. } = self.environment;
         if self.record.borrow().is_some()
             && let Ok((ty, Modifier::NONE)) = self.data_type(&TypeName::named(written.name.clone()))
-            && ty.is_spatial()
+            && ty.can_be_hidden()
         {
             self.mention_extension(
                 written.name.span(),
@@ -80,7 +80,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Like [`Self::mention_spatial_type`], for a relation of any extension.
+    /// Like [`Self::mention_hideable_type`], for a relation of any extension.
     pub(in crate::bind) fn mention_extension_relation(&self, span: Span, id: ObjectId) {
         if self.record.borrow().is_some()
             && let Some((stored, shown)) = self.extension_relation_names(id)

@@ -40,7 +40,8 @@ fn of_binder(name: &str, args: &[Type]) -> Vec<Vec<Type>> {
     let each = |types: &[Type]| types.iter().map(|ty| vec![*ty]).collect();
     let only = |types: &[Type]| vec![types.iter().copied().take(args.len().max(1)).collect()];
     match name {
-        "sum" | "avg" => each(&[&NUMBERS[..], &[Interval]].concat()),
+        "sum" => each(&[&NUMBERS[..], &[Interval, Money]].concat()),
+        "avg" => each(&[&NUMBERS[..], &[Interval]].concat()),
         "variance" | "var_pop" | "var_samp" | "stddev" | "stddev_pop" | "stddev_samp" => each(&NUMBERS),
         "min" | "max" => {
             let others = [
@@ -48,6 +49,8 @@ fn of_binder(name: &str, args: &[Type]) -> Vec<Vec<Type>> {
                 Char,
                 Oid,
                 Inet,
+                Money,
+                PgLsn,
                 Date,
                 Time,
                 Timetz,

@@ -194,7 +194,7 @@ impl Binder<'_> {
     }
 
     pub(in crate::bind) fn mention_type(&self, written: &TypeName) {
-        self.mention_spatial_type(written);
+        self.mention_hideable_type(written);
         if self.record.borrow().is_none() {
             return;
         }

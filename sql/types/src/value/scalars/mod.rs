@@ -4,8 +4,11 @@ mod bits;
 mod call_types;
 mod citext;
 mod inet;
+mod lsn;
 mod macaddr;
+mod money;
 mod point;
+mod snapshot;
 mod tid;
 mod unloaded;
 
@@ -13,8 +16,11 @@ pub use bits::Bits;
 pub use call_types::CallTypes;
 pub use citext::Citext;
 pub use inet::{Address, Cidr, Inet};
+pub use lsn::Lsn;
 pub use macaddr::Macaddr;
+pub use money::Money;
 pub use point::Point;
+pub use snapshot::Snapshot;
 pub(crate) use tid::Tid;
 pub use unloaded::Unloaded;
 
@@ -31,6 +37,10 @@ pub(super) fn input(ty: Type) -> Option<Input> {
         Type::Inet => Input::of::<Inet>(),
         Type::Jsonpath => Input::of::<jsonpath::JsonPath>(),
         Type::Macaddr => Input::of::<Macaddr>(),
+        Type::Money => Input::of::<Money>(),
+        Type::PgLsn => Input::of::<Lsn>(),
+        Type::PgSnapshot => Input::of::<Snapshot<false>>(),
+        Type::TxidSnapshot => Input::of::<Snapshot<true>>(),
         Type::Point => Input::of::<Point>(),
         Type::Tid => Input::of::<Tid>(),
         Type::Timetz => Input::of::<datetime::TimeTz>(),
