@@ -1,7 +1,7 @@
 //! Withholds from a standby what its cluster version cannot hold, so that it waits for its own upgrade instead of misreading data.
 //!
 //! Version 7 reads the rows of version 8. It cannot hold login restrictions, nor some stored SQL definitions.
-//! Version 9 cannot read the large values that version 10 stores out of line.
+//! Version 9 cannot read the large values that version 10 stores out of line, and version 10 lacks the SQL objects of version 11.
 
 use super::{Database, RequestContext};
 use bytes::Bytes;
@@ -120,8 +120,11 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Option<(Timestamp, Error)>, Error> {
         let mut found = Vec::new();
-        if self.is_ahead_of(standby_version, ClusterVersion::V8) {
-            found.extend(self.first_of_version_8(versions, snapshot, context).await?);
+        if [ClusterVersion::V8, ClusterVersion::V11]
+            .into_iter()
+            .any(|version| self.is_ahead_of(standby_version, version))
+        {
+            found.extend(self.first_later_definition((versions, snapshot), standby_version, context).await?);
         }
         if self.is_ahead_of(standby_version, ClusterVersion::V10) {
             let refusal = |at| (at, needs_version(ClusterVersion::V10, "a large SQL value"));
@@ -142,11 +145,11 @@ impl Database {
         versions.iter().filter(is_large).map(|version| version.timestamp).min()
     }
 
-    /// Finds the first commit with a definition of version 8. Each is read in the catalog of its commit, or of a `snapshot`.
-    async fn first_of_version_8(
+    /// Finds the first commit with a definition of a later version. Each is read in the catalog of its commit, or of a `snapshot`.
+    async fn first_later_definition(
         &self,
-        versions: &[KeyVersion],
-        snapshot: Option<Timestamp>,
+        (versions, snapshot): (&[KeyVersion], Option<Timestamp>),
+        standby_version: u32,
         context: &RequestContext,
     ) -> Result<Option<(Timestamp, Error)>, Error> {
         let Ok(catalog) = self.keyspace(Some(SQL_CATALOG)) else { return Ok(None) };
@@ -161,8 +164,14 @@ impl Database {
         }
 
         for (at, keys) in records {
-            if let Some(feature) = self.catalog_at(at, context).await?.version_8_feature(&keys) {
-                return Ok(Some((at, needs_version_8(&format!("{feature} in a stored SQL definition")))));
+            if let Some((feature, version)) =
+                self.catalog_at(at, context).await?.later_feature(standby_version, &keys)
+            {
+                let version = ClusterVersion::try_from(version).map_err(Error::invalid)?;
+                return Ok(Some((
+                    at,
+                    needs_version(version, &format!("{feature} in a stored SQL definition")),
+                )));
             }
         }
         Ok(None)

@@ -10,8 +10,19 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{names_function_by_id, version_8_forms, version_8_function};
 
 impl CatalogSnapshot {
-    /// A feature that needs cluster version 8, among the object records with these keys.
-    pub fn version_8_feature(&self, keys: &[Bytes]) -> Option<String> {
+    /// A feature that cluster version `version` lacks, among the object records with these keys, and the version that it needs.
+    pub fn later_feature(&self, version: u32, keys: &[Bytes]) -> Option<(String, u32)> {
+        let of_version_8 = (version < 8).then(|| self.version_8_feature(keys)).flatten();
+        let of_version_11 = (version < 11).then(|| self.version_11_feature(keys)).flatten();
+        of_version_11.map(|feature| (feature, 11)).or(of_version_8.map(|feature| (feature, 8)))
+    }
+
+    fn version_11_feature(&self, keys: &[Bytes]) -> Option<String> {
+        let ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
+        ids.filter_map(|id| self.0.object(id)).find_map(|object| object.version_11_feature(&self.0))
+    }
+
+    fn version_8_feature(&self, keys: &[Bytes]) -> Option<String> {
         let mut databases = self.0.databases().into_iter().map(|(_, name)| Some(name)).chain([None]);
         databases.find_map(|name| {
             let environment =
