@@ -32,6 +32,8 @@ pub struct Deferred {
     state: Mutex<State>,
     /// The number of rows that the transaction has updated or deleted. A statement notices nested changes by it.
     rewrites: AtomicU64,
+    /// See [`Self::count_exclusion_checks`].
+    exclusion_checks: AtomicU64,
     /// See [`Self::writers`].
     writers: [AtomicU32; TABLE_SLOTS],
 }
@@ -93,7 +95,7 @@ struct DeferredTrigger {
     total_bytes: usize,
 }
 
-/// A violation of a foreign key or unique constraint that must be resolved by the commit.
+/// A violation of a foreign key, unique or exclusion constraint that must be resolved by the commit.
 #[derive(Debug)]
 pub struct Waiting {
     /// The referencing table.
@@ -184,6 +186,11 @@ impl Deferred {
     pub fn has_triggers(&self) -> bool {
         let state = self.state();
         state.fired.len() < state.triggers.len()
+    }
+
+    /// Adds to the number of rows that the transaction has locked for exclusion constraints, and returns the sum.
+    pub fn count_exclusion_checks(&self, rows: u64) -> u64 {
+        self.exclusion_checks.fetch_add(rows, Ordering::Relaxed) + rows
     }
 
     pub fn count_rewrite(&self) {

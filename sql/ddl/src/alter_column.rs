@@ -201,9 +201,12 @@ impl Schema<'_> {
 
     fn drop_not_null(&self, table: &Table, column: &mut Column) -> Result<()> {
         let name = &column.name;
-        if table.rows.columns.iter().any(|part| part.column == column.id) {
-            let role =
-                if table.has_primary_key() { "in a primary key" } else { "the time column of a hypertable" };
+        if table.primary_key().unwrap_or(&table.rows).columns.iter().any(|part| part.column == column.id) {
+            let role = if table.primary_key().is_some() {
+                "in a primary key"
+            } else {
+                "the time column of a hypertable"
+            };
             return invalid_table(format!("column \"{name}\" is {role}"));
         }
         if table

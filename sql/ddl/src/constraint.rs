@@ -8,7 +8,7 @@ use super::renames::without_qualifier;
 use trandb_sql_catalog::catalog::{Check, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, Reading};
 use trandb_sql_planner::bind::{Stored, columns_in, of_row};
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Constraint, ConstraintKind};
 use trandb_sql_types::types::{Modifier, Type};
 
@@ -55,7 +55,9 @@ impl Schema<'_> {
                 let check = self.new_check(&table, constraint, condition)?;
                 self.add_check(table, check, only).await
             }
-            ConstraintKind::Exclude(_) => Err(SqlError::unsupported("an exclusion constraint")),
+            ConstraintKind::Exclude(exclusion) => {
+                Box::pin(self.add_exclusion(table, constraint, exclusion)).await
+            }
         }
     }
 

@@ -26,6 +26,10 @@ fn uses(object: &Object, extension: &str, catalog: &Catalog) -> bool {
     let is_member = |id| Type::of_oid(id).and_then(Type::extension) == Some(extension);
     let declares = match (extension, object) {
         (_, Object::Function(routine)) => routine.type_ids().any(is_member),
+        ("btree_gist", Object::Table(table)) => table
+            .indexes
+            .iter()
+            .any(|index| (0..index.columns.len()).any(|at| index.options.is_btree_gist(at))),
         ("pg_trgm", Object::Table(table)) => {
             table.indexes.iter().any(|index| index.options.classes.contains(&OperatorClass::Trigram))
         }

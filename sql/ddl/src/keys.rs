@@ -1,4 +1,5 @@
 //! Primary keys and unique constraints. The primary key is the key of the stored rows, so adding or dropping it rewrites the table.
+//! A deferrable primary key is a secondary index instead.
 
 use super::Schema;
 use super::constraint::deferral;
@@ -46,7 +47,7 @@ impl Schema<'_> {
             index.columns.iter().filter_map(|part| Some(table.column(part.column)?.name.clone())).collect();
 
         let index_id = index.id;
-        if is_primary {
+        if is_primary && !index.is_deferrable_primary {
             self.keyspaces.dropped.extend(existing.map(|_| index.keyspace.to_string()));
             self.add_primary_key(&mut table, index).await?;
         } else if existing.is_some() {
@@ -79,6 +80,8 @@ impl Schema<'_> {
             is_unique: deferral == Deferral::Never,
             is_constraint: true,
             deferral,
+            is_deferrable_primary: deferral != Deferral::Never
+                && constraint.kind == ConstraintKind::PrimaryKey,
             ..Index::default()
         };
         index.options.include = key_columns(table, &options.include)?;
@@ -145,11 +148,8 @@ impl Schema<'_> {
 
     /// Changes only the definition.
     pub(super) fn set_primary_key(&self, table: &mut Table, key: Index) -> Result<()> {
-        if table.has_primary_key() {
+        if table.primary_key().is_some() {
             return multiple_primary_keys(table);
-        }
-        if key.deferral != Deferral::Never {
-            return Err(SqlError::unsupported("a deferrable primary key"));
         }
         check_partitioned_key(table, &key)?;
         for column in &mut table.columns {

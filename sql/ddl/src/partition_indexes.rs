@@ -2,6 +2,7 @@
 
 use super::Schema;
 use super::errors::{fail, missing_relation};
+use super::keys::multiple_primary_keys;
 use trandb_sql_catalog::catalog::{Column, Index, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, Reading};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -47,6 +48,9 @@ impl Schema<'_> {
         placement: Placement,
     ) -> Result<()> {
         check_partitioned_key(table, &index)?;
+        if index.is_deferrable_primary && table.primary_key().is_some() {
+            return multiple_primary_keys(table);
+        }
         let before = table.clone();
         self.add_index(table, index, placement).await?;
         self.fill_own(table, before.indexes.len()).await?;
@@ -67,12 +71,18 @@ impl Schema<'_> {
         };
         let ids = index.columns.iter().map(|part| &part.column).chain(&index.options.include);
         let names: Vec<String> = ids.filter_map(|id| table.column(*id)).map(name).collect();
-        match is_primary {
+        match is_primary || index.is_deferrable_primary {
             true => self.constraint_name(table, &[], "pkey"),
             false => self.constraint_name(
                 table,
                 &[&names.join("_")],
-                if index.is_constraint { "key" } else { "idx" },
+                if index.is_exclusion() {
+                    "excl"
+                } else if index.is_constraint {
+                    "key"
+                } else {
+                    "idx"
+                },
             ),
         }
     }

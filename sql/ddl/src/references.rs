@@ -121,6 +121,12 @@ impl Schema<'_> {
             [] if to.has_primary_key() && self.catalog.is_index_valid(to, &to.rows) => {
                 to.rows.columns.iter().map(|part| part.column).collect()
             }
+            [] if to.primary_key().is_some_and(|key| key.is_deferrable_primary) => {
+                return fail(
+                    state::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    format!("cannot use a deferrable primary key {of_table}"),
+                );
+            }
             [] => return fail(state::UNDEFINED_OBJECT, format!("there is no primary key {of_table}")),
             names => key_columns(to, names)?,
         };
@@ -129,9 +135,7 @@ impl Schema<'_> {
             return Ok(columns);
         }
         let is_deferrable = |index: &Index| {
-            index.is_constraint
-                && !index.is_unique
-                && is_key_of(&Index { is_unique: true, ..index.clone() }, &columns)
+            index.is_deferrable_key() && is_key_of(&Index { is_unique: true, ..index.clone() }, &columns)
         };
         if to.all_indexes().any(is_deferrable) {
             return fail(

@@ -71,9 +71,10 @@ impl Schema<'_> {
             self.set_partition_key(&mut table, by)?;
         }
 
-        let (primary, others): (Vec<_>, Vec<_>) = constraints_of(create)
-            .into_iter()
-            .partition(|constraint| constraint.kind == ConstraintKind::PrimaryKey);
+        let (primary, others): (Vec<_>, Vec<_>) =
+            constraints_of(create).into_iter().partition(|constraint| {
+                constraint.kind == ConstraintKind::PrimaryKey && !constraint.options.is_deferrable
+            });
         self.choose_primary_key(&mut table, create, &primary).await?;
         let id = table.id;
         let placement = self.store_new_table(table, create).await?;

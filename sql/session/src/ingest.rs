@@ -139,6 +139,18 @@ impl Ingesting {
         if is_reverse { reader.scan_reverse(range).await } else { reader.scan(range).await }
     }
 
+    /// At least one of the ranges is in a private keyspace.
+    async fn scan_all_private(&mut self, ranges: Vec<Range>) -> Result<Vec<Page>> {
+        let keyspace = ranges[0].keyspace.clone();
+        if ranges.iter().all(|range| range.keyspace == keyspace)
+            && let Some(mut reader) = self.reader(&keyspace).await?
+        {
+            let ranges = ranges.into_iter().map(|range| Range { how: Reading::Snapshot, ..range }).collect();
+            return reader.scan_all(ranges).await;
+        }
+        scan_each(self, ranges).await
+    }
+
     /// Decides how the keyspaces are written that this batch is the first to write.
     fn classify(&mut self, puts: &[Put]) {
         let is_bulk = std::mem::take(&mut self.expects_bulk)
@@ -346,7 +358,9 @@ impl KvTransaction for Ingesting {
                     self.expects_bulk = !self.private.is_empty();
                     return Ok(());
                 }
-                Amendment::ForbidReferences(keyspace, _) if self.private.contains_key(keyspace) => {
+                Amendment::ForbidReferences(keyspace, _) | Amendment::Guard(keyspace, _)
+                    if self.private.contains_key(keyspace) =>
+                {
                     return Ok(());
                 }
                 &Amendment::Savepoints(count) => {
@@ -415,7 +429,7 @@ impl KvTransaction for Ingesting {
 
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
         match ranges.iter().any(|range| self.private.contains_key(&range.keyspace)) {
-            true => Box::pin(scan_each(self, ranges)),
+            true => Box::pin(self.scan_all_private(ranges)),
             false => self.inner.scan_all(ranges),
         }
     }

@@ -248,7 +248,9 @@ impl KvTransaction for WithRows {
                 take_back(&self.rows, self.undo.split_off(entries));
                 self.undo_bytes = bytes;
             }
-            (Amendment::ForbidReferences(keyspace, _), _) if is_temporary(keyspace) => {
+            (Amendment::ForbidReferences(keyspace, _) | Amendment::Guard(keyspace, _), _)
+                if is_temporary(keyspace) =>
+            {
                 return Box::pin(std::future::ready(Ok(())));
             }
             _ => {}

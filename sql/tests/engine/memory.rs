@@ -263,6 +263,7 @@ impl KvTransaction for Txn {
             | Amendment::ExpectBulk
             | Amendment::DoubleLimits
             | Amendment::ForbidReferences(..)
+            | Amendment::Guard(..)
             | Amendment::ForbidWrites { .. } => {}
         }
         ready(Ok(()))

@@ -50,6 +50,7 @@ scripts! {
     query_aggregates query_frames query_from query_functions ranges refused rewrites routines row_versions savepoints schema sequences settings
     spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
     transactions triggers types views with zones
+    deferrable_primary_keys exclusion extended_statistics role_renames
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
 }

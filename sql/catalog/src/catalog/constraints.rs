@@ -1,6 +1,6 @@
 //! The indexes and constraints in the record of a table.
 
-use super::{IndexOptions, ObjectId, Table, is_default};
+use super::{Catalog, IndexOptions, Object, ObjectId, OperatorClass, Table, is_default};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_types::value::Value;
@@ -44,9 +44,12 @@ pub struct Index {
     /// Its method and what goes with it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: IndexOptions,
-    /// Set for a deferrable unique constraint. Its entries may be equal, so `is_unique` is false.
+    /// Set for a deferrable constraint. Its entries may be equal, so `is_unique` is false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deferral: Deferral,
+    /// It is a deferrable primary key. Rows may share its values for a time, so they are stored by a row ID. Needs cluster version 11.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_deferrable_primary: bool,
 }
 
 /// The progress of an index that is loaded from a snapshot of its table.
@@ -62,6 +65,18 @@ pub enum LoadState {
 }
 
 impl Index {
+    /// Whether it belongs to an exclusion constraint.
+    #[inline]
+    pub fn is_exclusion(&self) -> bool {
+        !self.options.exclusion.is_empty()
+    }
+
+    /// Whether it belongs to a deferrable unique constraint or primary key.
+    #[inline]
+    pub fn is_deferrable_key(&self) -> bool {
+        self.deferral != Deferral::Never && !self.is_exclusion()
+    }
+
     /// The columns that it is made of.
     pub fn needs(&self) -> impl Iterator<Item = u32> {
         self.columns
@@ -70,6 +85,21 @@ impl Index {
             .chain(self.only_if)
             .chain(self.options.include.iter().copied())
     }
+}
+
+/// Names a constraint or an index of a table that needs cluster version 11.
+pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
+    let feature = object.as_table()?.indexes.iter().find_map(|index| {
+        let is_new = |at| index.options.is_btree_gist(at) || index.options.class(at) == OperatorClass::Range;
+        if index.is_exclusion() {
+            Some("an exclusion constraint")
+        } else if index.is_deferrable_primary {
+            Some("a deferrable primary key")
+        } else {
+            (0..index.columns.len()).any(is_new).then_some("a GiST index on a range or scalar")
+        }
+    });
+    feature.map(str::to_owned)
 }
 
 /// A column of an index.

@@ -80,6 +80,7 @@ const UNSUPPORTED_FUNCTIONS: &str = "add_columnstore_policy add_job add_reorder_
 pub const AVAILABLE: &[Extension] = &[
     PLPGSQL,
     extension(1, "btree_gin", "1.3", "scalar columns in GIN indexes"),
+    extension(12, "btree_gist", "1.7", "scalar columns in GiST indexes and exclusion constraints"),
     extension(2, "citext", "1.6", "case-insensitive text"),
     extension(3, "pg_jsonschema", "0.3.3", "JSON Schema validation"),
     extension(4, "pg_stat_statements", "1.10", "statistics of executed statements"),

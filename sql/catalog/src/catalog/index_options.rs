@@ -1,6 +1,7 @@
 //! The access method of an index, its operator classes, and the other clauses of `CREATE INDEX`.
 
 use serde::{Deserialize, Serialize};
+use trandb_sql_types::types::Type;
 
 /// The properties that distinguish an index from a plain B-tree. Any but the default needs cluster version 6.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
@@ -16,6 +17,9 @@ pub struct IndexOptions {
     pub nulls_not_distinct: bool,
     /// The storage parameters of `WITH`. They are performance hints, which are only shown.
     pub parameters: Vec<(String, String)>,
+    /// For an exclusion constraint, the operator of each key column. Needs cluster version 11.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exclusion: Vec<ExclusionOperator>,
 }
 
 impl IndexOptions {
@@ -35,11 +39,61 @@ impl IndexOptions {
         self.classes.iter().any(|class| matches!(class, Geometry | GeometryNd | Geography))
     }
 
+    /// Whether the key column at this position has an operator class of `btree_gist`.
+    pub fn is_btree_gist(&self, position: usize) -> bool {
+        self.method == IndexMethod::Gist && self.class(position) == OperatorClass::Scalar
+    }
+
     /// The class as a definition shows it. None for the default class of the column's type.
     pub fn shown_class(&self, position: usize) -> Option<&'static str> {
         use OperatorClass::{Array, Geography, Geometry, Jsonb, Tsvector};
         let class = self.class(position);
         class.name(self.method).filter(|_| !matches!(class, Array | Jsonb | Tsvector | Geometry | Geography))
+    }
+}
+
+/// The types whose operator class in `btree_gist` is named after them.
+const BTREE_GIST_TYPES: &str = "bit bool bpchar bytea cidr date float4 float8 inet int2 int4 int8 interval macaddr numeric oid text time \
+    timestamp timestamptz timetz uuid";
+
+/// The name of the operator class that `btree_gist` has for a type.
+pub fn btree_gist_class(ty: Type) -> Option<String> {
+    let name = ty.catalog_name();
+    let stem = match ty {
+        Type::Enum(_) => "enum",
+        Type::Varchar => "text",
+        Type::Varbit => "vbit",
+        _ if ty.oid() >= super::FIRST_ID => return None,
+        _ if name == "money" => "cash",
+        _ => BTREE_GIST_TYPES.split(' ').find(|known| name == *known)?,
+    };
+    Some(format!("gist_{stem}_ops"))
+}
+
+/// An operator of an exclusion constraint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExclusionOperator {
+    Equal,
+    NotEqual,
+    Overlaps,
+    Adjacent,
+}
+
+impl ExclusionOperator {
+    pub const ALL: [Self; 4] = [Self::Equal, Self::NotEqual, Self::Overlaps, Self::Adjacent];
+
+    pub fn sign(self) -> &'static str {
+        match self {
+            Self::Equal => "=",
+            Self::NotEqual => "<>",
+            Self::Overlaps => "&&",
+            Self::Adjacent => "-|-",
+        }
+    }
+
+    /// Whether it is one of the operators that only ranges have.
+    pub fn compares_bounds(self) -> bool {
+        matches!(self, Self::Overlaps | Self::Adjacent)
     }
 }
 
@@ -118,6 +172,8 @@ pub enum OperatorClass {
     Tsvector,
     /// The trigrams of a text.
     Trigram,
+    /// The cells of a range or multirange. Needs cluster version 11.
+    Range,
     /// The bounding box of a `geometry`.
     Geometry,
     /// `gist_geometry_ops_nd`. No operator uses Z, so it is stored like [`Self::Geometry`].
@@ -127,10 +183,10 @@ pub enum OperatorClass {
 }
 
 impl OperatorClass {
-    /// Its name in SQL. None for [`Self::Scalar`], which is named after the column's type.
+    /// Its name in SQL. None for [`Self::Scalar`] and [`Self::Range`], which are named after the column's type.
     pub fn name(self, method: IndexMethod) -> Option<&'static str> {
         Some(match self {
-            Self::Scalar => return None,
+            Self::Scalar | Self::Range => return None,
             Self::TextPattern => "text_pattern_ops",
             Self::VarcharPattern => "varchar_pattern_ops",
             Self::CharPattern => "bpchar_pattern_ops",

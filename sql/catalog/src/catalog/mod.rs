@@ -41,7 +41,7 @@ pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, LoadState
 pub use dependencies::{Dependency, Dependent};
 pub use footprint::{Footprint, Resource};
 pub use hypertable::{Compression, Hypertable, TimeSpan};
-pub use index_options::{IndexMethod, IndexOptions, OperatorClass};
+pub use index_options::{ExclusionOperator, IndexMethod, IndexOptions, OperatorClass, btree_gist_class};
 pub use indexes::Mark;
 pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
 pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, compare_limits};

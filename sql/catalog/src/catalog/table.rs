@@ -1,8 +1,8 @@
 //! The record of a table.
 
 use super::{
-    Check, Column, Deferral, Dependency, ForeignKey, Index, IndexColumn, ObjectId, PartitionBound,
-    PartitionKey, RowSecurity, TableStatistics, Trigger, is_default,
+    Check, Column, Dependency, ForeignKey, Index, IndexColumn, ObjectId, PartitionBound, PartitionKey,
+    RowSecurity, TableStatistics, Trigger, is_default,
 };
 use crate::encoding::{Part, is_exact};
 use serde::{Deserialize, Serialize};
@@ -189,7 +189,7 @@ impl Table {
     }
 
     fn lacks_deferrable_key(&self, index: &Index) -> bool {
-        index.deferral != Deferral::Never && self.indexes.iter().all(|known| known.id != index.id)
+        index.is_deferrable_key() && self.indexes.iter().all(|known| known.id != index.id)
     }
 
     /// Forgets the rules that an earlier definition had not.
@@ -295,7 +295,16 @@ impl Table {
         self.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1
     }
 
-    /// Whether it has a primary key.
+    /// The index of its primary key, which may be deferrable.
+    pub fn primary_key(&self) -> Option<&Index> {
+        if self.has_primary_key() {
+            Some(&self.rows)
+        } else {
+            self.indexes.iter().find(|index| index.is_deferrable_primary)
+        }
+    }
+
+    /// Whether its rows are stored by a primary key. A deferrable one does not count.
     #[inline]
     pub fn has_primary_key(&self) -> bool {
         self.rows.is_constraint

@@ -141,6 +141,12 @@ impl KeyBuilder {
     }
 }
 
+/// The first key after all that begin with these bytes.
+pub fn after(prefix: &[u8]) -> Option<Bytes> {
+    let last = prefix.iter().rposition(|byte| *byte < 0xff)?;
+    Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
+}
+
 fn escape(bytes: &mut Vec<u8>) {
     let is_special = |byte: u8| matches!(byte, ESCAPE | SEPARATOR);
     let (length, added) = (bytes.len(), bytes.iter().filter(|byte| is_special(**byte)).count());

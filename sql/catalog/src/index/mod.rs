@@ -2,6 +2,8 @@
 //!
 //! A row may have any number of entries. DML and index builds only write the entries that its [`IndexKind`] returns.
 
+mod cells;
+pub mod exclusion;
 mod hash;
 mod inverted;
 mod kind;
@@ -30,6 +32,7 @@ pub fn kind_of(index: &Index) -> &'static dyn IndexKind {
         IndexMethod::Btree | IndexMethod::Brin => &ordered::Ordered,
         IndexMethod::Hash => &hash::Hash,
         IndexMethod::Gist if index.options.is_spatial() => &spatial::Spatial,
+        IndexMethod::Gist if index.is_exclusion() => &exclusion::ExclusionIndex,
         IndexMethod::Gin | IndexMethod::Gist => &inverted::Inverted,
     }
 }

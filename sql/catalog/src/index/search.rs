@@ -1,7 +1,9 @@
 //! Translates a predicate into a condition on the tokens of an inverted index. Every row that passes the predicate meets the condition.
 
+use super::cells::Extent;
 use super::tokens::{self, PathHash, Token};
 use crate::catalog::OperatorClass;
+use crate::encoding::after;
 use bytes::Bytes;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::jsonpath::{JsonPath, Node, Step};
@@ -21,6 +23,8 @@ pub enum SearchOperator {
     Contains,
     ContainedBy,
     Overlaps,
+    /// Ranges that overlap or are adjacent.
+    Touches,
     HasKey,
     HasAnyKey,
     HasAllKeys,
@@ -55,6 +59,10 @@ impl SearchOperator {
             (Array | Jsonb | JsonbPath, "@>") => Self::Contains,
             (Array, "<@") => Self::ContainedBy,
             (Array, "&&") => Self::Overlaps,
+            (OperatorClass::Range, "=") => Self::Equal,
+            (OperatorClass::Range, "@>") => Self::Contains,
+            (OperatorClass::Range, "<@") => Self::ContainedBy,
+            (OperatorClass::Range, "&&" | "-|-") => Self::Touches,
             (Jsonb, "?") => Self::HasKey,
             (Jsonb, "?|") => Self::HasAnyKey,
             (Jsonb, "?&") => Self::HasAllKeys,
@@ -78,8 +86,8 @@ pub enum TokenQuery {
     All,
     /// The row has an entry whose key is these bytes and the row key.
     Token(Bytes),
-    /// The row has an entry whose key begins with these bytes.
-    Prefix(Bytes),
+    /// The row has an entry whose key is at least the first and below the second.
+    Between(Bytes, Option<Bytes>),
     /// At least this many parts hold. The number is positive, and no part is [`Self::All`].
     AtLeast(usize, Vec<TokenQuery>),
 }
@@ -106,10 +114,10 @@ impl TokenQuery {
         Self::at_least(1, parts.into_iter().collect())
     }
 
-    /// Whether it excludes rows even if its prefixes exclude none.
+    /// Whether it excludes rows even if its key ranges exclude none.
     pub fn requires_token(&self) -> bool {
         match self {
-            Self::All | Self::Prefix(_) => false,
+            Self::All | Self::Between(..) => false,
             Self::Token(_) => true,
             Self::AtLeast(count, parts) => {
                 parts.iter().filter(|part| !part.requires_token()).count() < *count
@@ -140,6 +148,10 @@ impl SearchColumn {
         let path = operand.as_scalar::<JsonPath>();
         match (operator, operand) {
             (_, Value::Null) => TokenQuery::or([]),
+            (Op::Touches, _) => self.ranges(operator, operand),
+            (Op::Contains | Op::ContainedBy, _) if self.class == OperatorClass::Range => {
+                self.ranges(operator, operand)
+            }
             (Op::Contains, Value::Json(json)) => self.containment(json),
             (Op::Contains, Value::Array(array)) if array.elements.is_empty() => TokenQuery::All,
             (Op::Equal | Op::Contains, _) => TokenQuery::and(self.each(own())),
@@ -174,6 +186,28 @@ impl SearchColumn {
         tokens.into_iter().map(|token| self.token(&token)).collect()
     }
 
+    /// The candidates have a cell that intersects the operand.
+    fn ranges(self, operator: SearchOperator, operand: &Value) -> TokenQuery {
+        let extents = match operand {
+            // The operand could be an element or a range.
+            _ if self.ty.subtype().and_then(Type::subtype).is_some() => return TokenQuery::All,
+            Value::Range(_) | Value::Multirange(_) => Extent::of_ranges(operand.ranges()),
+            element => vec![Extent::of_element(element)],
+        };
+        let mut parts = match operator {
+            SearchOperator::Contains if extents.is_empty() => return TokenQuery::All,
+            SearchOperator::ContainedBy => vec![self.token(tokens::EMPTY_RANGE)],
+            _ => Vec::new(),
+        };
+        for extent in extents {
+            let [start, end] =
+                extent.other_cells().map(|name| Bytes::from(tokens::key_prefix(self.position, &name)));
+            parts.push(TokenQuery::Between(start, Some(end)));
+            parts.extend(self.each(extent.cells_around_start()));
+        }
+        TokenQuery::or(parts)
+    }
+
     fn trigrams(self, trigrams: Vec<trigram::Trigram>) -> Vec<TokenQuery> {
         self.each(trigrams.into_iter().map(tokens::of_trigram))
     }
@@ -200,9 +234,11 @@ impl SearchColumn {
 
     fn text(self, query: &Query) -> TokenQuery {
         match query {
-            Query::Term(term) if term.is_prefix => TokenQuery::Prefix(
-                tokens::key_prefix(self.position, &tokens::of_lexeme(term.text.as_bytes())).into(),
-            ),
+            Query::Term(term) if term.is_prefix => {
+                let prefix = tokens::key_prefix(self.position, &tokens::of_lexeme(term.text.as_bytes()));
+                let end = after(&prefix);
+                TokenQuery::Between(prefix.into(), end)
+            }
             Query::Term(term) => self.token(&tokens::of_lexeme(term.text.as_bytes())),
             Query::Not(_) => TokenQuery::All,
             Query::Binary(Operator::Or, left, right) => TokenQuery::or([self.text(left), self.text(right)]),

@@ -6,6 +6,7 @@
 //!
 //! Different values may share a token, so a search rechecks its rows unless it is [exact](super::SearchOperator::is_exact).
 
+use super::cells::Extent;
 use crate::catalog::OperatorClass;
 use crate::encoding::{KeyBuilder, Part, SEPARATOR};
 use bytes::Bytes;
@@ -20,6 +21,9 @@ pub(super) type Token = Vec<u8>;
 
 /// The only token of an array without elements.
 pub(super) const EMPTY_ARRAY: Token = Vec::new();
+
+/// The only token of an empty range. No cell has this name.
+pub(super) const EMPTY_RANGE: &[u8] = b"-";
 
 /// A 64-bit FNV-1a hash of the object keys that lead to a value. Array levels do not count.
 #[derive(Clone, Copy)]
@@ -98,6 +102,10 @@ pub(super) fn of_value(value: &Value, ty: Type, class: OperatorClass) -> Vec<Tok
                 tokens.extend(json.top_level_keys().into_iter().map(of_key));
             }
             tokens
+        }
+        (OperatorClass::Range, _) if value.ranges().is_empty() => vec![EMPTY_RANGE.into()],
+        (OperatorClass::Range, _) => {
+            Extent::of_ranges(value.ranges()).into_iter().flat_map(Extent::cells).collect()
         }
         (OperatorClass::Tsvector, _) => value
             .as_scalar::<TsVector>()

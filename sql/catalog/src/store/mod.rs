@@ -139,6 +139,8 @@ pub enum Amendment {
     /// Refuse to commit if another transaction commits a reference to one of these keys that [`Reading::Current`] does not show now. A lock in the mode
     /// [`LockMode::KeyShare`] counts as a reference.
     ForbidReferences(Arc<str>, Vec<Bytes>),
+    /// Refuse to commit if another transaction changes what [`Reading::Current`] would now show of these ranges of a keyspace.
+    Guard(Arc<str>, Vec<(Bytes, Option<Bytes>)>),
     /// Count a keyspace as scanned now, for [`Self::ForbidWrites`].
     Observe(Arc<str>),
     /// If the transaction has scanned a table, refuse to commit if another one has written to the table since.

@@ -62,8 +62,8 @@ fn check_compression(table: &Table, before: Option<&Table>) -> Result<()> {
         check_type(column.ty())?;
     }
     refuse_if(
-        table.indexes.iter().any(|index| index.deferral != Deferral::Never),
-        "compression with a deferrable unique constraint",
+        table.indexes.iter().any(|index| index.deferral != Deferral::Never || index.is_exclusion()),
+        "compression with a deferrable unique constraint or an exclusion constraint",
     )?;
 
     // An index build sees no compressed rows, so it can neither find their duplicates nor compute their hidden columns.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
+use trandb_sql_catalog::index::exclusion::Exclusion;
 use trandb_sql_catalog::index::{entries, visit_entries};
 use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::rewritten::SparseRow;
@@ -181,8 +182,16 @@ pub fn push_entries(
 }
 
 impl Schema<'_> {
-    /// Fills an index within the transaction.
+    /// Fills an index within the transaction, and validates its exclusion constraint.
     pub(crate) async fn fill_here(&mut self, table: &Table, index: &Index) -> Result<()> {
+        self.write_all_entries(table, index).await?;
+        if index.is_exclusion() {
+            Box::pin(self.validate_exclusion(Exclusion { table, index })).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_all_entries(&mut self, table: &Table, index: &Index) -> Result<()> {
         let rows = if index.options.method.is_inverted() { ROWS_AT_ONCE } else { BULK_PAGE_ROWS };
         let environment = self.environment_for(table);
         let needed = needed_columns(table, index, &environment)?;

@@ -4,6 +4,7 @@
 
 mod automatic;
 mod backfill;
+mod exclusion;
 mod fill;
 mod options;
 
@@ -149,6 +150,12 @@ impl Schema<'_> {
                 key.operator_class.as_ref().map(|class| class.name()),
                 part.ty,
             )?);
+            if method == IndexMethod::Gist
+                && classes.last() == Some(&OperatorClass::Scalar)
+                && !self.catalog.has_extension("btree_gist")
+            {
+                return Err(options::no_gist_class(part.ty).hint("Run CREATE EXTENSION btree_gist."));
+            }
         }
         // Below cluster version 6, a plain B-tree stands in for a hash index and for the pattern classes.
         let is_plain =
@@ -169,6 +176,7 @@ impl Schema<'_> {
                 .collect::<Result<_>>()?,
             nulls_not_distinct: create.nulls_not_distinct,
             parameters: index_parameters(method, &create.options)?,
+            exclusion: Vec::new(),
         })
     }
 

@@ -1,6 +1,8 @@
 //! Resolves and checks the access method, operator classes and storage parameters of an index.
 
-use trandb_sql_catalog::catalog::{Index, IndexMethod, OperatorClass, Table};
+use trandb_sql_catalog::catalog::{
+    ExclusionOperator, Index, IndexMethod, OperatorClass, Table, btree_gist_class,
+};
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_exec::system::operator_class;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -63,6 +65,8 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
                 Err(SqlError::unsupported(format!("a {} index on type {ty}", method.name()))
                     .hint("Use a gist index."))
             }
+            (IndexMethod::Gist, Type::Range(_) | Type::Multirange(_)) => Ok(OperatorClass::Range),
+            (IndexMethod::Gist, _) if btree_gist_class(ty).is_some() => Ok(Scalar),
             (IndexMethod::Gist, _) => Err(SqlError::unsupported(format!("a GiST index on type {ty}"))),
             _ => Ok(Scalar),
         };
@@ -75,6 +79,14 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
     };
     match classes.iter().find(|class| class.name(method) == Some(name)) {
         Some(class) => Ok(*class),
+        None if method == IndexMethod::Gist
+            && let Some(default) = btree_gist_class(ty) =>
+        {
+            match name == default {
+                true => Ok(Scalar),
+                false => Err(SqlError::unsupported(format!("the gist operator class {name} for type {ty}"))),
+            }
+        }
         None if name == "varchar_ops" || name == operator_class(ty).1 => class_of(method, None, ty),
         None => {
             Err(SqlError::unsupported(format!("the {} operator class {name} for type {ty}", method.name())))
@@ -107,6 +119,10 @@ pub(crate) fn check_index(table: &Table, index: &Index) -> Result<()> {
             OperatorClass::Jsonb | OperatorClass::JsonbPath => ty == Type::Jsonb,
             OperatorClass::Geometry | OperatorClass::GeometryNd => ty == Type::Geometry,
             OperatorClass::Geography => ty == Type::Geography,
+            OperatorClass::Range if ty.range_type().is_none() => return Err(no_gist_class(ty)),
+            _ if index.options.is_btree_gist(position) && btree_gist_class(ty).is_none() => {
+                return Err(no_gist_class(ty));
+            }
             OperatorClass::Tsvector => ty == Type::Tsvector,
             OperatorClass::Trigram => matches!(ty, Type::Text | Type::Varchar | Type::Citext),
             OperatorClass::Array => check_type(ty).map(|()| ty.element().is_some())?,
@@ -116,6 +132,52 @@ pub(crate) fn check_index(table: &Table, index: &Index) -> Result<()> {
             let name = class.name(index.options.method).unwrap_or_default();
             let message = format!("operator class \"{name}\" does not accept data type {ty}");
             return Err(SqlError::new(state::DATATYPE_MISMATCH, message));
+        }
+    }
+    if index.is_exclusion() { check_exclusion(table, index) } else { Ok(()) }
+}
+
+pub(super) fn no_gist_class(ty: Type) -> SqlError {
+    let message = format!("data type {ty} has no default operator class for access method \"gist\"");
+    SqlError::new(state::UNDEFINED_OBJECT, message)
+}
+
+/// Checks that the operator classes of an exclusion constraint have its operators.
+fn check_exclusion(table: &Table, index: &Index) -> Result<()> {
+    let options = &index.options;
+    if table.is_partitioned() {
+        return Err(SqlError::unsupported("an exclusion constraint on a partitioned table"));
+    }
+    if matches!(options.method, IndexMethod::Gin | IndexMethod::Brin) {
+        return Err(SqlError::unsupported(format!(
+            "an exclusion constraint with access method \"{}\"",
+            options.method.name()
+        )));
+    }
+    for (position, (operator, part)) in options.exclusion.iter().zip(table.parts(index)).enumerate() {
+        let (sign, ty, class) = (operator.sign(), part.ty, options.class(position));
+        if !matches!(class, OperatorClass::Scalar | OperatorClass::Range) {
+            return Err(SqlError::unsupported(format!("an exclusion constraint on type {ty}")));
+        }
+        let is_member = match operator {
+            ExclusionOperator::Equal => true,
+            ExclusionOperator::NotEqual => options.is_btree_gist(position),
+            ExclusionOperator::Overlaps | ExclusionOperator::Adjacent => class == OperatorClass::Range,
+        };
+        let has_bounds =
+            matches!(ty, Type::Range(_) | Type::Multirange(_) | Type::Array(_) | Type::Inet | Type::Cidr);
+        if operator.compares_bounds() && !has_bounds {
+            return Err(SqlError::new(
+                state::UNDEFINED_FUNCTION,
+                format!("operator does not exist: {ty} {sign} {ty}"),
+            ));
+        }
+        if !is_member {
+            let message = format!(
+                "operator {sign} is not in the {} operator class of type {ty}",
+                options.method.name()
+            );
+            return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
         }
     }
     Ok(())

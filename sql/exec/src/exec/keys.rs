@@ -3,6 +3,7 @@
 use super::{Exec, Outer};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::Table;
+pub(super) use trandb_sql_catalog::encoding::after;
 use trandb_sql_catalog::encoding::{KeyBuilder, Part};
 use trandb_sql_catalog::index::kind_of;
 use trandb_sql_expr::plan::{Access, Bound, KeyValues};
@@ -158,12 +159,6 @@ fn extended(prefix: &KeyBuilder, values: &[Value], parts: &[Part]) -> KeyBuilder
     let mut key = prefix.clone();
     values.iter().zip(parts).for_each(|(value, part)| key.push(value, *part));
     key
-}
-
-/// The first key after all that begin with these bytes.
-pub(super) fn after(prefix: &[u8]) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte < 0xff)?;
-    Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
 }
 
 /// The keys with a prefix whose next columns are within bounds. None if there can be none.

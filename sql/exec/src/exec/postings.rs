@@ -171,8 +171,8 @@ impl Postings {
             TokenQuery::All => return Ok(None),
             _ if first == LISTS_MAX => return Ok(None),
             TokenQuery::Token(prefix) => (prefix, Vec::new(), self.position.clone()),
-            TokenQuery::Prefix(prefix) => match self.read_prefix(&prefix, budget, exec).await? {
-                Some(keys) => (prefix, keys, Position::End),
+            TokenQuery::Between(start, end) => match self.read_between(&start, end, budget, exec).await? {
+                Some(keys) => (start, keys, Position::End),
                 None => return Ok(None),
             },
             TokenQuery::AtLeast(mut count, parts) => {
@@ -194,23 +194,24 @@ impl Postings {
         Ok(Some(Condition::List(first)))
     }
 
-    fn range(&self, prefix: &[u8], start: Bytes, limit: usize) -> Range {
-        Range { keyspace: self.keyspace.clone(), start, end: after(prefix), limit, how: Reading::Snapshot }
+    fn range(&self, start: Bytes, end: Option<Bytes>, limit: usize) -> Range {
+        Range { keyspace: self.keyspace.clone(), start, end, limit, how: Reading::Snapshot }
     }
 
     /// The entries of several tokens are not in row order, so they are all read and sorted. None if they exceed the budget.
-    async fn read_prefix(
+    async fn read_between(
         &self,
-        prefix: &Bytes,
+        first: &Bytes,
+        end: Option<Bytes>,
         budget: &mut usize,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Vec<Bytes>>> {
-        let (mut keys, mut next) = (Vec::new(), Some(prefix.clone()));
+        let (mut keys, mut next) = (Vec::new(), Some(first.clone()));
         while let Some(start) = next {
             if *budget == 0 {
                 return Ok(None);
             }
-            let page = exec.store.scan(self.range(prefix, start, PAGE_MAX.min(*budget))).await?;
+            let page = exec.store.scan(self.range(start, end.clone(), PAGE_MAX.min(*budget))).await?;
             exec.pause(page.entries.len()).await?;
             *budget = budget.saturating_sub(page.entries.len());
             keys.extend(page.entries.iter().map(|(key, _)| row_key_of(key)));
@@ -244,7 +245,11 @@ impl Postings {
                 let limit =
                     if self.lists.len() == 1 { PAGE_MAX.min(8 * list.page_size) } else { list.page_size };
                 numbers.push(number);
-                ranges.push(self.range(&list.prefix, [&list.prefix[..], &start[..]].concat().into(), limit));
+                ranges.push(self.range(
+                    [&list.prefix[..], &start[..]].concat().into(),
+                    after(&list.prefix),
+                    limit,
+                ));
             }
         }
 

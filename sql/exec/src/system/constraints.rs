@@ -91,7 +91,8 @@ fn constraints(listing: Listing<'_>) -> impl Iterator<Item = Constraint<'_>> {
 
 /// Returns the constraints of the tables that the user has a privilege on.
 fn of_tables(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &Table)> {
-    let all = constraints(listing).filter(|constraint| !matches!(constraint.rule, Rule::Trigger(_)));
+    let all = constraints(listing)
+        .filter(|constraint| !matches!(constraint.rule, Rule::Trigger(_)) && !constraint.is_exclusion());
     all.filter_map(|constraint| Some((constraint, constraint.table()?)))
         .filter(move |(_, table)| is_accessible(table.id, listing.environment))
 }
@@ -151,7 +152,7 @@ pub(super) const TABLES: &[Definition] = &[
         oid: Oid = constraint.id,
         conname: Name = constraint.name,
         connamespace: Oid = constraint.owner.schema(),
-        contype: OneChar = constraint.keyword()[..1].to_lowercase(),
+        contype: OneChar = if constraint.is_exclusion() { "x".to_owned() } else { constraint.keyword()[..1].to_lowercase() },
         condeferrable: Bool = constraint.deferral() != Deferral::Never,
         condeferred: Bool = constraint.deferral() == Deferral::Always,
         convalidated: Bool = constraint.is_valid(),

@@ -113,7 +113,7 @@ pub(super) const TABLES: &[Definition] = &[
         indisunique: Bool = is_unique(index),
         indnullsnotdistinct: Bool = index.options.nulls_not_distinct,
         indisprimary: Bool = is_primary(table, index),
-        indisexclusion: Bool = false,
+        indisexclusion: Bool = index.is_exclusion(),
         indimmediate: Bool = index.deferral == Deferral::Never,
         indisclustered: Bool = table.clustered_on == Some(index.id),
         indisvalid: Bool = !index.is_building && catalog.is_index_valid(table, index),

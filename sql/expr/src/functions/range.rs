@@ -126,9 +126,7 @@ pub(super) const FUNCTIONS: &[Function] = table! {
         ">>" "range_after" |args, _| test_two(args, |left, right| !left.lower.is_before(&right.upper));
         "&<" "range_overleft" |args, _| test_two(args, |left, right| !right.upper.is_before(&left.upper));
         "&>" "range_overright" |args, _| test_two(args, |left, right| !left.lower.is_before(&right.lower));
-        "-|-" "range_adjacent" |args, _| test_two(args, |left, right| {
-            left.upper.compare(&right.lower).is_eq() || right.upper.compare(&left.lower).is_eq()
-        });
+        "-|-" "range_adjacent" |args, _| test_two(args, Range::is_adjacent_to);
     }
     set_operations {
         "+" "range_union" |args, _| like(&args[0], united(args)?, "union");

@@ -18,7 +18,7 @@ pub(super) struct Operation<'a> {
 /// The operator with the same result for swapped operands.
 fn commutator(sign: &'static str) -> Option<&'static str> {
     Some(match sign {
-        "=" | "&&" | "@@" | "@@@" | "%" => sign,
+        "=" | "&&" | "-|-" | "@@" | "@@@" | "%" => sign,
         "@>" => "<@",
         "<@" => "@>",
         "<%" => "%>",

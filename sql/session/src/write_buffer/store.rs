@@ -77,6 +77,7 @@ impl KvTransaction for WriteBuffer {
                 | Amendment::ExpectBulk
                 | Amendment::DoubleLimits
                 | Amendment::ForbidReferences(..)
+                | Amendment::Guard(..)
                 | Amendment::ForbidWrites { .. } => {}
             }
             self.inner.amend(amendment).await

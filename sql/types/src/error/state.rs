@@ -142,6 +142,8 @@ pub const NOT_NULL_VIOLATION: &str = "23502";
 pub const FOREIGN_KEY_VIOLATION: &str = "23503";
 /// There is such a row.
 pub const UNIQUE_VIOLATION: &str = "23505";
+/// A row conflicts with another one under an exclusion constraint.
+pub const EXCLUSION_VIOLATION: &str = "23P01";
 /// A check does not hold.
 pub const CHECK_VIOLATION: &str = "23514";
 /// Other objects need it.

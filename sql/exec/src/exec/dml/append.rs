@@ -55,8 +55,12 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
         // Its first batches may be too small to start ingest.
         query => is_ingested && !query.may_read(table.id),
     };
-    let is_plain =
-        |index: &Index| !index.is_building && !index.is_automatic && index.deferral == Deferral::Never;
+    let is_plain = |index: &Index| {
+        !index.is_building
+            && !index.is_automatic
+            && index.deferral == Deferral::Never
+            && !index.is_exclusion()
+    };
     let needs_no_locks = match is_ingested {
         true => {
             let is_unchecked = !table.has_primary_key() && table.indexes.is_empty();

@@ -5,7 +5,7 @@
 
 use super::large::read_locked;
 use super::member::{Member, Members};
-use super::write;
+use super::{exclusion, write};
 use crate::exec::{Exec, table_access};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
@@ -121,6 +121,11 @@ impl<'c> Conflicts<'c> {
             if !matches!(outcome, Outcome::Free) {
                 return Ok(outcome);
             }
+        }
+        if table.indexes.iter().any(Index::is_exclusion)
+            && Box::pin(exclusion::has_conflict(table, &self.clause.indexes, row, exec)).await?
+        {
+            return Ok(Outcome::Skipped);
         }
         Ok(Outcome::Free)
     }

@@ -1,9 +1,10 @@
-//! Deferred checks of foreign keys and unique constraints.
+//! Deferred checks of foreign keys, and of unique and exclusion constraints.
 //!
 //! Each statement checks its rows at once, and defers only the violations. A satisfied key stays satisfied: its referenced row is locked, and the
 //! transaction's own later changes are checked again.
 
 use super::children::{Searches, Wanted};
+use super::exclusion::find_violations;
 use super::parents::parents_exist;
 use super::references::{ROWS_AT_ONCE, still_refers};
 use super::unique::{NewValues, find_duplicates};
@@ -25,7 +26,7 @@ const WINDOW: usize = 64 * ROWS_AT_ONCE;
 /// bring them back.
 ///
 /// # Errors
-/// `23503`, `23505`.
+/// `23503`, `23505`, `23P01`.
 pub fn check_deferred<'f>(exec: &'f mut Exec<'_>, all: bool) -> BoxFuture<'f, Result<()>> {
     Box::pin(async move {
         let waiting = exec.environment.deferred.waiting();
@@ -73,8 +74,14 @@ async fn first_duplicate(
         let batch: Vec<NewValues> = (batch.iter())
             .map(|waiting| NewValues { table: table.clone(), position, values: waiting.wanted.clone() })
             .collect();
-        if let Some(&first) = find_duplicates(&batch, exec).await?.first() {
-            return Ok(Some((number * ROWS_AT_ONCE + first, batch[first].violation())));
+        let found = match table.indexes[position].is_exclusion() {
+            true => Box::pin(find_violations(&batch, 1, exec)).await?.pop(),
+            false => {
+                find_duplicates(&batch, exec).await?.first().map(|&first| (first, batch[first].violation()))
+            }
+        };
+        if let Some((first, error)) = found {
+            return Ok(Some((number * ROWS_AT_ONCE + first, error)));
         }
     }
     Ok(None)

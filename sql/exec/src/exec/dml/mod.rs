@@ -3,7 +3,7 @@
 //! ```text
 //! each row:      filter on the snapshot ─▶ lock ─▶ recheck ─▶ route ─▶ BEFORE triggers ─▶ generated columns
 //!                ─▶ policies, checks ─▶ write ─▶ queue
-//! statement end: unique keys ─▶ foreign key actions ─▶ foreign key checks ─▶ AFTER triggers
+//! statement end: unique keys ─▶ foreign key actions ─▶ exclusion constraints ─▶ foreign key checks ─▶ AFTER triggers
 //! commit:        deferred triggers ─▶ deferred violations
 //! ```
 //!
@@ -22,6 +22,8 @@ mod child_reader;
 mod children;
 mod conflicts;
 mod deferred;
+mod exclusion;
+mod exclusion_search;
 mod find;
 mod insert;
 mod large;
@@ -51,6 +53,7 @@ pub(super) use access::{Seen, TableAccess, Work, WriteObserver};
 pub use catch_up::catch_up;
 pub(super) use catch_up::changed_concurrently;
 pub use deferred::check_deferred;
+pub use exclusion::violation as exclusion_violation;
 pub(crate) use lock_rows::{Locking, forwarding_records};
 pub use lock_single_row::lock_single_row;
 pub(crate) use movement::Slots;

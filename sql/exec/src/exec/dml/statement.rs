@@ -3,7 +3,7 @@
 use super::references::ForeignKeyQueue;
 use super::triggers::TriggerQueue;
 use super::unique::NewValues;
-use super::{actions, references, triggers, unique};
+use super::{actions, exclusion, references, triggers, unique};
 use crate::exec::key_set::{KeySet, is_on_pages, row_key_in};
 use crate::exec::queue::Queue;
 use crate::exec::{ACCESS_METHODS, Exec, NO_OUTER, WRITE_OBSERVERS};
@@ -24,6 +24,7 @@ pub struct Written {
     pub(super) foreign_keys: Option<Box<ForeignKeyQueue>>,
     pub(super) triggers: Option<Box<TriggerQueue>>,
     pub(super) unique: Option<Box<Queue<NewValues>>>,
+    pub(super) exclusions: Option<Box<Queue<NewValues>>>,
     /// The state of access methods and write observers, at most one value of each type.
     states: Vec<Box<dyn Any + Send + Sync>>,
     /// The rows that it has written, if it may find the same row twice. Only the first match changes it.
@@ -51,6 +52,7 @@ impl Written {
         self.foreign_keys.as_deref().is_none_or(ForeignKeyQueue::is_empty)
             && self.triggers.as_deref().is_none_or(TriggerQueue::is_empty)
             && self.unique.is_none()
+            && self.exclusions.is_none()
             && !ACCESS_METHODS.iter().any(|method| method.has_queued_checks(self))
     }
 
@@ -79,6 +81,7 @@ impl Written {
         self.foreign_keys.as_deref().map_or(0, ForeignKeyQueue::bytes)
             + self.triggers.as_deref().map_or(0, TriggerQueue::bytes)
             + self.unique.as_deref().map_or(0, Queue::bytes)
+            + self.exclusions.as_deref().map_or(0, Queue::bytes)
             + self.touched.as_deref().map_or(0, KeySet::bytes)
     }
 
@@ -92,6 +95,9 @@ impl Written {
             queue.settle(is_full, exec).await?;
         }
         if let Some(queue) = &mut self.unique {
+            queue.settle(is_full, exec).await?;
+        }
+        if let Some(queue) = &mut self.exclusions {
             queue.settle(is_full, exec).await?;
         }
         if let Some(touched) = &mut self.touched {
@@ -205,6 +211,7 @@ pub(super) async fn run_queues(exec: &mut Exec<'_>) -> Result<()> {
         }
     }
     unique::check_queued(exec).await?;
+    exclusion::check_queued(exec).await?;
     references::check_children(true, exec).await?;
     triggers::fire_queued(exec).await
 }

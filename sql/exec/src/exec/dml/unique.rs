@@ -11,7 +11,7 @@ use crate::exec::queue::{Definitions, Queued, pop_number, values_bytes};
 use crate::exec::{Exec, rows_with};
 use bytes::Bytes;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Deferral, Index, Table};
+use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::store::{Lock, LockMode, Range, Reading};
 use trandb_sql_catalog::stored::entry_key;
@@ -21,7 +21,7 @@ use trandb_sql_types::value::{Row, Value};
 /// The prefix that a row's entry shares with its duplicates. None unless the index is deferrable and the row can have any.
 pub fn deferrable_key(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
     let has_null = || columns(table, &column_ids(index), row).iter().any(Value::is_null);
-    (index.deferral != Deferral::Never && (index.options.nulls_not_distinct || !has_null()))
+    (index.is_deferrable_key() && (index.options.nulls_not_distinct || !has_null()))
         .then(|| entry_key(table, index, row, &Bytes::new()).0)
 }
 
@@ -29,7 +29,7 @@ fn column_ids(index: &Index) -> Vec<u32> {
     index.columns.iter().map(|part| part.column).collect()
 }
 
-/// A row's values in the deferrable index at a position.
+/// A row's values in the index at a position.
 pub(super) struct NewValues {
     pub(super) table: Arc<Table>,
     pub(super) position: usize,

@@ -110,13 +110,14 @@ fn shown(table: &Table, row: &[Value]) -> String {
     visible.map(text).collect::<Vec<_>>().join(", ")
 }
 
-fn key_text(table: &Table, index: &Index, row: &[Value]) -> String {
+/// Shows the key columns of an index with these values.
+pub(super) fn key_values_text(table: &Table, index: &Index, values: &[Value]) -> String {
     let (names, values): (Vec<String>, Vec<String>) = index
         .columns
         .iter()
-        .filter_map(|part| {
+        .zip(values)
+        .filter_map(|(part, value)| {
             let column = table.column(part.column)?;
-            let value = &row[table.place(part.column)?];
             let name = match column.generated.as_ref().filter(|_| column.is_computed()) {
                 Some(expression) => as_index_key(expression.clone()),
                 None => quote_name(&column.name),
@@ -124,13 +125,15 @@ fn key_text(table: &Table, index: &Index, row: &[Value]) -> String {
             Some((name, if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) }))
         })
         .unzip();
-    format!("Key ({})=({})", names.join(", "), values.join(", "))
+    format!("({})=({})", names.join(", "), values.join(", "))
 }
 
 pub(in crate::exec) fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
+    let values: Row =
+        index.columns.iter().filter_map(|part| Some(row[table.place(part.column)?].clone())).collect();
     let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
     SqlError::new(state::UNIQUE_VIOLATION, message)
-        .detail(format!("{} already exists.", key_text(table, index, row)))
+        .detail(format!("Key {} already exists.", key_values_text(table, index, &values)))
         .table(&table.name)
         .in_schema(table.schema)
         .constraint(&index.name)

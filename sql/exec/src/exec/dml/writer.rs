@@ -2,7 +2,7 @@
 
 use super::member::{Member, Members};
 use super::triggers::{self, Firing};
-use super::{large, movement, references, unique, write};
+use super::{exclusion, large, movement, references, unique, write};
 use crate::exec::key_set::row_key_in;
 use crate::exec::{Exec, WRITE_OBSERVERS, table_access};
 use std::sync::Arc;
@@ -242,6 +242,7 @@ impl<'a> Writer<'a> {
             write::delete(old.member.table(), &old.row, exec).await?;
             exec.count_rewrite();
             touch(old.member.table(), &old.row.values, exec);
+            exclusion::note_row(old.member.table(), Some(&old.row.values), None, exec);
             for observer in WRITE_OBSERVERS {
                 observer.row_deleted(old.member.table(), &old.row.values, exec);
             }
@@ -309,5 +310,6 @@ async fn note_new_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &m
     }
     references::note_child(table, old, row, exec);
     unique::note_row(table, old, row, exec);
+    exclusion::note_row(table, old, Some(row), exec);
     Ok(())
 }

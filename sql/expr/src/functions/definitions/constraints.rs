@@ -1,6 +1,6 @@
 //! All kinds of constraints, and their definitions.
 
-use super::indexes::{column_clause, when};
+use super::indexes::{column_clause, exclusion_clauses, when};
 use crate::functions::Environment;
 use crate::functions::names::relation_name;
 use crate::functions::system::constraint_of;
@@ -29,7 +29,7 @@ pub enum Rule<'a> {
 }
 
 pub fn is_primary(table: &Table, index: &Index) -> bool {
-    table.has_primary_key() && index.id == table.rows.id
+    table.primary_key().is_some_and(|key| key.id == index.id)
 }
 
 /// Returns the keywords of a referential action, and its letter in `pg_constraint`.
@@ -82,11 +82,16 @@ impl<'a> Constraint<'a> {
     pub fn keyword(self) -> &'static str {
         match self.rule {
             Rule::Key(table, index) if is_primary(table, index) => "PRIMARY KEY",
+            Rule::Key(_, index) if index.is_exclusion() => "EXCLUDE",
             Rule::Key(..) => "UNIQUE",
             Rule::Check(..) | Rule::Domain(..) => "CHECK",
             Rule::ForeignKey(..) => "FOREIGN KEY",
             Rule::Trigger(_) => "TRIGGER",
         }
+    }
+
+    pub fn is_exclusion(self) -> bool {
+        matches!(self.rule, Rule::Key(_, index) if index.is_exclusion())
     }
 
     pub fn table(self) -> Option<&'a Table> {
@@ -97,10 +102,13 @@ impl<'a> Constraint<'a> {
         if let Rule::ForeignKey(_, key) = self.rule { Some(key) } else { None }
     }
 
-    /// Returns the columns of a primary, unique or foreign key.
+    /// Returns the columns of a key or an exclusion constraint. Zero stands for an expression.
     pub fn key_columns(self) -> Vec<u32> {
         match self.rule {
-            Rule::Key(_, index) => index.columns.iter().map(|part| part.column).collect(),
+            Rule::Key(table, index) => {
+                let columns = index.columns.iter().filter_map(|part| table.column(part.column));
+                columns.map(|column| if column.is_computed() { 0 } else { column.id }).collect()
+            }
             Rule::ForeignKey(_, key) => key.columns.clone(),
             _ => Vec::new(),
         }
@@ -126,6 +134,9 @@ impl<'a> Constraint<'a> {
 
     pub fn definition(self, is_pretty: bool, environment: &Environment) -> String {
         let details = match self.rule {
+            Rule::Key(table, index) if index.is_exclusion() => {
+                exclusion_clauses(table, index, is_pretty, environment)
+            }
             Rule::Key(table, index) => {
                 let nulls = if index.options.nulls_not_distinct { " NULLS NOT DISTINCT " } else { " " };
                 column_clause(nulls, table, &self.key_columns())

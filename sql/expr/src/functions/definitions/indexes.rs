@@ -37,7 +37,35 @@ pub(crate) fn key_text(table: &Table, id: u32, is_pretty: bool, environment: &En
 
 /// Whether an index enforces uniqueness, at once or at the end of the transaction.
 pub fn is_unique(index: &Index) -> bool {
-    index.is_unique || index.deferral != trandb_sql_catalog::catalog::Deferral::Never
+    index.is_unique || index.is_deferrable_key()
+}
+
+fn parameters_clause(index: &Index) -> String {
+    let shown = |value: &String| if quote_name(value) == *value { value.clone() } else { quote_text(value) };
+    clause(" WITH ", index.options.parameters.iter().map(|(name, value)| format!("{name}={}", shown(value))))
+}
+
+/// The definition of an exclusion constraint after `EXCLUDE`.
+pub(super) fn exclusion_clauses(
+    table: &Table,
+    index: &Index,
+    is_pretty: bool,
+    environment: &Environment,
+) -> String {
+    let elements = index.columns.iter().zip(&index.options.exclusion).filter_map(|(part, operator)| {
+        Some(format!("{} WITH {}", key_text(table, part.column, is_pretty, environment)?, operator.sign()))
+    });
+    let predicate = index.only_if.and_then(|id| table.column(id)?.generated.as_ref());
+    [
+        clause(&format!(" USING {} ", index.options.method.name()), elements),
+        column_clause(" INCLUDE ", table, &index.options.include),
+        parameters_clause(index),
+        clause(
+            " WHERE ",
+            predicate.map(|stored| environment.shown_expression(stored, Some(table), is_pretty)),
+        ),
+    ]
+    .concat()
 }
 
 pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environment: &Environment) -> String {
@@ -69,15 +97,7 @@ pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environme
         clause(" ", keys),
         column_clause(" INCLUDE ", table, &options.include),
         when(options.nulls_not_distinct, " NULLS NOT DISTINCT").to_owned(),
-        clause(
-            " WITH ",
-            options.parameters.iter().map(|(name, value)| {
-                format!(
-                    "{name}={}",
-                    if quote_name(value) == *value { value.clone() } else { quote_text(value) }
-                )
-            }),
-        ),
+        parameters_clause(index),
         predicate.map_or_else(String::new, |stored| {
             format!(" WHERE {}", environment.shown_expression(stored, Some(table), is_pretty))
         }),

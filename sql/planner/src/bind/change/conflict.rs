@@ -43,7 +43,7 @@ impl Arbiter {
 }
 
 fn is_unique(index: &Index) -> bool {
-    index.is_unique || index.deferral != Deferral::Never
+    index.is_unique || index.is_deferrable_key()
 }
 
 /// Whether an index with these parts has a key with the named operator class.
@@ -97,7 +97,12 @@ impl Binder<'_> {
     }
 
     /// See [`Conflict::indexes`].
-    pub(super) fn arbiter_indexes(&self, table: &Table, arbiter: Option<Arbiter>) -> Result<Vec<ObjectId>> {
+    pub(super) fn arbiter_indexes(
+        &self,
+        table: &Table,
+        arbiter: Option<Arbiter>,
+        updates: bool,
+    ) -> Result<Vec<ObjectId>> {
         // A dump creates a function before the indexes that its body needs.
         if self.record.borrow().is_some() {
             return Ok(Vec::new());
@@ -112,6 +117,10 @@ impl Binder<'_> {
         if indexes.iter().any(|index| index.deferral != Deferral::Never) {
             let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
             return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        if updates && indexes.iter().any(|index| index.is_exclusion()) {
+            let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
+            return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
         }
         Ok(indexes.iter().filter(|_| arbiter.is_some()).map(|index| index.id).collect())
     }
@@ -169,13 +178,10 @@ fn constraint_named<'t>(table: &'t Table, name: &str) -> Result<&'t Index> {
             "constraint in ON CONFLICT clause has no associated index",
         ));
     }
-    table
-        .all_indexes()
-        .find(|index| is_unique(index) && index.is_constraint && index.name == name)
-        .ok_or_else(|| {
-            SqlError::new(
-                state::UNDEFINED_OBJECT,
-                format!("constraint \"{name}\" for table \"{}\" does not exist", table.name),
-            )
-        })
+    table.all_indexes().find(|index| index.is_constraint && index.name == name).ok_or_else(|| {
+        SqlError::new(
+            state::UNDEFINED_OBJECT,
+            format!("constraint \"{name}\" for table \"{}\" does not exist", table.name),
+        )
+    })
 }

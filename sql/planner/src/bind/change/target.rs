@@ -195,7 +195,8 @@ impl Binder<'_> {
                 self.add_defaults(&target.table, places, defaults)?;
                 super::insert::in_column_order(source, places, defaults);
                 if let Some(conflict) = conflict {
-                    conflict.indexes = self.arbiter_indexes(&target.table, arbiter)?;
+                    conflict.indexes =
+                        self.arbiter_indexes(&target.table, arbiter, conflict.update.is_some())?;
                 }
             }
             ChangeKind::Update { found, condition, .. } | ChangeKind::Delete { found, condition } => {

@@ -50,6 +50,20 @@ impl Transaction {
         Ok(pages)
     }
 
+    /// See [`Amendment::Guard`](trandb_sql::store::Amendment::Guard).
+    pub(super) async fn guard(
+        &mut self,
+        keyspace: Arc<str>,
+        bounds: Vec<(Bytes, Option<Bytes>)>,
+    ) -> Result<()> {
+        let range =
+            |(start, end)| Range { keyspace: keyspace.clone(), start, end, limit: 1, how: Reading::Current };
+        let Some(first) = bounds.first().cloned() else { return Ok(()) };
+        let (at, _) = self.scan_first(range(first)).await?;
+        let ranges: Vec<_> = bounds.into_iter().map(|bounds| scan_of(range(bounds)).0).collect();
+        self.run(SessionOp::CheckRanges { ranges: &ranges, at }).await.map(drop).map_err(translated)
+    }
+
     async fn scan_first(&mut self, range: Range) -> Result<(Timestamp, Page)> {
         let keyspace = range.keyspace.clone();
         let (scan, how) = scan_of(range);

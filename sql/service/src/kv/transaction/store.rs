@@ -193,6 +193,7 @@ impl KvTransaction for Transaction {
                     let op = SessionOp::ForbidReferences { keyspace: &keyspace, keys: &keys };
                     return self.run(op).await.map(drop).map_err(translated);
                 }
+                Amendment::Guard(keyspace, bounds) => return Box::pin(self.guard(keyspace, bounds)).await,
                 Amendment::Observe(keyspace) => {
                     // The coordinator's snapshot keeps the history that the commit will check.
                     self.run(SessionOp::Write(&[])).await.map_err(translated)?;

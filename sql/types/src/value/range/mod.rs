@@ -113,6 +113,10 @@ impl Range {
         lower.is_before(upper).then(|| Self { lower: lower.clone(), upper: upper.clone() })
     }
 
+    pub fn is_adjacent_to(&self, other: &Self) -> bool {
+        self.upper.compare(&other.lower).is_eq() || other.upper.compare(&self.lower).is_eq()
+    }
+
     pub fn includes_lower(&self) -> bool {
         matches!(self.lower, Cut::Below(_))
     }
