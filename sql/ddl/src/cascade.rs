@@ -16,6 +16,7 @@ pub(super) enum Part {
     ForeignKey(ObjectId),
     Trigger(ObjectId),
     Policy(ObjectId),
+    Statistics(ObjectId),
 }
 
 impl Part {
@@ -27,6 +28,7 @@ impl Part {
             Dependent::Check(id) => Self::Check(id),
             Dependent::Trigger(id) => Self::Trigger(id),
             Dependent::Policy(id) => Self::Policy(id),
+            Dependent::Statistics(id) => Self::Statistics(id),
         }
     }
 
@@ -59,6 +61,9 @@ impl Part {
             (Self::ForeignKey(id), Object::Table(table)) => {
                 on("constraint", &table.foreign_keys.iter().find(|key| key.id == id)?.name)
             }
+            (Self::Statistics(id), Object::Table(table)) => {
+                format!("statistics object {}", table.statistics_object(id)?.name)
+            }
             (Self::Trigger(id), _) => {
                 on("trigger", &object.triggers().iter().find(|trigger| trigger.id == id)?.name)
             }
@@ -78,6 +83,7 @@ impl Part {
                 .for_each(|column| column.default = None),
             Self::Check(id) => table.checks.retain(|check| check.id != id),
             Self::ForeignKey(id) => table.foreign_keys.retain(|key| key.id != id),
+            Self::Statistics(id) => table.remove_statistics_objects(|object| object.id == id),
             Self::Trigger(id) => table.triggers.retain(|trigger| trigger.id != id),
             Self::Policy(id) => table.security.policies.retain(|policy| policy.id != id),
             Self::Whole | Self::Column(_) => {}

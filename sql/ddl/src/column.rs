@@ -5,7 +5,7 @@ use super::cascade::Part;
 use super::errors::{column_error, invalid_table, place_of};
 use super::renames::with_column_renamed;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Dependent, Object, ObjectId, Table};
+use trandb_sql_catalog::catalog::{Dependent, Object, ObjectId, StatisticsObject, Table};
 use trandb_sql_planner::bind::{Stored, columns_in, map_definitions};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -104,8 +104,13 @@ impl Schema<'_> {
             .filter(|other| !other.is_dropped && other.generated.as_ref().is_some_and(reads));
         let readers: Vec<u32> = readers.map(|other| other.id).collect();
         let checks = before.checks.iter().filter(|check| !reads(&check.expression)).cloned().collect();
+        let is_covering =
+            |object: &&StatisticsObject| object.columns.contains(&id) || object.expressions.iter().any(reads);
+        let statistics: Vec<ObjectId> =
+            before.statistics_objects.iter().filter(is_covering).map(|object| object.id).collect();
         self.edit_table(table, |table| {
             table.checks = checks;
+            table.remove_statistics_objects(|object| statistics.contains(&object.id));
             table.foreign_keys.retain(|key| !key.columns.contains(&id));
         })?;
 

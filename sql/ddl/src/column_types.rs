@@ -123,6 +123,7 @@ impl Schema<'_> {
         self.change_index_expression_types(&before, &mut table, !sources.is_empty())?;
         super::index::update_spatial_classes(&mut table);
         table.all_indexes().try_for_each(|index| check_index(&table, index))?;
+        table.statistics_objects.iter().try_for_each(|object| self.check_statistics_keys(&table, object))?;
         if !sources.is_empty() {
             self.rewrite_table(&before, &mut table, &sources).await?;
             let unchecked = Table { checks: Vec::new(), indexes: Vec::new(), ..table.clone() };
@@ -136,7 +137,8 @@ impl Schema<'_> {
     fn resolve_calls_again(&self, table: &mut Table) {
         let changed = table.clone();
         let generated = table.columns.iter_mut().filter_map(|column| column.generated.as_mut());
-        for text in generated.chain(table.checks.iter_mut().map(|check| &mut check.expression)) {
+        let keys = table.statistics_objects.iter_mut().flat_map(|object| &mut object.expressions);
+        for text in generated.chain(keys).chain(table.checks.iter_mut().map(|check| &mut check.expression)) {
             if !is_valid(text, Stored::OfRow(&changed), self.environment) {
                 *text = function_ids::with_names(text, &self.catalog);
             }

@@ -100,6 +100,7 @@ impl Schema<'_> {
                 .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
         self.drop_together(objects, true).await?;
+        self.drop_statistics_in(schema, cascade).await?;
         self.check_extensions_in(schema)?;
         if name == "public" {
             return self.set_public_dropped(true).await;

@@ -44,6 +44,7 @@ mod renames;
 mod rewrite;
 mod sequence;
 mod statement;
+mod statistics;
 mod storage;
 mod table;
 mod trigger_definition;

@@ -105,6 +105,12 @@ impl Schema<'_> {
             copy_comment(like, (&source, old.id), (&mut table, index.id));
             self.add_filled_index(&mut table, index, Placement::Column).await?;
         }
+        if like.including.contains(&LikeOption::Statistics) {
+            for old in &source.statistics_objects {
+                let copy = self.copy_statistics((&source, old), &mut table).await?;
+                copy_comment(like, (&source, old.id), (&mut table, copy));
+            }
+        }
         self.put_table(table);
         Ok(())
     }

@@ -35,6 +35,7 @@ impl Schema<'_> {
                 Ddl::AlterTable(alter) => self.alter_table(alter).await,
                 Ddl::Truncate(truncate) => self.truncate(truncate).await,
                 Ddl::CreateIndex(create) => self.create_index_tree(create).await,
+                Ddl::Statistics(statement) => Box::pin(self.run_statistics(statement)).await,
                 Ddl::Cluster { table, index } => self.cluster(table.as_ref(), index.as_ref()),
                 Ddl::Reindex { kind, name } => self.reindex(*kind, name).await,
                 Ddl::CreateGraph { name, is_temporary, elements } => {

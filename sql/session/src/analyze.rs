@@ -43,8 +43,8 @@ impl Session {
     async fn analyze_tables(&mut self, tables: Vec<Arc<Table>>, environment: &Environment) -> Result<()> {
         let mut found = Vec::with_capacity(tables.len());
         for table in tables {
-            let Some(open) = &mut self.open else { return Err(without_transaction()) };
-            found.push((table.id, sample_table(&mut *open.store, &table, environment).await?));
+            self.open.as_ref().ok_or_else(without_transaction)?;
+            found.push((table.id, sample_table(self, &table, environment).await?));
         }
         self.define(Definition::Statistics(found)).await.map(drop)
     }

@@ -29,7 +29,8 @@ impl Node {
     fn new() -> Self {
         let column =
             |id| Column { id, name: format!("c{id}"), type_id: Type::Int4.oid(), ..Column::default() };
-        let statistics = Some(Arc::new(TableStatistics { rows: ROWS, at: 0, columns: Vec::new() }));
+        let statistics =
+            Some(Arc::new(TableStatistics { rows: ROWS, at: 0, columns: Vec::new(), extended: Vec::new() }));
         let table = Table {
             id: TABLE,
             schema: PUBLIC,

@@ -24,6 +24,8 @@ pub enum Dependent {
     Trigger(ObjectId),
     /// This policy.
     Policy(ObjectId),
+    /// The expressions of this statistics object.
+    Statistics(ObjectId),
 }
 
 /// A reference from a stored definition to an object, or to one of its columns.
@@ -46,6 +48,7 @@ impl Table {
             Dependent::Default(id) => self.column(id).is_some_and(|column| column.default.is_some()),
             Dependent::Generated(id) => self.column(id).is_some_and(|column| column.generated.is_some()),
             Dependent::Check(id) => self.checks.iter().any(|check| check.id == id),
+            Dependent::Statistics(id) => self.statistics_object(id).is_some(),
             Dependent::Trigger(id) => self.triggers.iter().any(|trigger| trigger.id == id),
             Dependent::Policy(id) => self.security.policies.iter().any(|policy| policy.id == id),
         });
@@ -74,6 +77,11 @@ impl Object {
                 all.extend(
                     table.checks.iter_mut().map(|check| (Dependent::Check(check.id), &mut check.expression)),
                 );
+                for object in &mut table.statistics_objects {
+                    all.extend(
+                        std::iter::repeat(Dependent::Statistics(object.id)).zip(&mut object.expressions),
+                    );
+                }
                 all.extend(conditions(&mut table.triggers));
                 for policy in &mut table.security.policies {
                     all.extend(std::iter::repeat(Dependent::Policy(policy.id)).zip(policy.queries_mut()));
@@ -174,7 +182,11 @@ impl Catalog {
         required.push(object.schema());
         required.extend(self.member_definers(object));
         match object {
-            Object::Table(table) => required.extend(table.parents.iter().chain(&table.of_type)),
+            Object::Table(table) => {
+                required.extend(table.parents.iter().chain(&table.of_type));
+                required
+                    .extend(table.statistics_objects.iter().flat_map(|object| [object.schema, object.owner]));
+            }
             Object::Sequence(sequence) => required.extend(sequence.owner.map(|(table, _)| table)),
             Object::Schema(schema) => {
                 let databases = self.databases().into_iter();

@@ -33,6 +33,12 @@ fn names(object: &Object) -> Vec<Resource> {
         }
         Object::Table(table) => {
             names.extend(table.all_indexes().map(|index| Resource::Name(table.schema, index.name.clone())));
+            names.extend(
+                table
+                    .statistics_objects
+                    .iter()
+                    .map(|object| Resource::Name(object.schema, object.name.clone())),
+            );
         }
         _ => {}
     }

@@ -13,6 +13,8 @@ pub enum Mark {
     Paused,
     /// A table with jobs.
     Jobs,
+    /// A table with statistics objects.
+    StatisticsObjects,
     Hypertable,
     Continuous,
     /// A table with an automatic index.
@@ -136,6 +138,7 @@ fn links(object: &Object) -> Vec<Link> {
             marks.extend([
                 (Mark::Paused, table.paused_until.is_some()),
                 (Mark::Jobs, !table.jobs.is_empty()),
+                (Mark::StatisticsObjects, !table.statistics_objects.is_empty()),
                 (Mark::Hypertable, table.hypertable.is_some()),
                 (Mark::Continuous, table.continuous.is_some()),
                 (Mark::AutomaticIndex, table.automatic_indexes().next().is_some()),
@@ -169,6 +172,7 @@ fn links(object: &Object) -> Vec<Link> {
 fn table_links(table: &Table) -> impl Iterator<Item = Link> {
     let parts = (table.all_indexes().map(|index| index.id))
         .chain(table.checks.iter().map(|check| check.id))
+        .chain(table.statistics_objects.iter().map(|object| object.id))
         .chain(table.foreign_keys.iter().map(|key| key.id))
         .chain(table.security.policies.iter().map(|policy| policy.id));
     parts

@@ -1,6 +1,6 @@
 //! What `ANALYZE` has found out about the rows of a table. Plans go by it, and people see it in `pg_stats`.
 
-use super::{Column, Table};
+use super::{ExtendedStatistics, Table};
 use crate::encoding::unloaded_bytes;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -26,6 +26,9 @@ pub struct TableStatistics {
     pub at: i64,
     /// Of its columns.
     pub columns: Vec<ColumnStatistics>,
+    /// Of its statistics objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extended: Vec<ExtendedStatistics>,
 }
 
 /// Of a column. Values are written as texts.
@@ -50,9 +53,14 @@ impl TableStatistics {
     pub fn new(table: &Table, sample: &[Row], rows: u64, at: i64) -> Self {
         let places = table.columns.iter().enumerate().filter(|(_, column)| !column.is_dropped);
         let columns = places.map(|(place, column)| {
-            ColumnStatistics::new(column, sample.iter().map(|row| &row[place]).collect(), rows)
+            ColumnStatistics::new(
+                column.id,
+                column.ty(),
+                sample.iter().map(|row| &row[place]).collect(),
+                rows,
+            )
         });
-        Self { rows, at, columns: columns.collect() }
+        Self { rows, at, columns: columns.collect(), extended: Vec::new() }
     }
 
     /// How many pages of 8 KiB its rows would fill.
@@ -68,24 +76,16 @@ impl TableStatistics {
 }
 
 impl ColumnStatistics {
-    fn new(column: &Column, sample: Vec<&Value>, rows: u64) -> Self {
+    pub(super) fn new(column: u32, ty: Type, sample: Vec<&Value>, rows: u64) -> Self {
         let size = sample.len().max(1) as f64;
         let mut values: Vec<&Value> = sample.into_iter().filter(|value| !value.is_null()).collect();
         let nulls = 1.0 - values.len() as f64 / size;
         let bytes: usize =
             values.iter().map(|value| unloaded_bytes(value).unwrap_or_else(|| value.weight())).sum();
         let width = (bytes / values.len().max(1)).saturating_sub(size_of::<Value>() / 2) as u32;
-        let ty = column.ty();
         if matches!(ty, Type::Json | Type::Jsonb) {
             let distinct = rows as f64 * (1.0 - nulls);
-            return Self {
-                column: column.id,
-                nulls,
-                width,
-                distinct,
-                common: Vec::new(),
-                bounds: Vec::new(),
-            };
+            return Self { column, nulls, width, distinct, common: Vec::new(), bounds: Vec::new() };
         }
         values.sort_by(|left, right| compare(left, right));
         let mut groups: Vec<(&Value, usize)> = Vec::new();
@@ -95,10 +95,9 @@ impl ColumnStatistics {
                 _ => groups.push((value, 1)),
             }
         }
-        let distinct = distinct(&groups, values.len(), rows as f64 * (1.0 - nulls));
-        let text = |value: &Value| {
-            (!value.is_unloaded()).then(|| to_text(value, ty)).filter(|text| text.len() <= TEXT_MAX)
-        };
+        let distinct =
+            distinct(groups.iter().map(|(_, count)| *count), values.len(), rows as f64 * (1.0 - nulls));
+        let text = |value: &Value| listed_text(value, ty);
 
         let average = values.len() as f64 / groups.len().max(1) as f64;
         let lists_all = groups.len() <= LISTED_MAX && (groups.len() as f64) >= distinct;
@@ -118,7 +117,7 @@ impl ColumnStatistics {
         let bound = |at: usize| others[at * (others.len() - 1) / parts];
         let bounds = if parts == 0 { Vec::new() } else { (0..=parts).map(bound).collect() };
         Self {
-            column: column.id,
+            column,
             nulls,
             width,
             distinct,
@@ -128,6 +127,12 @@ impl ColumnStatistics {
                 .collect(),
             bounds: bounds.into_iter().filter_map(text).collect(),
         }
+    }
+
+    /// The value of `n_distinct`. A number of values that grows with the table is shown as a negative share of its rows.
+    pub fn shown_distinct(&self, rows: u64) -> f64 {
+        let share = self.distinct / rows.max(1) as f64;
+        if share > 0.1 { -share.min(1.0) } else { self.distinct.round() }
     }
 
     /// The share of rows that have one of the values that are not listed.
@@ -169,6 +174,11 @@ impl ColumnStatistics {
     }
 }
 
+/// The text of a value, unless it is too long to be listed.
+pub(super) fn listed_text(value: &Value, ty: Type) -> Option<String> {
+    (!value.is_unloaded()).then(|| to_text(value, ty)).filter(|text| text.len() <= TEXT_MAX)
+}
+
 /// How a listed value stands to another one; none if they cannot be compared any more.
 fn order(text: &str, value: &Value, ty: Type) -> Option<Ordering> {
     let listed = from_text(text, ty).ok()?;
@@ -176,9 +186,9 @@ fn order(text: &str, value: &Value, ty: Type) -> Option<Ordering> {
 }
 
 /// How many different values all rows have, as far as a part of them tells: by Haas and Stokes, as PostgreSQL has it.
-fn distinct(groups: &[(&Value, usize)], sample: usize, rows: f64) -> f64 {
-    let once = groups.iter().filter(|(_, count)| *count == 1).count() as f64;
-    let (found, sample) = (groups.len() as f64, sample as f64);
+pub(super) fn distinct(group_sizes: impl ExactSizeIterator<Item = usize>, sample: usize, rows: f64) -> f64 {
+    let (found, sample) = (group_sizes.len() as f64, sample as f64);
+    let once = group_sizes.filter(|size| *size == 1).count() as f64;
     if once == sample {
         return rows;
     }
@@ -228,10 +238,8 @@ mod tests {
     use super::*;
 
     fn of(values: impl Iterator<Item = i64>, rows: u64) -> ColumnStatistics {
-        let column: Column =
-            serde_json::from_str(r#"{"id": 1, "name": "a", "type_id": 20}"#).expect("a column");
         let values: Vec<Value> = values.map(Value::Int).collect();
-        ColumnStatistics::new(&column, values.iter().collect(), rows)
+        ColumnStatistics::new(1, Type::Int8, values.iter().collect(), rows)
     }
 
     #[test]

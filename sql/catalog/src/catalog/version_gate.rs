@@ -97,6 +97,7 @@ type Detector = fn(&Object, &Catalog) -> Option<String>;
 /// The features of cluster version 11.
 const VERSION_11: &[Detector] = &[
     super::constraints::version_11_feature,
+    super::statistics_objects::version_11_feature,
     version_11_type,
 ];
 

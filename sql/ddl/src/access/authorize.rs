@@ -12,6 +12,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     AlterFunction, AlterTable, AlterTableAction, ColumnValue, CommentObject, Constraint, ConstraintKind,
     CreateTable, CreateTableAs, CreateTrigger, Ddl, FunctionOptions, ObjectKind, QualifiedName, Signature,
+    StatisticsDdl,
 };
 
 /// Returns the authority for the statement's environment.
@@ -66,6 +67,9 @@ impl Check<'_> {
                 self.create_table(table)
             }
             Ddl::CreateIndex(index) => self.owns(ObjectKind::Table, &index.table),
+            Ddl::Statistics(StatisticsDdl::Create(create)) => self.owns(ObjectKind::Table, &create.table),
+            // The statement checks the owner of the statistics object.
+            Ddl::Statistics(_) => Ok(()),
             Ddl::CreateSequence { name, is_temporary, .. } => self.creates(name, *is_temporary),
             Ddl::CreateEnum { name, .. }
             | Ddl::CreateComposite { name, .. }

@@ -44,6 +44,7 @@ impl Schema<'_> {
             .partition(|object| matches!(object, Object::Schema(_)));
 
         editor.revoke_all(&roles).await?;
+        editor.reassign_statistics(&roles, None);
         self.remove_from_policies(&roles);
         self.drop_together(owned, cascade).await?;
         for schema in schemas {
@@ -62,6 +63,7 @@ impl Schema<'_> {
             self.note_cascade(&schema.description(), &object.description(), cascade)?;
         }
         self.drop_together(contents, true).await?;
+        self.drop_statistics_in(id, cascade).await?;
         self.check_extensions_in(id)?;
         self.remove(id);
         Ok(())
@@ -186,7 +188,25 @@ impl Editor<'_> {
                 self.put_database(key, database);
             }
         }
+        self.reassign_statistics(&roles, Some(owner));
         self.owned_by(&roles).into_iter().try_for_each(|id| self.set_owner(id, owner))
+    }
+
+    /// Gives the statistics objects of some roles to another one, or drops them.
+    fn reassign_statistics(&mut self, roles: &[RoleId], to: Option<RoleId>) {
+        let owned = self.catalog.statistics_objects().filter(|(_, object)| roles.contains(&object.owner));
+        for mut table in owned.map(|(table, _)| table.clone()).collect::<Vec<_>>() {
+            match to {
+                Some(to) => table
+                    .statistics_objects
+                    .iter_mut()
+                    .filter(|object| roles.contains(&object.owner))
+                    .for_each(|object| object.owner = to),
+                None => table.remove_statistics_objects(|object| roles.contains(&object.owner)),
+            }
+            table.prune_dependencies();
+            self.put(Object::Table(Arc::new(table)));
+        }
     }
 
     /// Revokes the privileges of some roles that the current user has granted, or could have.
@@ -239,6 +259,9 @@ impl Editor<'_> {
         };
         match record {
             Object::Table(table) => {
+                if let Some(object) = table.statistics_objects.iter().find(|object| object.owner == role) {
+                    return Some(format!("owner of statistics object {}", object.name));
+                }
                 let policy = table.security.policies.iter().find(|policy| policy.roles.contains(&role))?;
                 Some(format!("target of policy {} on table {}", policy.name, table.name))
             }

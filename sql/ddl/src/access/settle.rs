@@ -122,6 +122,7 @@ impl Editor<'_> {
             (Ddl::CreateSchema { .. }, Object::Schema(schema)) if before.schema(&schema.name).is_none() => {
                 Ok(())
             }
+            (Ddl::Statistics(_), Object::Table(_)) => Ok(()),
             (Ddl::CreateTrigger(_), _) => authority.require(object.id(), Privileges::TRIGGER, before),
             (Ddl::Drop(_) | Ddl::DropFunctions { .. }, _) if rights.owns(object.schema(), before) => Ok(()),
             _ => authority.require_owner(object.id(), before),

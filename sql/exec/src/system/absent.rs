@@ -2,7 +2,7 @@
 
 use super::Definition;
 use super::pg::{TEXTS, none, table};
-use trandb_sql_types::types::Type::{self, Bool, Int2Vector, Int4, Name, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::types::Type::{Bool, Int2Vector, Int4, Name, Oid, OneChar, Regproc, Text};
 
 const LETTERS: Type = Type::Array(&OneChar);
 
@@ -102,22 +102,6 @@ pub(super) const TABLES: &[Definition] = &[
         3592,
         "pg_shseclabel",
         &[("objoid", Oid), ("classoid", Oid), ("provider", Text), ("label", Text)],
-        none,
-    ),
-    table(
-        3381,
-        "pg_statistic_ext",
-        &[
-            ("oid", Oid),
-            ("stxrelid", Oid),
-            ("stxname", Name),
-            ("stxnamespace", Oid),
-            ("stxowner", Oid),
-            ("stxstattarget", Int4),
-            ("stxkeys", Int2Vector),
-            ("stxkind", LETTERS),
-            ("stxexprs", Text),
-        ],
         none,
     ),
     table(

@@ -11,7 +11,8 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::definitions::classes::{
-    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, RULE, SCHEMA, TRIGGER, TYPE, class_of, relation_of,
+    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, RULE, SCHEMA, STATISTICS, TRIGGER, TYPE, class_of,
+    relation_of,
 };
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};
@@ -173,6 +174,14 @@ impl Dependencies<'_> {
         }
         for column in table.partition_columns() {
             self.add_recorded(place, Dependent::Generated(*column), &[]);
+        }
+        for object in &table.statistics_objects {
+            let own = (STATISTICS, object.id, 0);
+            for column in object.columns.iter().copied().chain(object.columns.is_empty().then_some(0)) {
+                self.add(own, (CLASS, table.id, column), Kind::Automatic);
+            }
+            self.add_recorded(own, Dependent::Statistics(object.id), &[Kind::Automatic]);
+            self.add(own, (SCHEMA, object.schema, 0), Kind::Normal);
         }
         for policy in &table.security.policies {
             self.add((POLICY, policy.id, 0), place, Kind::Automatic);

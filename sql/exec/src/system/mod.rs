@@ -12,6 +12,7 @@ mod data_types;
 mod databases;
 mod definition;
 mod depend;
+mod extended_statistics;
 mod graphs;
 pub(crate) mod hypertables;
 mod indexes;
@@ -80,6 +81,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         code::TABLES,
         statements::TABLES,
         statistics::TABLES,
+        extended_statistics::TABLES,
         views::TABLES,
         hypertables::TABLES,
         spatial::TABLES,

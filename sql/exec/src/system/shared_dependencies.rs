@@ -8,6 +8,7 @@ use trandb_sql_catalog::catalog::{
     AclItem, AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectAccess, ObjectId, RoleId,
 };
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::definitions::classes::STATISTICS;
 use trandb_sql_types::types::Type::{Int4, Oid, OneChar};
 use trandb_sql_types::value::Row;
 
@@ -60,6 +61,11 @@ fn rows(environment: &Environment) -> Vec<Row> {
                 all.add([number, class_of(kind), object.id()], access);
             }
         }
+        all.0.extend(
+            catalog
+                .statistics_objects()
+                .map(|(_, object)| ([number, STATISTICS, object.id, 0], object.owner, "o")),
+        );
         for policy in catalog.tables().flat_map(|table| &table.security.policies) {
             all.0.extend(policy.roles.iter().map(|role| ([number, PG_POLICY, policy.id, 0], *role, "r")));
         }

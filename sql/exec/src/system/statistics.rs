@@ -15,9 +15,6 @@ fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -
         true => Value::Null,
         false => Value::Array(Arc::new(Array::of(values))),
     };
-    // A column whose number of values grows with the table says so by a negative share.
-    let share = column.distinct / rows.max(1) as f64;
-    let distinct = if share > 0.1 { -share.min(1.0) } else { column.distinct.round() };
     let texts = |values: Vec<Value>| match list(values) {
         Value::Array(array) => text(trandb_sql_types::value::to_text(&Value::Array(array), TEXTS)),
         other => other,
@@ -29,7 +26,7 @@ fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -
         Value::Bool(false),
         Value::Float(column.nulls),
         Value::Int(column.width.into()),
-        Value::Float(distinct),
+        Value::Float(column.shown_distinct(rows)),
         texts(column.common.iter().map(|(value, _)| text(&**value)).collect()),
         list(column.common.iter().map(|(_, share)| Value::Float(*share)).collect()),
         texts(column.bounds.iter().map(|value| text(&**value)).collect()),

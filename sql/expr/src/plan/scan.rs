@@ -17,6 +17,8 @@ pub struct Scan {
     pub filter: Option<Expr>,
     /// The hidden columns that hold the expressions and predicates of indexes, by ordinal.
     pub computed: Arc<[(usize, Expr)]>,
+    /// The keys of each of the table's extended statistics, by ordinal. Empty for those whose object was dropped.
+    pub statistics_keys: Vec<Vec<Expr>>,
     /// Decodes a subset of the columns. `filter` then refers to that subset.
     pub reader: Option<Arc<RowReader>>,
     /// The numbers of the columns that it returns only to complete the row. Their large values stay unloaded.
@@ -195,6 +197,7 @@ impl Scan {
             access: Access::default(),
             filter: None,
             computed,
+            statistics_keys: Vec::new(),
             reader: None,
             unused: Vec::new(),
             order: None,

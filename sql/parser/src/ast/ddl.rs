@@ -13,6 +13,7 @@ pub enum Ddl {
     /// Also `SELECT … INTO` and `CREATE MATERIALIZED VIEW`.
     CreateTableAs(CreateTableAs),
     CreateIndex(CreateIndex),
+    Statistics(super::StatisticsDdl),
     CreateView(CreateView),
     CreateGraph {
         name: QualifiedName,
@@ -186,6 +187,7 @@ impl Ddl {
             Self::CreateTableAs(create) if create.is_materialized_view => "CREATE MATERIALIZED VIEW",
             Self::CreateTableAs(_) => "CREATE TABLE AS",
             Self::CreateIndex(_) => "CREATE INDEX",
+            Self::Statistics(statement) => statement.command(),
             Self::CreateView(_) => "CREATE VIEW",
             Self::CreateGraph { .. } => "CREATE PROPERTY GRAPH",
             Self::AlterGraph { .. } => "ALTER PROPERTY GRAPH",

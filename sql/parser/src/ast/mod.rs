@@ -11,6 +11,7 @@ mod name;
 mod query;
 mod routine;
 mod statement;
+mod statistics;
 mod table;
 
 pub use access::*;
@@ -22,4 +23,5 @@ pub use name::*;
 pub use query::*;
 pub use routine::*;
 pub use statement::*;
+pub use statistics::*;
 pub use table::*;

@@ -20,6 +20,7 @@ mod partition;
 mod query;
 mod session;
 mod setting;
+mod statistics;
 mod table;
 mod trigger;
 mod types;
@@ -122,6 +123,8 @@ impl<'a> Lowering<'a> {
             }
             CREATE_TABLE | CREATE_TABLE_AS | CREATE_MATERIALIZED_VIEW => self.create_table(node)?,
             CREATE_INDEX => self.create_index(node)?,
+            CREATE_STATISTICS | ALTER_STATISTICS | DROP_STATISTICS => Ddl::Statistics(self.statistics(node)?),
+            COMMENT_ON if node.has(OBJECT_STATISTICS) => Ddl::Statistics(self.statistics(node)?),
             CREATE_VIEW => self.create_view(node)?,
             CREATE_PROPERTY_GRAPH => self.create_graph(node)?,
             CREATE_SEQUENCE => self.create_sequence(node)?,

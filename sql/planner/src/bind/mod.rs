@@ -60,6 +60,7 @@ mod scope;
 mod search_cycle;
 mod select;
 mod sets;
+mod statistics;
 mod stored;
 mod subscripts;
 mod system_columns;
@@ -82,6 +83,7 @@ pub use query::settle;
 pub use references::{ColumnId, FromItem, References};
 
 pub use scope::{Field, NamedQuery, Scope};
+pub use statistics::statistics_keys;
 pub use stored::{
     Stored, edited, function_ids, is_valid, kept_default, kept_query, with_absolute_times, with_new_names,
 };

@@ -17,7 +17,8 @@ use trandb_sql_types::types::{Modifier, Type};
 /// All rows of a table, without those of its descendants.
 pub(super) fn scan_table(table: Arc<Table>, environment: &Environment) -> Result<Plan> {
     let computed = super::computed(&table, environment)?.into();
-    Ok(Plan::Scan(Scan { has_version: true, ..Scan::new(table, computed) }))
+    let statistics_keys = super::statistics::keys_for_scan(&table, environment);
+    Ok(Plan::Scan(Scan { has_version: true, statistics_keys, ..Scan::new(table, computed) }))
 }
 
 impl Binder<'_> {

@@ -1,9 +1,9 @@
 //! The cost model, and estimates of rows and cost for every kind of plan node.
 
-use super::Options;
 use super::predicate::strip_casts;
 use super::restriction::key_column;
 use super::selectivity::{ColumnInfo, Selectivity};
+use super::{Options, multivariate};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{ObjectId, SystemTable, Table};
@@ -76,6 +76,13 @@ fn operand(expr: &Expr) -> &Expr {
 
 /// Returns the statistics of an expression over a scan's rows.
 pub(super) fn scan_column<'p>(scan: &'p Scan, expr: &Expr) -> Option<ColumnInfo<'p>> {
+    if let Some(statistics) = multivariate::of_expression(scan, expr) {
+        return Some(ColumnInfo {
+            statistics: Some(statistics),
+            distinct: statistics.distinct,
+            rows: table_rows(&scan.table),
+        });
+    }
     let ordinal = key_column(scan, expr).or_else(|| key_column(scan, operand(expr)))?;
     Some(table_column(&scan.table, ordinal))
 }
@@ -117,8 +124,12 @@ impl<'a> Estimator<'a> {
 
     /// The selectivity of predicates on the rows of a scan.
     pub(super) fn scan_selectivity(&self, scan: &Scan, predicates: &[&Expr]) -> f64 {
-        Selectivity { environment: self.environment, column: &|expr| scan_column(scan, expr) }
-            .of_all(predicates)
+        let simple = Selectivity { environment: self.environment, column: &|expr| scan_column(scan, expr) };
+        if scan.statistics_keys.is_empty() {
+            simple.of_all(predicates)
+        } else {
+            multivariate::selectivity(scan, predicates, &simple)
+        }
     }
 
     fn catalog_rows(&self, table: &SystemTable) -> f64 {
@@ -239,7 +250,13 @@ impl<'a> Estimator<'a> {
         let below = self.estimate(&grouping.input);
         let distinct =
             |expr| self.column(&grouping.input, expr).map_or(2.0 * DISTINCT, |column| column.distinct);
-        let groups: f64 = grouping.groups.iter().map(distinct).product();
+        let (mut independent, mut groups) = (Vec::from_iter(&grouping.groups), 1.0);
+        while let Plan::Scan(scan) = &grouping.input
+            && let Some(count) = multivariate::take_groups(scan, &mut independent)
+        {
+            groups *= count;
+        }
+        let groups: f64 = groups * independent.into_iter().map(distinct).product::<f64>();
         below.blocking(
             groups.min(below.rows).max(1.0),
             if grouping.groups.is_empty() { cost::ROW } else { cost::HASH },

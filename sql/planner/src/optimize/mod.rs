@@ -10,6 +10,7 @@ mod catalog_keys;
 mod estimate;
 mod guards;
 mod join_graph;
+mod multivariate;
 mod partial_keys;
 mod predicate;
 pub mod restriction;

@@ -46,6 +46,7 @@ impl<'a> AccessCopy<'a> {
         let catalog = source.0;
         let [source, target] = [source, target].map(|(catalog, roles)| Directory::of_cluster(roles, catalog));
         let owners = catalog.objects().filter_map(|object| Some(catalog.stored_access(object.id())?.owner));
+        let owners = owners.chain(catalog.statistics_objects().map(|(_, object)| object.owner));
         let public = catalog.stored_access(key).map(|access| access.owner);
         let owners = owners.chain(public).chain([catalog.database_access(key).access.owner]);
         let owners = owners.map(|id| source.current_id(id)).collect();
@@ -59,7 +60,7 @@ impl<'a> AccessCopy<'a> {
     }
 
     /// The OID under which the copy stores a role, or [`MISSING`].
-    fn role(&mut self, old: RoleId, copy: &mut DatabaseCopy) -> RoleId {
+    pub(super) fn role(&mut self, old: RoleId, copy: &mut DatabaseCopy) -> RoleId {
         let old = self.source.current_id(old);
         if let Some(id) = self.mapped.get(&old) {
             return *id;

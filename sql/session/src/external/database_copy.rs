@@ -113,6 +113,9 @@ impl DatabaseCopy {
                 Object::Table(table) => {
                     let table = Arc::make_mut(table);
                     access.policies(&mut table.security.policies, self);
+                    for object in &mut table.statistics_objects {
+                        object.owner = access.role(object.owner, self);
+                    }
                     table.prune_dependencies();
                 }
                 _ => {}
@@ -184,7 +187,11 @@ impl DatabaseCopy {
     fn map_dependencies(&mut self, dependencies: Option<&mut Vec<Dependency>>) {
         for Dependency { dependent, object, .. } in dependencies.into_iter().flatten() {
             self.map(object);
-            if let Dependent::Check(id) | Dependent::Trigger(id) | Dependent::Policy(id) = dependent {
+            if let Dependent::Check(id)
+            | Dependent::Trigger(id)
+            | Dependent::Policy(id)
+            | Dependent::Statistics(id) = dependent
+            {
                 self.map(id);
             }
         }
@@ -268,6 +275,13 @@ impl DatabaseCopy {
         }
         for index in std::iter::once(&mut table.rows).chain(&mut table.indexes) {
             self.renumber_index(index);
+        }
+        for object in &mut table.statistics_objects {
+            self.map(&mut object.id);
+            self.map_schema(&mut object.schema);
+        }
+        if let Some(statistics) = &mut table.statistics {
+            Arc::make_mut(statistics).extended.iter_mut().for_each(|data| self.map(&mut data.object));
         }
         for check in &mut table.checks {
             self.map(&mut check.id);

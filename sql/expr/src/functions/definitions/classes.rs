@@ -14,6 +14,7 @@ pub const RULE: u32 = 2618;
 pub const TRIGGER: u32 = 2620;
 pub const EXTENSION: u32 = 3079;
 pub const POLICY: u32 = 3256;
+pub const STATISTICS: u32 = 3381;
 
 /// Returns the system table that lists an object.
 pub fn class_of(object: &Object) -> u32 {

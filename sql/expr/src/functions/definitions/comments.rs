@@ -1,7 +1,7 @@
 //! Finds the comments on objects.
 
 use super::classes::{
-    CLASS, CONSTRAINT, DATABASE, EXTENSION, POLICY, ROLE, SCHEMA, TRIGGER, class_of, relation_of,
+    CLASS, CONSTRAINT, DATABASE, EXTENSION, POLICY, ROLE, SCHEMA, STATISTICS, TRIGGER, class_of, relation_of,
 };
 use super::constraints::Constraint;
 use crate::functions::names::own_id;
@@ -39,6 +39,7 @@ fn of_object(object: &Object, catalog: &Catalog) -> Vec<Comment> {
             Some(comment(CONSTRAINT, part, text))
         }
         _ if table?.all_indexes().any(|index| index.id == part) => Some(comment(CLASS, part, text)),
+        _ if table?.statistics_object(part).is_some() => Some(comment(STATISTICS, part, text)),
         _ => table?
             .security
             .policies

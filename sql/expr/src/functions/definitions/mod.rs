@@ -6,6 +6,7 @@ mod constraints;
 mod describe;
 mod indexes;
 mod partitions;
+mod statistics;
 
 pub use comments::{comments, shared_comments};
 pub use constraints::{Constraint, Rule, action_names, is_primary};
@@ -19,7 +20,7 @@ use super::triggers::trigger_definition;
 use super::{Environment, Function, f, int_at, text_at};
 use trandb_sql_catalog::catalog::Object;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, Regclass, Text};
+use trandb_sql_types::types::Type::{Array, Bool, Int4, Name, Oid, Regclass, Text};
 use trandb_sql_types::value::Value;
 
 fn is_pretty(args: &[Value]) -> bool {
@@ -98,9 +99,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("shobj_description", &[Oid, Name], Text, comments::shared_description),
     f("pg_describe_object", &[Oid, Oid, Int4], Text, describe::describe),
     f("pg_get_partition_constraintdef", &[Oid], Text, partitions::constraint),
+    f("pg_get_statisticsobjdef", &[Oid], Text, statistics::definition),
+    f("pg_get_statisticsobjdef_columns", &[Oid], Text, statistics::keys),
+    f("pg_get_statisticsobjdef_expressions", &[Oid], Array(&Text), statistics::expressions),
+    f("pg_statistics_obj_is_visible", &[Oid], Bool, statistics::is_visible),
     // Of objects that cannot be created.
-    f("pg_get_statisticsobjdef", &[Oid], Text, nothing),
-    f("pg_get_statisticsobjdef_columns", &[Oid], Text, nothing),
     f("pg_get_ruledef", &[Oid], Text, nothing),
     f("pg_get_ruledef", &[Oid, Bool], Text, nothing),
 ];
