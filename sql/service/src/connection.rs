@@ -59,6 +59,8 @@ pub struct SqlControl {
     pub(crate) terminated: CancellationToken,
     /// Authorizes cancel requests.
     pub(crate) secret: i32,
+    /// The current name of the session's user, who may have been renamed.
+    pub(crate) user_name: Box<dyn Fn() -> Option<String> + Send + Sync>,
 }
 
 impl SqlControl {
@@ -166,7 +168,9 @@ impl Actor for Session {
             SessionMessage::Inspect(signal, reply) => {
                 if let Some(sql) = &state.sql {
                     signal.into_iter().for_each(|signal| sql.signal(signal));
-                    let _ = reply.send(sql.activity.lock().unwrap_or_else(PoisonError::into_inner).clone());
+                    let mut activity = sql.activity.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                    activity.user = (sql.user_name)().unwrap_or(activity.user);
+                    let _ = reply.send(activity);
                 }
             }
             SessionMessage::Cancel(secret, reply) => {

@@ -33,6 +33,7 @@ impl Session {
         Box::pin(async move {
             self.follow_zone();
             self.follow_recovery();
+            self.follow_renamed_roles();
             let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
             // These apply to the rest of the client's message.
             if !is_alone

@@ -68,6 +68,7 @@ impl Session {
         let is_superuser = authority.is_superuser()
             || authority.user() != self.user && authority.rights(&self.cached_catalog()).is_superuser();
         self.has_new_settings |= self.settings.set_superuser(is_superuser);
+        self.note_chosen_roles(&authority);
     }
 
     /// Checks the settings that need a privilege.

@@ -47,6 +47,7 @@ mod pause;
 mod planning;
 mod plpgsql;
 mod prepared;
+mod renamed_roles;
 mod roles;
 mod routines;
 mod rules;

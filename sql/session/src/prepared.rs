@@ -247,6 +247,7 @@ impl Session {
         params: Vec<Type>,
     ) -> BoxFuture<'_, Result<Prepared>> {
         Box::pin(async move {
+            self.follow_renamed_roles();
             let Some(parsed) = &statement else {
                 return Ok(Prepared::new(None, params, None));
             };

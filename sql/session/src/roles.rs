@@ -232,7 +232,7 @@ impl Session {
 
         // A node that lags behind the cluster may have taken a role's record for that of a dropped one.
         let authority = database.authority();
-        let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if authority.roles().has_record(&role.name, *id));
+        let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if authority.roles().holder_of(*id, &role.name).is_some());
         if open.changed.iter().filter(|id| open.catalog.object(**id).is_none()).any(is_in_use) {
             Err(concurrent_change())
         } else {

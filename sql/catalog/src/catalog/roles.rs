@@ -50,6 +50,11 @@ pub struct Roles {
 }
 
 impl Roles {
+    /// Whether every cluster has a role of this name.
+    pub fn is_built_in(name: &str) -> bool {
+        matches!(name, "reader" | "writer" | "operator" | "admin")
+    }
+
     /// Whether there is a user or a role of that name.
     pub fn has(&self, name: &str) -> bool {
         self.users.contains_key(name) || self.roles.contains_key(name)
@@ -59,10 +64,18 @@ impl Roles {
         self.acls.get(grantee).and_then(|acl| acl.get(&id)).is_some_and(|bits| bits.contains(marker))
     }
 
-    /// Whether a record of the catalog belongs to the present user or role of this name.
-    pub fn has_record(&self, name: &str, id: ObjectId) -> bool {
-        let grantees = [Grantee::User(name.to_owned()), Grantee::Role(name.to_owned())];
-        grantees.iter().any(|grantee| self.has_marker(grantee, id, Privileges::ROLE_MARKER))
+    /// The name of the user or role that a record of the catalog belongs to. None if that was dropped.
+    ///
+    /// It differs from the name in the record if only one of the cluster and the catalog shows a rename.
+    pub fn holder_of<'a>(&'a self, id: ObjectId, recorded: &'a str) -> Option<&'a str> {
+        let is_holder = |grantee: &Grantee| self.has_marker(grantee, id, Privileges::ROLE_MARKER);
+        if [Grantee::User(recorded.to_owned()), Grantee::Role(recorded.to_owned())].iter().any(is_holder) {
+            return Some(recorded);
+        }
+        self.acls.keys().find_map(|grantee| match grantee {
+            Grantee::User(name) | Grantee::Role(name) if is_holder(grantee) => Some(name.as_str()),
+            _ => None,
+        })
     }
 
     /// Applies a change as the cluster would, without its checks.
@@ -81,6 +94,7 @@ impl Roles {
                 }
             }
             RoleChange::Login { .. } => {}
+            RoleChange::Rename { name, to } => self.rename(&name, &to),
             RoleChange::DropUser(name) => {
                 self.users.remove(&name);
                 self.acls.remove(&Grantee::User(name));
@@ -91,6 +105,28 @@ impl Roles {
                 self.acls.remove(&Grantee::Role(name));
             }
             RoleChange::Acls(changes) => changes.into_iter().for_each(|change| self.change_acl(change)),
+        }
+    }
+
+    fn rename(&mut self, name: &str, to: &str) {
+        let mut move_acl = |grantee: fn(String) -> Grantee| {
+            let acl = self.acls.remove(&grantee(name.to_owned()));
+            self.acls.extend(acl.map(|acl| (grantee(to.to_owned()), acl)));
+        };
+        if let Some(user) = self.users.remove(name) {
+            self.users.insert(to.to_owned(), user);
+            move_acl(Grantee::User);
+        }
+        if !Self::is_built_in(name)
+            && let Some(grants) = self.roles.remove(name)
+        {
+            self.roles.insert(to.to_owned(), grants);
+            move_acl(Grantee::Role);
+            for member in self.users.values_mut() {
+                if member.roles.remove(name) {
+                    member.roles.insert(to.to_owned());
+                }
+            }
         }
     }
 
@@ -151,6 +187,13 @@ pub enum RoleChange {
         is_disabled: Option<bool>,
         /// In microseconds since 2000; none: unchanged.
         valid_until: Option<i64>,
+    },
+    /// Renames the user and the role of a name. Needs cluster version 11.
+    Rename {
+        /// The current name.
+        name: String,
+        /// The new name.
+        to: String,
     },
     /// Drops a user.
     DropUser(String),

@@ -140,8 +140,12 @@ impl Authority {
 
     /// For the roles that a session has chosen. If it may not choose them, the result has no rights.
     pub fn for_session(self: Arc<Self>, login: &str, session_user: &str, current_user: &str) -> Arc<Self> {
-        let login = if self.identity.login.is_empty() { login } else { &self.identity.login };
-        let names = [login, session_user, current_user];
+        let (mut names, signed_in) = ([login, session_user, current_user], self.identity.login.as_str());
+        // The user was renamed, and the session has not noticed that yet.
+        if !signed_in.is_empty() && signed_in != login {
+            names = names.map(|name| if name == login && !name.is_empty() { signed_in } else { name });
+            names[0] = signed_in;
+        }
         let is_it = |identity: &Identity| {
             identity.names() == names && !identity.is_switched() && identity.defines_for.is_none()
         };

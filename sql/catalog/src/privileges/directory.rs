@@ -3,6 +3,7 @@
 //! The cluster decides which users and roles exist, because all protocols share them. A user and a role of the same name count as one.
 //! When SQL creates one, or first stores a reference to it, it gets a record in the catalog, and the record's OID is written as a marker
 //! into its access control list in the cluster. That list is dropped with it, so a later role of the same name never matches the record.
+//! The list also follows a rename, which therefore takes effect at once when the cluster applies it.
 
 use super::{Grantee, Privileges, Roles, acl};
 use crate::catalog::{
@@ -104,9 +105,10 @@ impl Directory {
         }
         for (&id, record) in catalog.access.shared.iter() {
             if let AccessData::Role(role) = &record.data
-                && cluster.has_record(&role.name, id)
+                && let Some(name) = cluster.holder_of(id, &role.name)
             {
-                *directory.add(id, &role.name) = Entry { id, record: Some(id), role: role.clone() };
+                let role = Role { name: name.to_owned(), ..role.clone() };
+                *directory.add(id, name) = Entry { id, record: Some(id), role };
             }
         }
 

@@ -144,16 +144,30 @@ impl Editor<'_> {
             (_, name) => return Err(SqlError::unsupported(format!("changing the built-in role \"{name}\""))),
         };
 
-        // An earlier role of this name was dropped through another protocol.
-        if let Some(stale) = self.catalog.named(0, &role.name).map(Object::id) {
-            self.remove(stale);
-        }
         let id = self.next_id().await?;
         let grant = Acl::from([(id, Privileges::ROLE_MARKER)]);
         self.defer(RoleChange::Acls(vec![AclChange { grantee, grant, revoke: Acl::new(), converted: None }]))
             .await?;
-        self.put(AccessRecord::object(id, AccessData::Role(role)));
+        self.put_record(id, role);
         Ok(id)
+    }
+
+    /// Stores the record of a role. Another record may still have its name: that of a role which was dropped through another protocol,
+    /// or renamed by a transaction whose commit then failed.
+    pub(super) fn put_record(&mut self, id: ObjectId, role: Role) {
+        let (directory, mut next) = (self.directory(), Some((id, role)));
+        while let Some((id, role)) = next.take() {
+            if let Some(stale) =
+                self.catalog.named(0, &role.name).map(Object::id).filter(|other| *other != id)
+            {
+                self.remove(stale);
+                next = directory
+                    .entry(stale)
+                    .filter(|entry| entry.role.name != role.name)
+                    .map(|entry| (stale, entry.role.clone()));
+            }
+            self.put(AccessRecord::object(id, AccessData::Role(role)));
+        }
     }
 
     /// The OID under which a reference to a role is stored.
@@ -178,7 +192,7 @@ impl Editor<'_> {
     pub(crate) async fn put_role(&mut self, role: Role) -> Result<()> {
         if role != self.entry(&role.name)?.role {
             let id = self.record_of(&role.name).await?;
-            self.put(AccessRecord::object(id, AccessData::Role(role)));
+            self.put_record(id, role);
         }
         Ok(())
     }

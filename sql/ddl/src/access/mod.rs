@@ -18,7 +18,7 @@ pub use targets::{Requested, targets};
 
 use super::Schema;
 use futures_util::future::BoxFuture;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::Access;
 
 const INVALID_GRANT_OPERATION: &str = "0LP01";
@@ -52,7 +52,7 @@ impl Editor<'_> {
             match statement {
                 Access::CreateRole { name, options } => self.create_role(name, options).await,
                 Access::AlterRole { name, options } => self.alter_role(name, options).await,
-                Access::RenameRole { .. } => Err(SqlError::unsupported("renaming a role")),
+                Access::RenameRole { name, to } => self.rename_role(&name.name, &to.name).await,
                 Access::AlterRoleSetting { role, database, change } => {
                     self.alter_setting(role.as_ref(), database.as_ref(), change).await
                 }

@@ -4,7 +4,7 @@ use super::{Editor, role_name};
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 use trandb_sql_catalog::catalog::{BOOTSTRAP_ROLE, PUBLIC_ROLE, Role, SessionDefaults};
-use trandb_sql_catalog::privileges::{Entry, Rights, RoleChange};
+use trandb_sql_catalog::privileges::{Entry, Rights, RoleChange, Roles, key_value};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ident, RoleOptions, SetValue, SettingChange};
 use trandb_sql_types::types::Type;
@@ -65,19 +65,24 @@ impl Editor<'_> {
         )
     }
 
-    pub(super) async fn create_role(&mut self, written: &Ident, options: &RoleOptions) -> Result<()> {
-        let (name, directory) = (written.name.as_str(), self.directory());
-        self.require(self.rights().creates_roles, "permission denied to create role")?;
-        self.authorize_options(options)?;
+    fn check_new_name(&self, name: &str) -> Result<()> {
         if matches!(name, "public" | "none")
             || name.starts_with("pg_")
             || role_name(name, &self.environment.authority) != name
         {
             return Err(reserved(name));
         }
-        if directory.cluster.has(name) {
+        if self.directory().cluster.has(name) {
             return Err(SqlError::new(state::DUPLICATE_OBJECT, format!("role \"{name}\" already exists")));
         }
+        Ok(())
+    }
+
+    pub(super) async fn create_role(&mut self, written: &Ident, options: &RoleOptions) -> Result<()> {
+        let name = written.name.as_str();
+        self.require(self.rights().creates_roles, "permission denied to create role")?;
+        self.authorize_options(options)?;
+        self.check_new_name(name)?;
 
         // The first user must be an administrator from the start.
         let is_admin = options.superuser == Some(true)
@@ -134,6 +139,44 @@ impl Editor<'_> {
             let message = format!("role \"{name}\" is a superuser because of its key-value permissions");
             return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
+        Ok(())
+    }
+
+    pub(super) async fn rename_role(&mut self, name: &str, to: &str) -> Result<()> {
+        if !self.database.has_version_11() {
+            return Err(key_value::needs_upgrade("renaming a role"));
+        }
+        let (entry, directory, authority) =
+            (self.entry(name)?, self.directory(), &self.environment.authority);
+        let name = entry.role.name.as_str();
+        if [
+            self.environment.user.as_str(),
+            authority.session_user(),
+            authority.user(),
+            authority.invoker().user(),
+        ]
+        .contains(&name)
+        {
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "the session user and the current user cannot be renamed",
+            ));
+        }
+        self.require_control(&entry)?;
+        if !directory.cluster.users.contains_key(name)
+            && (Roles::is_built_in(name) || !directory.cluster.has(name))
+        {
+            return Err(reserved(name));
+        }
+        self.check_new_name(to)?;
+        // In a cluster without users, the session's user is a role too.
+        if directory.named(to).is_ok() {
+            return Err(SqlError::new(state::DUPLICATE_OBJECT, format!("role \"{to}\" already exists")));
+        }
+
+        let id = self.record_of(name).await?;
+        self.defer(RoleChange::Rename { name: name.to_owned(), to: to.to_owned() }).await?;
+        self.put_record(id, Role { name: to.to_owned(), ..entry.role });
         Ok(())
     }
 
@@ -226,10 +269,7 @@ impl Editor<'_> {
         if is_user {
             self.defer(RoleChange::DropUser(name.clone())).await?;
         }
-        match (
-            directory.cluster.roles.contains_key(name),
-            matches!(name.as_str(), "reader" | "writer" | "operator" | ADMIN),
-        ) {
+        match (directory.cluster.roles.contains_key(name), Roles::is_built_in(name)) {
             (true, true) if !is_user => Err(SqlError::new(
                 state::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("the role {name} is built in and cannot be dropped"),

@@ -4,8 +4,6 @@ use super::Definition;
 use super::pg::{TEXTS, none, table};
 use trandb_sql_types::types::Type::{Bool, Int2Vector, Int4, Name, Oid, OneChar, Regproc, Text};
 
-const LETTERS: Type = Type::Array(&OneChar);
-
 pub(super) const TABLES: &[Definition] = &[
     table(
         2607,

@@ -238,7 +238,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_opclass_is_visible", &[Oid], Bool, yes),
     f("pg_operator_is_visible", &[Oid], Bool, yes),
     f("pg_opfamily_is_visible", &[Oid], Bool, yes),
-    f("pg_statistics_obj_is_visible", &[Oid], Bool, yes),
     f("pg_ts_config_is_visible", &[Oid], Bool, yes),
     f("pg_ts_dict_is_visible", &[Oid], Bool, yes),
     f("pg_ts_parser_is_visible", &[Oid], Bool, yes),

@@ -69,6 +69,10 @@ impl Source {
                 let change = |context| self.backend.set_login(name.clone(), login, context);
                 return self.ask(REQUEST_MAX, change).await.map_err(refused);
             }
+            RoleChange::Rename { name, to } => {
+                let change = |context| self.backend.rename_role(name.clone(), to.clone(), context);
+                return self.ask(REQUEST_MAX, change).await.map_err(refused);
+            }
             RoleChange::DropUser(name) => AccessRequest::DropUser { name },
             RoleChange::PutRole { name, grants, was } => AccessRequest::PutRole {
                 name,

@@ -142,6 +142,7 @@ impl Sessions {
             is_cancelled: session.is_cancelled.clone(),
             terminated: CancellationToken::new(),
             secret,
+            user_name: session.user_name_source(),
         });
 
         // If the actor has stopped, the calling pump is being aborted.

@@ -67,9 +67,11 @@ impl CatalogSnapshot {
     }
 
     /// The SQL attributes of those users and roles of the cluster that have a record.
-    pub fn roles(&self, cluster: &Roles) -> Vec<&Role> {
+    pub fn roles(&self, cluster: &Roles) -> Vec<Role> {
         let roles = self.0.access.shared.values().filter_map(|record| match &record.data {
-            AccessData::Role(role) if cluster.has_record(&role.name, record.id) => Some(role),
+            AccessData::Role(role) => {
+                Some(Role { name: cluster.holder_of(record.id, &role.name)?.to_owned(), ..role.clone() })
+            }
             _ => None,
         });
         roles.collect()

@@ -101,6 +101,7 @@ impl Session {
         Box::pin(async move {
             self.follow_zone();
             self.follow_recovery();
+            self.follow_renamed_roles();
             let catalog = self.catalog(false).await.ok()?;
             let described = || prepared.fields.clone().unwrap_or_default();
             let (may_write, fields) = match prepared.statement.as_ref()? {

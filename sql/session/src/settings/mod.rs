@@ -28,6 +28,16 @@ pub struct Settings {
     /// The values that `RESET` restores: the built-in ones, and those that the client gave at startup.
     defaults: Arc<BTreeMap<String, String>>,
     known: Arc<Known>,
+    pub(super) roles: Arc<NamedRoles>,
+}
+
+/// The roles that `session_authorization` and `role` name. A rollback restores this with the settings, so they can follow a rename again.
+#[derive(Debug, Clone)]
+pub(super) struct NamedRoles {
+    /// The name of the authenticated user.
+    pub(super) login: String,
+    /// The names and OIDs of the others.
+    pub(super) chosen: Vec<(String, u32)>,
 }
 
 /// What each statement has to know of the settings, so that it need not read them.
@@ -168,7 +178,8 @@ impl Settings {
         let mut all: BTreeMap<String, String> = all.collect();
         all.insert("session_authorization".to_owned(), user.to_owned());
         let (known, all) = (Arc::new(Known::of(&all)), Arc::new(all));
-        Self { known, defaults: all.clone(), all }
+        let roles = Arc::new(NamedRoles { login: user.to_owned(), chosen: Vec::new() });
+        Self { known, defaults: all.clone(), all, roles }
     }
 
     /// Restores all defaults, except those of the session's roles.
@@ -186,6 +197,22 @@ impl Settings {
         let entries =
             ["role", "session_authorization"].into_iter().filter_map(|name| from.get_key_value(name));
         self.change(|all| all.extend(entries.map(|(name, value)| (name.clone(), value.clone()))));
+    }
+
+    /// Replaces old names of roles by new ones.
+    pub(super) fn rename_roles(&mut self, renames: &BTreeMap<String, String>) {
+        let rename =
+            |name: &mut String| renames.get(name.as_str()).into_iter().for_each(|new| name.clone_from(new));
+        let rename_in = |all: &mut BTreeMap<String, String>| {
+            for setting in ["role", "session_authorization"] {
+                all.get_mut(setting).into_iter().for_each(rename);
+            }
+        };
+        rename_in(Arc::make_mut(&mut self.defaults));
+        self.change(rename_in);
+
+        let NamedRoles { login, chosen } = Arc::make_mut(&mut self.roles);
+        chosen.iter_mut().map(|(name, _)| name).chain([login]).for_each(rename);
     }
 
     /// The search path, with `$user` standing for this role.
