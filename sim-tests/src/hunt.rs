@@ -52,6 +52,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::JobsRunUnclaimed, "models"),
     (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
+    (Planted::ExclusionChecksUnguarded, "exclusion"),
     (Planted::CachedSnapshot, "hot_rows"),
     (Planted::GrantIgnoresPendingWrites, "hot_rows"),
     (Planted::StagedPartsUnguarded, "spills"),

@@ -387,6 +387,17 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn exclusion_constraints_hold_when_locks_are_lost() {
+    let flags = ["--scenario", "exclusion", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "exclusion-checks-unguarded"]].concat());
+    assert!(code == Some(1) && report.contains("bookings overlap after lost locks"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn storms_find_undetected_deadlocks_of_sessions() {
     let flags = ["--scenario", "deadlocks", "--seed", "1"];
     let (ok, report) = simulate(&flags);

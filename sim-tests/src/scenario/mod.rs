@@ -8,6 +8,7 @@ mod crash_during_demotion;
 mod deadlocks;
 mod default;
 mod elastic;
+mod exclusion;
 mod failover;
 pub mod file;
 mod flapping_link;
@@ -78,6 +79,7 @@ pub const SCENARIOS: &[Scenario] = &[
     round_trips::SPREAD,
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
+    exclusion::SCENARIO,
     ingest::SCENARIO,
     ingest::IMPORTS,
     forwarding::SCENARIO,
