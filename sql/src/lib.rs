@@ -14,4 +14,4 @@ pub use trandb_sql_extensions::register as register_extensions;
 pub use trandb_sql_planner::bind;
 pub use trandb_sql_session::{self as session, external};
 pub use trandb_sql_types::error::{Result, SqlError, state};
-pub use trandb_sql_types::{DATABASE, STACK_BYTES, budget, parse, types, value};
+pub use trandb_sql_types::{DATABASE, STACK_BYTES, budget, parse, pgoutput, types, value};

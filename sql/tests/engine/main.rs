@@ -11,6 +11,7 @@ mod large_values;
 mod layers;
 mod memory;
 mod models;
+mod pgoutput;
 mod plans;
 mod qualified_names;
 mod released;

@@ -10,6 +10,7 @@
 //! | `types` | types |
 //! | `value` | values, with their text and binary formats |
 //! | `hashing` | hash maps |
+//! | `pgoutput` | the messages of logical replication |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
@@ -17,6 +18,7 @@ pub mod budget;
 pub mod error;
 pub mod hashing;
 pub mod parse;
+pub mod pgoutput;
 pub mod types;
 pub mod value;
 
