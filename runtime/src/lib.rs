@@ -6,6 +6,7 @@ pub mod calendar;
 pub mod cipher;
 pub mod clock;
 pub mod config;
+pub mod conninfo;
 pub mod datadir;
 pub mod descriptors;
 pub mod disk;

@@ -2,10 +2,11 @@
 
 use crate::files;
 use crate::stream::{Io, TlsStream, explained};
+use crate::verification::{Verification, Verifier};
 use crate::{Policy, TlsError, provider};
 use futures_rustls::TlsConnector;
+use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -32,17 +33,31 @@ impl ClientTls {
     /// # Errors
     /// [`TlsError`] if there is no authority that can be trusted.
     pub fn of_this_machine() -> Result<Self, TlsError> {
-        let mut found = rustls_native_certs::load_native_certs();
-        let mut store = RootCertStore::empty();
-        if store.add_parsable_certificates(found.certs).0 == 0 {
-            return Err(TlsError::NoAuthority(
-                found.errors.pop().map_or_else(String::new, |error| error.to_string()),
-            ));
-        }
+        let store = files::machine_authorities()?;
         let trusting = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::NoAuthority(error.to_string()))?;
         let config = trusting.with_root_certificates(store).with_no_client_auth();
+        Ok(Self(TlsConnector::from(Arc::new(config))))
+    }
+
+    /// For a PostgreSQL server. `own` names the files of a client certificate and its key.
+    ///
+    /// # Errors
+    /// [`TlsError`] for files that are missing, damaged, or do not belong together.
+    pub fn verifying(verification: Verification<'_>, own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        let trusting = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .expect("the provider supports the default versions")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier::new(verification)?));
+        let config = match own {
+            Some((certificate, key_file)) => {
+                let files::Own { chain, key } = files::own_in(certificate, key_file)?;
+                trusting.with_client_auth_cert(chain, key).map_err(|error| files::wrong(key_file, error))?
+            }
+            None => trusting.with_no_client_auth(),
+        };
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 

@@ -14,7 +14,7 @@ pub(crate) struct Own {
     pub(crate) key: PrivateKeyDer<'static>,
 }
 
-fn wrong(path: &Path, reason: impl ToString) -> TlsError {
+pub(crate) fn wrong(path: &Path, reason: impl ToString) -> TlsError {
     TlsError::File { path: path.to_owned(), reason: reason.to_string() }
 }
 
@@ -29,20 +29,37 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 
 /// The authorities whose signatures count.
 pub(crate) fn authorities(directory: &Path) -> Result<Arc<RootCertStore>, TlsError> {
-    let path = directory.join("ca.pem");
+    authorities_in(&directory.join("ca.pem"))
+}
+
+pub(crate) fn machine_authorities() -> Result<Arc<RootCertStore>, TlsError> {
+    let mut found = rustls_native_certs::load_native_certs();
     let mut store = RootCertStore::empty();
-    for certificate in certificates(&path)? {
-        store.add(certificate).map_err(|error| wrong(&path, error))?;
+    if store.add_parsable_certificates(found.certs).0 == 0 {
+        return Err(TlsError::NoAuthority(
+            found.errors.pop().map_or_else(String::new, |error| error.to_string()),
+        ));
+    }
+    Ok(Arc::new(store))
+}
+
+pub(crate) fn authorities_in(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
+    let mut store = RootCertStore::empty();
+    for certificate in certificates(path)? {
+        store.add(certificate).map_err(|error| wrong(path, error))?;
     }
     Ok(Arc::new(store))
 }
 
 /// `NAME.pem` and `NAME.key`.
 pub(crate) fn own(directory: &Path, name: &str) -> Result<Own, TlsError> {
-    let key = directory.join(format!("{name}.key"));
+    own_in(&directory.join(format!("{name}.pem")), &directory.join(format!("{name}.key")))
+}
+
+pub(crate) fn own_in(certificate: &Path, key: &Path) -> Result<Own, TlsError> {
     Ok(Own {
-        chain: certificates(&directory.join(format!("{name}.pem")))?,
-        key: PrivateKeyDer::from_pem_file(&key).map_err(|error| wrong(&key, error))?,
+        chain: certificates(certificate)?,
+        key: PrivateKeyDer::from_pem_file(key).map_err(|error| wrong(key, error))?,
     })
 }
 

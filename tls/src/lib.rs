@@ -21,6 +21,7 @@ mod policy;
 mod stream;
 #[cfg(all(test, feature = "make"))]
 mod tests;
+mod verification;
 
 pub use certificate::Certificate;
 pub use client::ClientTls;
@@ -29,6 +30,7 @@ pub use make::{Issued, Wanted, issued, make, make_client};
 pub use node::{Asks, Expiry, NodeTls};
 pub use policy::Policy;
 pub use stream::{Io, TlsStream};
+pub use verification::Verification;
 
 use std::io;
 use std::path::PathBuf;
