@@ -148,6 +148,8 @@ pub enum Planted {
     TraversalSkipsLastLevel,
     /// Every node runs a due SQL job, without claiming it.
     JobsRunUnclaimed,
+    /// A subscription commits its position after the rows, in a transaction of its own.
+    SubscriptionPositionApart,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
     /// Deadlock detection does not know which transactions belong to the same SQL session.
@@ -244,6 +246,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("writes-ignore-compressed-rows", Planted::WritesIgnoreCompressedRows),
     ("traversal-skips-last-level", Planted::TraversalSkipsLastLevel),
     ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
+    ("subscription-position-apart", Planted::SubscriptionPositionApart),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
     ("cached-snapshot", Planted::CachedSnapshot),

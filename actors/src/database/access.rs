@@ -294,7 +294,7 @@ impl Database {
             && self.context.sql.has_hidden_values(&self.keyspace_name(keyspace), rules)
         {
             return Err(Error::denied(
-                "permission denied: the keyspace holds data with row-level security or dropped columns",
+                "permission denied: the keyspace holds data with row-level security, dropped columns or passwords",
             ));
         }
         Ok(())
