@@ -26,7 +26,7 @@ pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<RunningNode, Sta
 
 async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let (config, process) = (options.config.clone(), options.process.clone());
-    let (clock, random) = (options.clock.clone(), options.random.clone());
+    let (clock, net, random) = (options.clock.clone(), options.net.clone(), options.random.clone());
     let (opened, listeners) = node::open(options).await?;
     let http_options = http_options(&config, opened.addresses().places(&config), process);
     let (probes, http) = Probes::start(listeners.http, opened.startup(), http_options.clone());
@@ -34,7 +34,8 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let sessions = Arc::<Sessions>::default();
     let statement_bytes_max = config.postgres.statement_bytes_max as usize;
     let bulk_rows = config.postgres.bulk_rows as usize;
-    let options = SqlOptions { statement_bytes_max, bulk_rows, scratch: None, clock, random: random.clone() };
+    let options =
+        SqlOptions { statement_bytes_max, bulk_rows, scratch: None, clock, net, random: random.clone() };
     let mut node = match opened.start(sql_service(sessions.clone(), options.clone())).await {
         Ok(node) => node,
         Err(error) => {

@@ -196,6 +196,7 @@ impl Schema<'_> {
             return Err(SqlError::new(state::INVALID_CATALOG_NAME, message));
         }
         self.editor().owned_database(&name)?;
+        self.require_no_subscriptions(&name)?;
         let own = self.catalog.database.replace(name);
         let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
         let dropped = self.drop_together(objects, true).await;

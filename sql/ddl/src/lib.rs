@@ -46,6 +46,7 @@ mod sequence;
 mod statement;
 mod statistics;
 mod storage;
+mod subscription;
 mod table;
 mod trigger_definition;
 mod triggers;
@@ -64,6 +65,7 @@ pub use index::{
 pub use overloads::Overloads;
 pub use renames::follow_renames;
 pub use statement::Fill;
+pub use subscription::SubscriptionChange;
 pub use truncate::truncated_tables;
 
 use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Index, Name, Object, ObjectId, TEMPORARY, Table};

@@ -66,6 +66,8 @@ struct Scheduler {
     /// Keeps the node's copy of the catalog current.
     renewal: Task,
     running: BTreeMap<Bytes, Task>,
+    /// The workers of subscriptions, whose number the catalog limits.
+    continuous: BTreeMap<Bytes, Task>,
 }
 
 impl Actor for SqlJobsActor {
@@ -80,7 +82,14 @@ impl Actor for SqlJobsActor {
     ) -> Result<Scheduler, ActorProcessingErr> {
         me.send_interval(TICK, || SqlJobsMessage::Tick);
         let renewal = Task(tokio::spawn(renewal::run(engine.clone())));
-        Ok(Scheduler { engine, renewal, schedule: Arc::default(), poll: None, running: BTreeMap::new() })
+        Ok(Scheduler {
+            engine,
+            renewal,
+            schedule: Arc::default(),
+            poll: None,
+            running: BTreeMap::new(),
+            continuous: BTreeMap::new(),
+        })
     }
 
     async fn handle(
@@ -93,6 +102,7 @@ impl Actor for SqlJobsActor {
             return Err("the renewal of the SQL catalog has panicked".into());
         }
         scheduler.running.retain(|_, task| !task.0.is_finished());
+        scheduler.continuous.retain(|_, task| !task.0.is_finished());
         match (message, scheduler.identity()) {
             (_, None) => {}
             (SqlJobsMessage::Tick, Some((shared, user))) => scheduler.start_poll(me, shared, user),
@@ -127,13 +137,14 @@ impl Scheduler {
     }
 
     fn start_job(&mut self, job: DueJob, shared: &Arc<Shared>, user: &str) {
-        if self.running.len() < RUNNING_MAX && !self.running.contains_key(&job.key) {
+        let running = if job.is_continuous() { &mut self.continuous } else { &mut self.running };
+        if (job.is_continuous() || running.len() < RUNNING_MAX) && !running.contains_key(&job.key) {
             let session = Session::new(shared.clone(), user, self.engine.next_pid());
             let (limits, zone) =
                 (Limits::of_statement(self.engine.backend(), &session), session.zone.clone());
             let key = job.key.clone();
             let work = limits.run(Box::pin(run(session, job)));
-            self.running.insert(key, Task(tokio::spawn(async move { zone.within(work).await })));
+            running.insert(key, Task(tokio::spawn(async move { zone.within(work).await })));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use trandb_runtime::clock::Clock;
+use trandb_runtime::net::Net;
 use trandb_runtime::random::Random;
 use trandb_runtime::scratch::Scratch;
 
@@ -16,6 +17,8 @@ pub struct SqlOptions {
     pub scratch: Option<Arc<Scratch>>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
+    /// The network over which subscriptions reach their publishers.
+    pub net: Arc<dyn Net>,
     /// The node's source of random numbers.
     pub random: Random,
 }

@@ -56,7 +56,7 @@ impl Session {
         }
     }
 
-    /// Writes a statement to the audit log if it was refused for lack of a privilege, or has changed privileges.
+    /// Writes a statement to the audit log if it was refused for lack of a privilege, or has changed privileges or a subscription.
     pub fn audit(&self, prepared: &Prepared, result: &Result<Answer>) {
         let refusal = match result {
             Err(error)
@@ -73,7 +73,7 @@ impl Session {
     /// `PREPARE` counts too, because only it has the statement's text.
     fn changes_privileges(&self, statement: Option<&Statement>) -> bool {
         match statement {
-            Some(Statement::Access(_)) => true,
+            Some(Statement::Access(_) | Statement::Subscription(_)) => true,
             Some(Statement::Prepare { statement, .. }) => matches!(**statement, Statement::Access(_)),
             Some(Statement::Execute { name, .. }) => {
                 let named = self.prepared.get(&*name.name);

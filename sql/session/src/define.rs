@@ -12,8 +12,8 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Amendment, LockMode};
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{
-    Fill, Keyspaces, KeyspacesMark, Overloads, Schema, Transaction, check_field_references, follow_relations,
-    follow_renames, truncated_tables,
+    Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction,
+    check_field_references, follow_relations, follow_renames, truncated_tables,
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
@@ -360,6 +360,7 @@ pub(super) enum Definition<'a> {
     Element(&'a Ddl, &'a str),
     /// A statement about roles or privileges.
     Access(&'a ast::Access),
+    Subscription(&'a SubscriptionChange),
     /// What was found out about the rows of tables.
     Statistics(Vec<(ObjectId, TableStatistics)>),
     /// A table has the rows that it is to hold as a materialized view.
@@ -389,6 +390,7 @@ impl Definition<'_> {
                 return Ok(fill);
             }
             Self::Access(access) => schema.access_statement(access).await?,
+            Self::Subscription(change) => schema.change_subscription(change).await?,
             Self::Statistics(found) => schema.remember(found.clone())?,
             Self::Edit(_, edit) => edit(schema).await?,
             Self::MaterializedView(name, held) => schema.hold(name, held.clone())?,

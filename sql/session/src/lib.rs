@@ -58,6 +58,7 @@ mod settings_statements;
 mod shared;
 mod snapshots;
 mod statement_cache;
+mod subscriptions;
 mod table_locks;
 mod table_steps;
 mod temporary;

@@ -49,6 +49,10 @@ impl Session {
                 self.refuse_read_only(statement)?;
                 Box::pin(self.run_access(access)).await
             }
+            Statement::Subscription(subscription) => {
+                self.refuse_read_only(statement)?;
+                Box::pin(self.run_subscription_statement(subscription, &environment)).await
+            }
             Statement::Explain { .. } => {
                 Box::pin(self.explain(prepared, statement, params, &environment, may_wait)).await
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use trandb_sql::encoding::{LARGE_VALUES, Loaded};
 use trandb_sql::kv::{
     AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd,
-    Keyspaces, KvTransaction, Resources, Runtime, Scratch, Transactions, VersionGates,
+    Keyspaces, KvTransaction, Publishers, Resources, Runtime, Scratch, Transactions, VersionGates,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
@@ -612,6 +612,8 @@ impl Resources for Memory {
         Some(Box::new(Elsewhere::default()))
     }
 }
+
+impl Publishers for Memory {}
 
 impl Runtime for Memory {
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {

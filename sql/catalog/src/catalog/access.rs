@@ -108,6 +108,8 @@ pub struct DatabaseAccess {
     pub settings: BTreeMap<RoleId, SessionDefaults>,
     pub extensions: BTreeMap<String, super::extensions::Installed>,
     pub refuses_connections: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub subscriptions: Vec<super::subscriptions::Subscription>,
     pub connection_limit: Option<u32>,
     /// `LC_COLLATE` and `LC_CTYPE`, if the statement named them.
     pub locale: (Option<String>, Option<String>),
@@ -206,7 +208,10 @@ impl AccessRecord {
     pub fn requirements(&self) -> Vec<ObjectId> {
         match &self.data {
             AccessData::Object(access) => access.roles().chain([self.subject()]).collect(),
-            AccessData::Database(database) => database.access.roles().chain([self.subject()]).collect(),
+            AccessData::Database(database) => {
+                let owners = database.subscriptions.iter().map(|subscription| subscription.owner);
+                database.access.roles().chain(owners).chain([self.subject()]).collect()
+            }
             AccessData::Role(role) => role.member_of.iter().copied().collect(),
             AccessData::TableLocks { .. } | AccessData::Pending(_) => Vec::new(),
         }

@@ -33,6 +33,7 @@ mod schemas;
 mod search;
 mod statistics;
 mod statistics_objects;
+pub mod subscriptions;
 mod system;
 mod table;
 mod triggers;

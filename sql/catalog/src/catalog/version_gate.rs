@@ -95,8 +95,12 @@ fn declared_types(object: &Object) -> Vec<u32> {
 type Detector = fn(&Object, &Catalog) -> Option<String>;
 
 /// The features of cluster version 11.
-const VERSION_11: &[Detector] =
-    &[super::constraints::version_11_feature, super::statistics_objects::version_11_feature, version_11_type];
+const VERSION_11: &[Detector] = &[
+    super::subscriptions::version_11_feature,
+    super::constraints::version_11_feature,
+    super::statistics_objects::version_11_feature,
+    version_11_type,
+];
 
 impl Object {
     /// Names a feature of the record that needs cluster version 11.

@@ -64,6 +64,7 @@ impl DatabaseAccess {
             default.role = map(default.role);
             map_roles(&mut default.acl, &mut map);
         }
+        self.subscriptions.iter_mut().for_each(|subscription| subscription.owner = map(subscription.owner));
         self.settings = std::mem::take(&mut self.settings)
             .into_iter()
             .map(|(role, settings)| (map(role), settings))

@@ -168,6 +168,11 @@ impl Authority {
         self.switch_to(directory.name(directory.owner(id, catalog)))
     }
 
+    /// The same with a role as the current user.
+    pub fn as_role(self: &Arc<Self>, role: ObjectId, catalog: &Catalog) -> Arc<Self> {
+        self.switch_to(self.directory(catalog).name(role))
+    }
+
     /// The role that the session has chosen, without the rights that views and functions lend it.
     pub fn invoker(self: &Arc<Self>) -> Arc<Self> {
         match &self.identity.switched_from {

@@ -178,6 +178,7 @@ impl Editor<'_> {
         )?;
         let owner = self.stored_id(&to.name).await?;
         for key in self.database_keys() {
+            self.reassign_subscriptions(key, &roles, owner)?;
             let mut database = self.database_access(key);
             if roles.contains(&database.access.owner) {
                 self.require(
@@ -285,6 +286,9 @@ impl Editor<'_> {
                         default.role == role || default.acl.iter().any(|item| item.grantee == role)
                     }) {
                         return Some("default privileges".to_owned());
+                    }
+                    if let Some(owned) = database.subscriptions.iter().find(|own| own.owner == role) {
+                        return Some(format!("owner of subscription {}", owned.name));
                     }
                     Some(format!(
                         "{} a database",

@@ -1,6 +1,6 @@
 //! The services of the cluster that SQL needs, with one trait for each concern.
 
-use super::{CatalogEpoch, Fault, KvTransaction};
+use super::{CatalogEpoch, Fault, KvTransaction, Publishers};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::pin::Pin;
@@ -22,6 +22,7 @@ pub trait Database:
     + AccessControl
     + ClusterSessions
     + Resources
+    + Publishers
     + Runtime
 {
 }
@@ -35,6 +36,7 @@ impl<T> Database for T where
         + AccessControl
         + ClusterSessions
         + Resources
+        + Publishers
         + Runtime
 {
 }

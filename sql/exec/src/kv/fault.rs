@@ -25,6 +25,8 @@ pub enum Fault {
     TraversalSkipsLastLevel,
     /// Every node runs a due SQL job, without claiming it.
     JobsRunUnclaimed,
+    /// A subscription commits its position after the rows, in a transaction of its own.
+    SubscriptionPositionApart,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
     /// A renewal of the catalog copy that is in flight overwrites an invalidation.

@@ -111,17 +111,22 @@ impl JobState {
     }
 }
 
+/// Reads keys of the catalog's keyspace outside of any transaction.
+pub(super) async fn read_committed(database: &dyn Database, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>> {
+    let mut store =
+        database.begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() }).await?;
+    let values = store.get_all(&CATALOG.into(), keys, Reading::Snapshot).await;
+    store.abort().await;
+    values
+}
+
 /// Reads the latest committed states.
 pub fn read_states(database: &dyn Database, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Vec<JobState>>> {
     Box::pin(async move {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let mut store =
-            database.begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() }).await?;
-        let values = store.get_all(&CATALOG.into(), keys, Reading::Snapshot).await;
-        store.abort().await;
-        values?.into_iter().map(JobState::decode).collect()
+        read_committed(database, keys).await?.into_iter().map(JobState::decode).collect()
     })
 }
 

@@ -8,7 +8,9 @@ mod fault;
 pub mod jobs;
 pub mod large;
 mod load;
+mod publishers;
 pub mod rows;
+pub mod subscriptions;
 mod transaction;
 
 pub use database::{
@@ -19,4 +21,5 @@ pub use database::{
 pub use epoch::CatalogEpoch;
 pub use fault::Fault;
 pub use load::SortedLoad;
+pub use publishers::{CopyOutput, PublisherConnection, Publishers, TextRow};
 pub use transaction::{KvTransaction, lock_latest, scan_each};

@@ -74,6 +74,9 @@ pub(crate) async fn rows_of(
     if table.id == super::advisor::DECISIONS_ID {
         return Ok(super::advisor::decision_rows(environment, database).await);
     }
+    if let Some(rows) = Box::pin(super::subscriptions::rows(table, environment, database)).await? {
+        return Ok(rows);
+    }
     if let Some(rows) = Box::pin(super::jobs::rows(table, environment, database)).await? {
         return Ok(rows);
     }

@@ -31,6 +31,7 @@ mod spatial;
 mod standard;
 mod statements;
 mod statistics;
+mod subscriptions;
 mod triggers;
 mod views;
 
@@ -86,6 +87,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         hypertables::TABLES,
         spatial::TABLES,
         jobs::TABLES,
+        subscriptions::TABLES,
         continuous::TABLES,
     ]
     .into_iter()

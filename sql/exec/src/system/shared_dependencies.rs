@@ -4,6 +4,7 @@ use super::databases::each_database;
 use super::pg::table;
 use super::{Definition, id, text};
 use std::collections::BTreeSet;
+use trandb_sql_catalog::catalog::subscriptions::PG_SUBSCRIPTION;
 use trandb_sql_catalog::catalog::{
     AclItem, AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectAccess, ObjectId, RoleId,
 };
@@ -48,6 +49,9 @@ fn rows(environment: &Environment) -> Vec<Row> {
     let mut all = References::default();
     for (number, name, database) in each_database(environment) {
         all.add([0, class_of(AclKind::Database), number], &database.access);
+        for subscription in &database.subscriptions {
+            all.add([0, PG_SUBSCRIPTION, subscription.id], &ObjectAccess::owned_by(subscription.owner));
+        }
         for default in database.default_acls {
             all.add(
                 [number, PG_DEFAULT_ACL, default.id],

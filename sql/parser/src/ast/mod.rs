@@ -12,6 +12,7 @@ mod query;
 mod routine;
 mod statement;
 mod statistics;
+mod subscription;
 mod table;
 
 pub use access::*;
@@ -24,4 +25,5 @@ pub use query::*;
 pub use routine::*;
 pub use statement::*;
 pub use statistics::*;
+pub use subscription::*;
 pub use table::*;

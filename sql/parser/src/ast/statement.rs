@@ -1,6 +1,9 @@
 //! Statements.
 
-use super::{Access, Call, Ddl, Dml, Expr, Ident, NamedOption, QualifiedName, Query, SetValue, TypeName};
+use super::{
+    Access, Call, Ddl, Dml, Expr, Ident, NamedOption, QualifiedName, Query, SetValue, SubscriptionStatement,
+    TypeName,
+};
 use crate::error::ParseError;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -58,6 +61,7 @@ pub enum Statement {
     },
     Copy(Box<CopyStatement>),
     Lock(LockTables),
+    Subscription(Box<SubscriptionStatement>),
     /// `VACUUM` or `ANALYZE`. No tables stand for all.
     Maintain {
         is_vacuum: bool,
@@ -98,6 +102,7 @@ impl Statement {
             Self::Explain { .. } => "EXPLAIN",
             Self::Copy(_) => "COPY",
             Self::Lock(_) => "LOCK TABLE",
+            Self::Subscription(statement) => statement.command(),
             Self::Maintain { is_vacuum: true, .. } => "VACUUM",
             Self::Maintain { .. } => "ANALYZE",
             Self::Unsupported(_) => "an unsupported command",

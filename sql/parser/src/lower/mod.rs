@@ -21,6 +21,7 @@ mod query;
 mod session;
 mod setting;
 mod statistics;
+mod subscription;
 mod table;
 mod trigger;
 mod types;
@@ -168,6 +169,8 @@ impl<'a> Lowering<'a> {
             | DROP_DOMAIN
             | DROP_SCHEMA
             | DROP_DATABASE => self.drop(node)?,
+            CREATE_SUBSCRIPTION | ALTER_SUBSCRIPTION | DROP_SUBSCRIPTION => return self.subscription(node),
+            COMMENT_ON if node.has(OBJECT_SUBSCRIPTION) => return self.subscription(node),
             TRUNCATE => self.truncate(node)?,
             COMMENT_ON => self.comment(node)?,
             REFRESH => self.refresh(node)?,

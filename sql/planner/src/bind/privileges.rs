@@ -5,6 +5,7 @@ mod history;
 use super::{Binder, Query};
 use std::cell::RefCell;
 use std::sync::Arc;
+use trandb_sql_catalog::catalog::subscriptions::PG_SUBSCRIPTION;
 use trandb_sql_catalog::catalog::{Name, ObjectId, PolicyCommand, Relation, SequenceFunction, View};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
@@ -78,6 +79,13 @@ impl Binder<'_> {
                 if !policies.is_empty() {
                     query.plan = self
                         .barrier(query.plan, policies.into_iter().map(|(_, condition)| condition).collect());
+                }
+            }
+            Relation::System(table) if table.id == PG_SUBSCRIPTION => {
+                let role = self.accessor().filter(|role| !role.rights(catalog).is_superuser());
+                for field in query.fields.iter_mut().filter(|field| field.name == "subconninfo") {
+                    field.denied =
+                        role.as_ref().map(|role| role.refusal("permission denied for table pg_subscription"));
                 }
             }
             Relation::View(view) if view.option("security_barrier") == Some("true") => {

@@ -6,6 +6,7 @@ mod counters;
 pub(crate) mod external;
 pub(crate) mod forwarded;
 mod ingest;
+mod publishers;
 pub(crate) mod pushdown;
 pub(crate) mod roles;
 mod scratch;

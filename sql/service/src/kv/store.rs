@@ -129,7 +129,7 @@ pub(crate) struct Source {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) user: User,
     pub(crate) authority: AuthorityCache,
-    options: SqlOptions,
+    pub(super) options: SqlOptions,
     /// The last moment that somebody was told.
     last: Arc<AtomicI64>,
     /// Set if its session runs forwarded statements.
@@ -558,6 +558,7 @@ impl Runtime for Source {
             Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
             Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
             Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
+            Fault::SubscriptionPositionApart => Planted::SubscriptionPositionApart,
             Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
             Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
             Fault::CatalogLogOmitsChanges => Planted::CatalogLogOmitsChanges,

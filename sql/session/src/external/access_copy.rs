@@ -144,6 +144,8 @@ impl<'a> AccessCopy<'a> {
             return;
         }
         let mut database = self.catalog.database_access(key);
+        // Their replication slots belong to the original.
+        database.subscriptions.clear();
         let owner = database.access.owner;
         for acl in database.access.lists_mut() {
             self.remove_missing(acl, owner, copy);

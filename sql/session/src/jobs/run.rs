@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::jobs::{Job, Period, Timing};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_exec::kv::jobs::{LEASE_MICROS, state_key, update_state};
-use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown};
+use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown, subscriptions};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 const RENEW_MICROS: i64 = LEASE_MICROS / 4;
@@ -22,6 +22,9 @@ const ATTEMPTS_MAX: usize = 4;
 const INDEX_BUILDS_MICROS: i64 = 5_000_000;
 const ANALYZE_MICROS: i64 = 100_000;
 const ORPHAN_CLEANUP_MICROS: i64 = 600_000_000;
+
+/// The pause between two runs of a subscription. A change of the subscription ends it.
+const SUBSCRIPTION_RETRY_MICROS: i64 = 2_000_000;
 
 /// How long the session that created an index gets to lock its build, and `DROP INDEX` to finish.
 const BUILDER_MICROS: i64 = 2_000_000;
@@ -42,6 +45,8 @@ pub(super) enum Task {
     Analyze,
     /// Drops the keyspaces that no table or index refers to.
     OrphanCleanup,
+    /// Follows the publisher of this subscription.
+    Subscription(ObjectId),
 }
 
 impl Task {
@@ -53,6 +58,7 @@ impl Task {
             Self::IndexBuilds => "index_build",
             Self::Analyze => "analyze",
             Self::OrphanCleanup => "orphan_cleanup",
+            Self::Subscription(_) => subscriptions::JOB_KIND,
         }
     }
 }
@@ -63,7 +69,7 @@ pub struct DueJob {
     /// Identifies it in the cluster.
     pub key: Bytes,
     database: Option<String>,
-    /// Its table, or the key of its database.
+    /// Its table or subscription, or the key of its database.
     pub(super) object: ObjectId,
     pub(super) task: Task,
     pub(super) timing: Timing,
@@ -75,6 +81,11 @@ impl DueJob {
     /// Its label in metrics.
     pub fn kind(&self) -> &'static str {
         self.task.kind()
+    }
+
+    /// Whether a run has no end of its own, and so must not keep other jobs waiting.
+    pub fn is_continuous(&self) -> bool {
+        matches!(self.task, Task::Subscription(_))
     }
 
     /// Whether a run continues from the memory of its node, as the backfill of an index does.
@@ -166,6 +177,16 @@ impl Session {
             step(own, Task::Invalidations, self.continuous_interval(catalog)),
             step(own, Task::IndexBuilds, unfinished_builds(catalog).next().map(|_| INDEX_BUILDS_MICROS)),
         ]);
+        for subscription in catalog.subscriptions() {
+            let runs = subscription.runs_on(&self.shared.database.cluster_identity());
+            let mut job = step(
+                subscription.id,
+                Task::Subscription(subscription.id),
+                runs.then_some(SUBSCRIPTION_RETRY_MICROS),
+            );
+            job.timing.request = subscription.revision;
+            jobs.push(job);
+        }
         if self.database.is_none() {
             let stale = self.shared.of_node.modified_rows.due(catalog, self.shared.database.now());
             jobs.extend([
@@ -233,6 +254,7 @@ impl Session {
             Task::IndexBuilds => Box::pin(self.resume_builds()).await,
             Task::Analyze => Box::pin(self.analyze_modified_tables()).await,
             Task::OrphanCleanup => Box::pin(self.drop_orphaned_keyspaces()).await,
+            Task::Subscription(id) => Box::pin(self.run_subscription(id)).await,
         }
     }
 

@@ -26,7 +26,7 @@ pub struct Schedule {
     states: BTreeMap<Bytes, JobState>,
     /// The number of the last run that this node tried to claim, by key.
     attempted: BTreeMap<Bytes, i64>,
-    /// The keys of all policies at the last poll.
+    /// The keys of all policies and subscriptions at the last poll.
     policies: BTreeSet<Bytes>,
     /// Since when this node has seen each job scheduled, by key.
     scheduled_since: BTreeMap<Bytes, i64>,
@@ -99,13 +99,16 @@ impl Schedule {
     }
 }
 
-/// The scheduled jobs by the node's copy of the catalog, and the keys of all policies.
+/// The scheduled jobs by the node's copy of the catalog, and the keys of all policies and subscriptions.
 fn list(shared: &Arc<Shared>, user: &str) -> (Vec<DueJob>, BTreeSet<Bytes>) {
     let mut jobs = Vec::new();
     Session::new(shared.clone(), user, 0)
         .for_each_database(|session, catalog| jobs.extend(session.all_jobs(catalog)));
-    let policies =
-        jobs.iter().filter(|job| matches!(job.task, Task::Policy(..))).map(|job| job.key.clone()).collect();
+    let policies = jobs
+        .iter()
+        .filter(|job| matches!(job.task, Task::Policy(..) | Task::Subscription(_)))
+        .map(|job| job.key.clone())
+        .collect();
     jobs.retain(|job| job.is_scheduled);
     (jobs, policies)
 }

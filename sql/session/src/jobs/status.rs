@@ -56,6 +56,7 @@ fn number(object: ObjectId, task: Task) -> u64 {
         Task::IndexBuilds => 5,
         Task::Analyze => 6,
         Task::OrphanCleanup => 7,
+        Task::Subscription(_) => 8,
     };
     u64::from(object) * 100 + kind
 }
@@ -67,7 +68,7 @@ fn phase(job: &DueJob, state: &JobState, now: i64) -> Option<JobPhase> {
         Task::Analyze => JobPhase::OnDemand,
         Task::OrphanCleanup if state.runs == 0 => JobPhase::OnDemand,
         _ if job.is_scheduled => JobPhase::Scheduled(state.next_start(&job.timing).max(now)),
-        Task::Policy(..) => JobPhase::Paused,
+        Task::Policy(..) | Task::Subscription(_) => JobPhase::Paused,
         _ if state.runs > 0 => JobPhase::Finished,
         _ => return None,
     })
@@ -88,6 +89,12 @@ pub fn list_jobs(shared: Arc<Shared>) -> BoxFuture<'static, Result<Vec<JobStatus
                     Task::Policy(table, _) => catalog.table(table).map_or_else(String::new, |table| {
                         format!("{database}.{}.{}", catalog.schema_name(table.schema), table.name)
                     }),
+                    Task::Subscription(id) => {
+                        let own = catalog.subscriptions().iter().find(|subscription| subscription.id == id);
+                        own.map_or_else(String::new, |subscription| {
+                            format!("{database}.{}", subscription.name)
+                        })
+                    }
                     Task::Analyze | Task::OrphanCleanup => "all databases".to_owned(),
                     _ => database.to_owned(),
                 };

@@ -9,7 +9,7 @@ use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{Amendment, Begin, Lock, Page, Placement, Put, Range, Reading, Values};
 use trandb_sql_exec::kv::{
     AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
-    KvTransaction, Resources, Runtime, Transactions, VersionGates,
+    KvTransaction, Publishers, Resources, Runtime, Transactions, VersionGates,
 };
 use trandb_sql_expr::functions::environment::Clock;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -133,6 +133,8 @@ impl AccessControl for Unavailable {
 impl ClusterSessions for Unavailable {}
 
 impl Resources for Unavailable {}
+
+impl Publishers for Unavailable {}
 
 impl Runtime for Unavailable {
     fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {

@@ -196,6 +196,8 @@ pub const RAISE_EXCEPTION: &str = "P0001";
 pub const INTERNAL_ERROR: &str = "XX000";
 /// Stored data cannot be read.
 pub const DATA_CORRUPTED: &str = "XX001";
+/// A connection to another server has failed.
+pub const CONNECTION_FAILURE: &str = "08006";
 /// The client does not keep to the protocol.
 pub const PROTOCOL_VIOLATION: &str = "08P01";
 /// The password is wrong.

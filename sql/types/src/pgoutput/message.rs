@@ -87,7 +87,7 @@ pub enum OldTuple {
     Full(Tuple),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Datum {
     Null,
     /// A TOAST value that the update has not changed.

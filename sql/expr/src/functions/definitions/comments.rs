@@ -7,6 +7,7 @@ use super::constraints::Constraint;
 use crate::functions::names::own_id;
 use crate::functions::system::{DATABASE_ID, optional};
 use crate::functions::{Environment, int_at};
+use trandb_sql_catalog::catalog::subscriptions::PG_SUBSCRIPTION;
 use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Object, PUBLIC};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -59,6 +60,9 @@ pub fn comments<'a>(objects: impl Iterator<Item = &'a Object>, catalog: &Catalog
     let public = catalog.own_database_key();
     let objects = objects.filter(|object| object.id() != public && !matches!(object, Object::Access(_)));
     let mut all: Vec<Comment> = objects.flat_map(|object| of_object(object, catalog)).collect();
+
+    let subscriptions = catalog.subscriptions().iter();
+    all.extend(subscriptions.filter_map(|own| Some(comment(PG_SUBSCRIPTION, own.id, own.comment.as_ref()?))));
 
     // `pg_dump` knows this default.
     let text = catalog

@@ -8,10 +8,12 @@ mod conflict;
 mod insert;
 mod merge;
 mod policies;
+mod replicated;
 mod rules;
 mod target;
 mod views;
 
+pub use replicated::ReplicatedRows;
 pub use rules::{computed, default_value, of_row, rules, write_rules};
 pub use views::{check_updatable, updatability, view_as_table};
 

@@ -1,0 +1,246 @@
+//! Buffers the publisher's changes by table, and executes them in the session's transaction.
+//!
+//! Foreign keys are not checked in a replica session, so only a trigger can observe the order of changes to different tables.
+
+use super::batch::{self, RowChange, Step};
+use super::target::{Identity, Target, local_table, quoted_name};
+use crate::catalog_changes::concurrent_change;
+use crate::{Answer, Session};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, Table};
+use trandb_sql_catalog::store::Isolation;
+use trandb_sql_exec::exec::dml::run;
+use trandb_sql_exec::kv::subscriptions::StartPositions;
+use trandb_sql_planner::bind::{Binder, ReplicatedRows};
+use trandb_sql_types::budget::{check_refused, yield_now};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::pgoutput::{Message, OldTuple, Relation};
+
+/// At either limit, the buffered changes are executed. The transaction spills them to disk if it must.
+const BUFFERED_VALUES_MAX: usize = 32 << 10;
+const BUFFERED_BYTES_MAX: usize = 4 << 20;
+
+fn violation(reason: &str) -> SqlError {
+    SqlError::new(state::PROTOCOL_VIOLATION, format!("the publisher has sent a change {reason}"))
+}
+
+/// The buffered changes of one table.
+struct Pending {
+    table: Arc<Table>,
+    has_triggers: bool,
+    changes: Vec<RowChange>,
+}
+
+impl Pending {
+    fn new(relation: &Relation, catalog: &Catalog) -> Result<Self> {
+        let table = local_table(&relation.schema, &relation.name, catalog)?;
+        let mut triggers = catalog.descendants(table.id).into_iter().flat_map(|table| &table.triggers);
+        let has_triggers = triggers.any(|trigger| trigger.is_per_row && trigger.is_enabled(true));
+        Ok(Self { table, has_triggers, changes: Vec::new() })
+    }
+}
+
+/// Applies the messages of one stream. Both maps are by the publisher's OIDs.
+#[derive(Default)]
+pub(super) struct Applier {
+    start_positions: StartPositions,
+    relations: BTreeMap<u32, Relation>,
+    pending: BTreeMap<u32, Pending>,
+    values: usize,
+    bytes: usize,
+}
+
+impl Applier {
+    pub(super) fn new(start_positions: StartPositions) -> Self {
+        Self { start_positions, ..Self::default() }
+    }
+
+    /// Counts a message. Buffered values share their memory with the messages around them.
+    pub(super) fn count(&mut self, bytes: usize) {
+        self.bytes += bytes;
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.values >= BUFFERED_VALUES_MAX || self.bytes >= BUFFERED_BYTES_MAX
+    }
+
+    pub(super) async fn define(&mut self, relation: Relation, session: &mut Session) -> Result<()> {
+        if self.pending.contains_key(&relation.oid) && self.relations.get(&relation.oid) != Some(&relation) {
+            self.flush(session).await?;
+        }
+        self.relations.insert(relation.oid, relation);
+        Ok(())
+    }
+
+    /// None if the table is not subscribed, or if its initial copy includes the transaction.
+    async fn pending_of(
+        &mut self,
+        oid: u32,
+        commit_lsn: u64,
+        session: &Session,
+    ) -> Result<Option<&mut Pending>> {
+        if !self.pending.contains_key(&oid) {
+            let relation = self.relations.get(&oid).ok_or_else(|| violation("of an unknown table"))?;
+            let catalog = session.catalog(false).await?;
+            self.pending.insert(oid, Pending::new(relation, &catalog)?);
+        }
+        let start = self.start_positions.get(&self.pending[&oid].table.id).copied().flatten();
+        Ok(self.pending.get_mut(&oid).filter(|_| start.is_some_and(|start| start <= commit_lsn)))
+    }
+
+    /// Takes a change of the transaction that commits at `commit_lsn`.
+    pub(super) async fn add(
+        &mut self,
+        message: Message,
+        commit_lsn: u64,
+        session: &mut Session,
+    ) -> Result<()> {
+        let tuple = |(OldTuple::Key(tuple) | OldTuple::Full(tuple)): OldTuple| tuple;
+        let (oid, old, new) = match message {
+            Message::Insert { relation, new } => (relation, None, Some(new)),
+            Message::Update { relation, old, new } => {
+                (relation, Some(old.map_or_else(|| new.clone(), tuple)), Some(new))
+            }
+            Message::Delete { relation, old } => (relation, Some(tuple(old)), None),
+            Message::Truncate { relations, restart_identity, .. } => {
+                return Box::pin(self.truncate(&relations, restart_identity, commit_lsn, session)).await;
+            }
+            _ => return Err(violation("of an unknown kind")),
+        };
+        let Some(pending) = self.pending_of(oid, commit_lsn, session).await? else { return Ok(()) };
+        let triggered = pending.has_triggers.then(|| pending.table.clone());
+        let width = self.relations[&oid].columns.len();
+        if old.iter().chain(&new).any(|tuple| tuple.len() != width) {
+            return Err(violation("with a wrong number of columns"));
+        }
+
+        let change = RowChange { old, new };
+        if let Some(table) = triggered {
+            self.flush(session).await?;
+            return Box::pin(session.apply_changes(&self.relations[&oid], table, &[change])).await;
+        }
+        self.pending.entry(oid).and_modify(|pending| pending.changes.push(change));
+        self.values += width + 1;
+        Ok(())
+    }
+
+    /// The publisher lists the tables that `CASCADE` has reached, so further local ones are not emptied.
+    async fn truncate(
+        &mut self,
+        oids: &[u32],
+        restarts: bool,
+        commit_lsn: u64,
+        session: &mut Session,
+    ) -> Result<()> {
+        self.flush(session).await?;
+        let mut names = Vec::new();
+        for oid in oids {
+            if let Some(Pending { table, .. }) = self.pending_of(*oid, commit_lsn, session).await? {
+                let only = if table.is_partitioned() { "" } else { "ONLY " };
+                names.push(format!("{only}{}", quoted_name(table, &session.cached_catalog())));
+            }
+        }
+        self.pending.clear();
+
+        if !names.is_empty() {
+            let identity = if restarts { "RESTART" } else { "CONTINUE" };
+            session.begin_applying().await?;
+            session.execute_in_open(&format!("TRUNCATE {} {identity} IDENTITY", names.join(", "))).await?;
+        }
+        Ok(())
+    }
+
+    /// Executes the buffered changes.
+    pub(super) async fn flush(&mut self, session: &mut Session) -> Result<()> {
+        (self.values, self.bytes) = (0, 0);
+        while let Some((oid, Pending { table, changes, .. })) = self.pending.pop_first() {
+            if !changes.is_empty() {
+                Box::pin(session.apply_changes(&self.relations[&oid], table, &changes)).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Session {
+    /// Begins a transaction unless one is open.
+    pub(super) async fn begin_applying(&mut self) -> Result<()> {
+        if self.open.is_none() {
+            self.begin(Some(Isolation::ReadCommitted), Some(false), false, None).await?;
+            // The publisher's statements end at other rows than these.
+            self.transaction().deferred.set(None, true);
+        }
+        Ok(())
+    }
+
+    /// Runs a statement without committing it.
+    pub(super) async fn execute_in_open(&mut self, text: &str) -> Result<Answer> {
+        let prepared = self.prepare(text, Vec::new()).await?;
+        self.execute(&prepared, &[], false, None).await
+    }
+
+    async fn apply_changes(
+        &mut self,
+        relation: &Relation,
+        table: Arc<Table>,
+        changes: &[RowChange],
+    ) -> Result<()> {
+        let in_table =
+            |error: SqlError| error.in_function(&format!("table {}.{}", relation.schema, relation.name));
+        let target = Target::new(relation, table)?;
+        self.begin_applying().await?;
+
+        // Merged updates can violate a unique constraint that their original order satisfies.
+        if let Identity::Key(key) = &target.identity
+            && changes.len() > 1
+            && changes.iter().any(|change| change.old.is_some())
+        {
+            let savepoint = self.push_savepoint(String::new()).await?;
+            match self.apply_steps(&target, batch::merged(changes, key)).await {
+                Ok(()) => return self.release_savepoint(savepoint).await,
+                Err(error) if !error.state().starts_with("23") => return Err(in_table(error)),
+                Err(_) => {
+                    self.abandon_savepoint(savepoint).await.then_some(()).ok_or_else(concurrent_change)?
+                }
+            }
+        }
+        self.apply_steps(&target, batch::in_order(changes)).await.map_err(in_table)
+    }
+
+    async fn apply_steps(&mut self, target: &Target, steps: Vec<Step>) -> Result<()> {
+        for step in steps {
+            for rows in target.statements(&step)? {
+                self.apply_rows(&target.table, &rows).await?;
+                yield_now().await;
+                self.go_on().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `matched` is the definition whose positions `rows` has.
+    async fn apply_rows(&mut self, matched: &Table, rows: &ReplicatedRows) -> Result<()> {
+        self.lock_for_writing(matched.id).await?;
+        let catalog = self.next_catalog().await?;
+        self.begin_statement().await?;
+        let environment = self.environment(catalog.clone());
+        let table = catalog.table(matched.id).ok_or_else(concurrent_change)?;
+        if table.columns != matched.columns || table.is_paused(environment.statement_time) {
+            return Err(concurrent_change());
+        }
+
+        let mut change = Binder::new(&environment, Vec::new()).replicated_change(table, rows)?;
+        self.optimizer(&environment).change(&mut change);
+        check_refused()?;
+        self.describe_statement(Arc::from([table.id]), true, false);
+        let changed = run(&change, &mut self.exec(&environment, &[])).await;
+        self.end_statement();
+        self.routines.environments.clear();
+        self.notices.truncate(0);
+
+        change.table = table.clone();
+        self.note_writes(&change, check_refused().and(changed)?.count, &environment);
+        self.do_as_told(&environment).await
+    }
+}

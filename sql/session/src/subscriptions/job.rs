@@ -1,0 +1,130 @@
+//! One run of a subscription's job. It lasts until the subscription changes or fails; the scheduler then starts the next one.
+
+use super::position::{Position, WAIT_MICROS_MAX};
+use super::stream::Stream;
+use super::target::quoted_name;
+use super::worker::{Worker, description, is_transient};
+use crate::{Session, Shared};
+use futures_util::future::{Either, select};
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_ddl::SubscriptionChange;
+use trandb_sql_exec::kv::subscriptions::{Progress, StartPositions, start_positions};
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::value::scalars::Lsn;
+
+/// Returns once the subscription has changed. While the catalog cannot be read, the job loses its lease.
+async fn changed(shared: &Shared, database: Option<&String>, subscription: &Subscription) {
+    loop {
+        shared.database.sleep(WAIT_MICROS_MAX).await;
+        if let Ok(catalog) = shared.catalog(false).await
+            && !shared.of_database(catalog, database).subscriptions().contains(subscription)
+        {
+            return;
+        }
+    }
+}
+
+impl Session {
+    pub(crate) async fn run_subscription(&mut self, id: ObjectId) -> Result<()> {
+        let (catalog, shared) = (self.cached_catalog(), self.shared.clone());
+        let cluster = shared.database.cluster_identity();
+        let Some(subscription) =
+            catalog.subscriptions().iter().find(|own| own.id == id && own.runs_on(&cluster))
+        else {
+            return Ok(());
+        };
+        self.settings.set("session_replication_role", Some("replica"))?;
+        self.acting = Some(self.authority().as_role(subscription.owner, &catalog));
+
+        let (database, is_cancelled) = (self.database.clone(), self.is_cancelled.clone());
+        let work = Box::pin(async { Worker::start(self, subscription).await?.run().await });
+        match select(work, pin!(changed(&shared, database.as_ref(), subscription))).await {
+            Either::Left((Err(error), _)) if !error.is_retryable() => Err(error),
+            Either::Left(_) => Ok(()),
+            Either::Right(((), work)) => {
+                is_cancelled.store(true, Ordering::Relaxed);
+                // It ends with the cancellation, or at its next commit.
+                drop(work.await);
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Worker<'_> {
+    async fn run(&mut self) -> Result<()> {
+        let mut stream = Stream::new(Box::pin(self.copy_tables()).await?);
+        if let Err(error) = Box::pin(stream.run(self)).await {
+            return Box::pin(self.stream_failed(error, &stream.position)).await;
+        }
+        if self.has_skipped() {
+            let cleared = Subscription { skip_lsn: 0, ..self.subscription.clone() };
+            self.session
+                .commit_subscription(&SubscriptionChange::between(self.subscription, Some(cleared)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Copies the tables that need it. One that fails does not hold up the others.
+    async fn copy_tables(&mut self) -> Result<StartPositions> {
+        let catalog = self.session.cached_catalog();
+        let mut positions =
+            start_positions(&*self.session.shared.database, self.subscription, &catalog).await?;
+        for (id, position) in &mut positions {
+            let (None, Some(table)) = (*position, catalog.table(*id)) else { continue };
+            match self.copy_table(table, &catalog).await {
+                Ok(lsn) => *position = Some(lsn),
+                Err(error) => {
+                    let error = error
+                        .in_function(&format!("the initial copy of table {}", quoted_name(table, &catalog)));
+                    self.record(&error, &|progress| progress.sync_errors += 1).await?;
+                    if is_transient(&error) || self.subscription.disables_on_error {
+                        return Err(error);
+                    }
+                }
+            }
+        }
+        Ok(positions)
+    }
+
+    async fn stream_failed(&mut self, mut error: SqlError, position: &Position) -> Result<()> {
+        let lsn = position.commit_lsn;
+        if position.transactions > 1 && !is_transient(&error) {
+            // The next run commits the transactions of this group one by one, up to the one that fails.
+            self.session.roll_back().await;
+            return self.commit(&|progress| progress.failed_lsn = lsn).await;
+        }
+
+        if position.transactions == 1 {
+            error = error.in_function(&format!("the transaction that finished at {}", Lsn(lsn)));
+        }
+        let count = |progress: &mut Progress| {
+            progress.apply_errors += 1;
+            progress.failed_lsn = if position.transactions == 1 { lsn } else { 0 };
+        };
+        self.record(&error, &count).await?;
+        Err(error)
+    }
+
+    /// Rolls back and stores an error. Unless it is transient, it is counted and may disable the subscription.
+    async fn record(&mut self, error: &SqlError, count: &(dyn Fn(&mut Progress) + Sync)) -> Result<()> {
+        self.session.roll_back().await;
+        self.session.go_on().await?;
+        let is_counted = !is_transient(error);
+        let store = |progress: &mut Progress| {
+            (progress.last_error, progress.copying) = (Some(description(error)), None);
+            if is_counted {
+                count(progress);
+            }
+        };
+        self.commit(&store).await?;
+        if is_counted && self.subscription.disables_on_error {
+            self.session.disable_subscription(self.subscription).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,107 @@
+//! The transactions of a subscription's worker.
+//!
+//! A job's lease does not keep two workers from overlapping. The epoch does: every commit locks the progress and checks it.
+
+use super::position::WAIT_MICROS_MAX;
+use crate::Session;
+use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_exec::kv::Fault;
+use trandb_sql_exec::kv::subscriptions::Progress;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The stored characters of an error.
+const ERROR_CHARS_MAX: usize = 2000;
+
+/// Ends a run without a failure.
+pub(super) fn superseded() -> SqlError {
+    SqlError::new(state::SERIALIZATION_FAILURE, "the subscription has changed, or has another worker")
+}
+
+/// Whether an error may end by itself: a lost connection, a conflict, a failover, or a lack of resources.
+pub(super) fn is_transient(error: &SqlError) -> bool {
+    const PREFIXES: [&str; 7] = [
+        "080",
+        "40",
+        "53",
+        "57",
+        state::OBJECT_IN_USE,
+        state::READ_ONLY_SQL_TRANSACTION,
+        state::INVALID_AUTHORIZATION,
+    ];
+    PREFIXES.iter().any(|prefix| error.code().starts_with(prefix))
+}
+
+pub(super) fn description(error: &SqlError) -> String {
+    let fields = error.fields();
+    let mut text: String = error.to_string().chars().take(ERROR_CHARS_MAX / 2).collect();
+    text.extend(fields.context.iter().map(|context| format!(", in {}", context.replace('\n', ", in "))));
+    text.extend(fields.hint.iter().map(|hint| format!(". {hint}")));
+    text.chars().take(ERROR_CHARS_MAX).collect()
+}
+
+pub(super) struct Worker<'a> {
+    pub(super) session: &'a mut Session,
+    pub(super) subscription: &'a Subscription,
+    /// As of its last commit.
+    pub(super) progress: Progress,
+    kept_alive_at: i64,
+}
+
+impl<'a> Worker<'a> {
+    /// Begins a new epoch, in which no earlier worker can commit.
+    pub(super) async fn start(session: &'a mut Session, subscription: &'a Subscription) -> Result<Self> {
+        let mut worker = Self { session, subscription, progress: Progress::default(), kept_alive_at: 0 };
+        let stored = worker.lock_progress().await?;
+        let pid = worker.session.connection;
+        worker.commit_with(Progress { epoch: stored.epoch + 1, pid, copying: None, ..stored }).await?;
+
+        // A later change of the subscription ends this epoch.
+        let catalog = worker.session.catalog(true).await?;
+        if catalog.subscriptions().contains(subscription) { Ok(worker) } else { Err(superseded()) }
+    }
+
+    /// Commits the open transaction together with a change of the progress.
+    pub(super) async fn commit(&mut self, change: &(dyn Fn(&mut Progress) + Sync)) -> Result<()> {
+        if self.session.shared.database.is_planted(Fault::SubscriptionPositionApart) {
+            Box::pin(self.session.commit()).await?;
+        }
+        let mut progress = self.lock_progress().await?;
+        if progress.epoch != self.progress.epoch {
+            return Err(superseded());
+        }
+        change(&mut progress);
+        self.commit_with(progress).await
+    }
+
+    /// Whether it has passed the LSN of `ALTER SUBSCRIPTION ... SKIP`.
+    pub(super) fn has_skipped(&self) -> bool {
+        (1..self.progress.lsn).contains(&self.subscription.skip_lsn)
+    }
+
+    /// Between two messages: fails if the run is cancelled, and keeps the open transaction from timing out.
+    pub(super) async fn stay_alive(&mut self) -> Result<()> {
+        let now = self.session.shared.database.now();
+        if now.abs_diff(self.kept_alive_at) >= WAIT_MICROS_MAX {
+            self.kept_alive_at = now;
+            self.session.go_on().await?;
+            self.session.keep_alive().await;
+        }
+        Ok(())
+    }
+
+    async fn lock_progress(&mut self) -> Result<Progress> {
+        self.session.begin_applying().await?;
+        self.session.begin_statement().await?;
+        Progress::lock(&mut *self.session.transaction().store, self.subscription.id)
+            .await?
+            .ok_or_else(superseded)
+    }
+
+    async fn commit_with(&mut self, progress: Progress) -> Result<()> {
+        progress.write(&mut *self.session.transaction().store, self.subscription.id).await?;
+        Box::pin(self.session.commit()).await?;
+        self.session.notices.truncate(0);
+        self.progress = progress;
+        Ok(())
+    }
+}
