@@ -1,8 +1,8 @@
 //! The message loop of one connection.
 
-use super::extended;
 use super::startup::{Origin, begin};
 use super::wire::{Wire, violation};
+use super::{extended, function_call};
 use crate::connection::Closed;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::startup::ParameterStatus;
@@ -49,6 +49,14 @@ async fn handle_messages(wire: &mut Wire, session: &mut ClientSession, is_native
     while let Some(message) = next(wire, session).await? {
         match message {
             Message::Query(_) if session.is_skipping() => {}
+            Message::Query(_) if let Some(body) = wire.function_call.take() => {
+                match function_call::decode(body) {
+                    Ok(call) => session.call_function(wire, call).await?,
+                    Err(error) => session.fail(wire, error).await?,
+                }
+                session.sync(wire).await?;
+                ready(wire, session, is_native);
+            }
             Message::Query(query) => {
                 simple_query(wire, session, &query.query).await?;
                 ready(wire, session, is_native);

@@ -126,7 +126,7 @@ impl LargeMessages {
         refused.remaining -= bytes;
 
         let Refused { kind, error, .. } = self.refused.take_if(|refused| refused.remaining == 0)?;
-        let substitute = if kind == b'Q' {
+        let substitute = if matches!(kind, b'Q' | b'F') {
             Message::Query(Query::new(String::new()))
         } else {
             Message::Flush(Flush::new())

@@ -5,6 +5,7 @@
 mod authentication;
 mod connection;
 mod extended;
+mod function_call;
 mod large;
 mod output;
 mod results;

@@ -207,6 +207,17 @@ impl Output {
     pub(super) fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<()> {
         let start = self.start(b'D');
         self.buffer.put_i16(row.len() as i16);
+        self.end_with_values(start, row, format)
+    }
+
+    pub(super) fn function_result(&mut self, value: &Value, format: RowFormat<'_>) -> Result<()> {
+        let start = self.start(b'V');
+        self.end_with_values(start, std::slice::from_ref(value), format)
+    }
+
+    /// Completes the message at `start`, or removes it if a value cannot be encoded.
+    #[inline]
+    fn end_with_values(&mut self, start: usize, row: &[Value], format: RowFormat<'_>) -> Result<()> {
         let (mut binary, mut text) = (std::mem::take(&mut self.binary), std::mem::take(&mut self.text));
         for (at, (value, field)) in row.iter().zip(format.fields).enumerate() {
             let written = if value.is_null() {

@@ -26,6 +26,10 @@ impl Client for Wire {
         Ok(self.output.row(row, format)?)
     }
 
+    fn function_result(&mut self, value: &Value, format: RowFormat<'_>) -> Result<()> {
+        self.output.function_result(value, format)
+    }
+
     fn complete(&mut self, tag: &str) {
         self.output.done(tag);
     }

@@ -6,6 +6,7 @@ use crate::connection::{Closed, farewell};
 use crate::listen::BoxedStream;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
+use pgwire::messages::simplequery::Query;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
 use std::borrow::Cow;
 use std::io;
@@ -41,6 +42,8 @@ pub(super) struct Wire {
     pub(super) large: LargeMessages,
     /// Why the last message failed: there was no memory for it, or its statement text is invalid in the client's encoding.
     input_error: Option<SqlError>,
+    /// The body of the last message if that was a FunctionCall, for which an empty Query stands.
+    pub(super) function_call: Option<Bytes>,
     pub(super) output: Output,
     pub(super) interrupts: Interrupts,
     write_timer: Timer,
@@ -56,6 +59,7 @@ impl Wire {
             context: DecodeContext::default(),
             large: LargeMessages::default(),
             input_error: None,
+            function_call: None,
             output: Output::default(),
             interrupts: Interrupts::new(close),
             write_timer: Timer::default(),
@@ -148,6 +152,10 @@ impl Wire {
     /// Decodes the next message. pgwire takes statement texts for UTF-8 and replaces invalid bytes, so they are
     /// decoded here first.
     fn decode(&mut self) -> Result<Option<Message>, End> {
+        self.function_call = None;
+        if self.is_next(b'F') && self.large.are_accepted() {
+            return self.take_function_call();
+        }
         let converted = self.next_statement_text().map(|text| match decode(text, self.output.encoding())? {
             Cow::Borrowed(_) => Ok(None),
             Cow::Owned(text) => Ok(Some(text)),
@@ -161,6 +169,18 @@ impl Wire {
             _ => {}
         }
         Ok(message)
+    }
+
+    fn take_function_call(&mut self) -> Result<Option<Message>, End> {
+        match self.input.get(1..5).map(|mut length| length.get_u32() as usize) {
+            Some(..4) => Err(violation("invalid message length")),
+            Some(length) if length < self.input.len() => {
+                self.function_call = Some(self.input.split_to(1 + length).freeze().slice(5..));
+                self.input_error = None;
+                Ok(Some(Message::Query(Query::new(String::new()))))
+            }
+            _ => Ok(None),
+        }
     }
 
     fn check_length(&self) -> Result<(), End> {

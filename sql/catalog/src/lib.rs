@@ -16,6 +16,7 @@
 //! | `advisor` | index selection |
 //! | `statistics` | statement statistics |
 //! | `privileges` | roles and privileges |
+//! | `large_objects` | the stored rows of large objects |
 //! | `deferred` | deferred constraint checks |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
@@ -27,6 +28,7 @@ pub mod deferred;
 pub mod encoding;
 pub mod index;
 pub mod large;
+pub mod large_objects;
 pub mod privileges;
 pub mod rewritten;
 pub mod row_version;

@@ -195,8 +195,11 @@ impl Schema<'_> {
             }
             return Err(SqlError::new(state::INVALID_CATALOG_NAME, message));
         }
-        self.editor().owned_database(&name)?;
+        let key = self.editor().owned_database(&name)?;
         self.require_no_subscriptions(&name)?;
+        if self.database.has_version_11() {
+            self.drop_large_objects(key);
+        }
         let own = self.catalog.database.replace(name);
         let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
         let dropped = self.drop_together(objects, true).await;

@@ -108,6 +108,7 @@ impl Session {
             validations: Vec::new(),
             own: Vec::new(),
             savepoints: Vec::new(),
+            descriptors: Default::default(),
             wanted: Wanted::default(),
             deferred: Arc::default(),
             modified_rows: UncommittedRows::default(),

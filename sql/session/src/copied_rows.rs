@@ -248,7 +248,8 @@ impl Session {
             catalog.version += 1;
             let catalog = Arc::new(catalog);
 
-            let tables: Vec<&Arc<Table>> = catalog.tables().collect();
+            let large_objects = catalog.large_objects().map(|store| Arc::new(store.metadata_table()));
+            let tables: Vec<&Arc<Table>> = catalog.tables().chain(&large_objects).collect();
             for table in tables {
                 let keyspaces = [(&table.rows.keyspace, None)];
                 let batches = table.batch_keyspace().map(|keyspace| (keyspace, Some(keyspace)));

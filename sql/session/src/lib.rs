@@ -30,6 +30,7 @@ mod ending;
 mod execute;
 mod explain;
 pub mod external;
+mod fast_path;
 pub mod forwarding;
 mod grants;
 mod hypertables;
@@ -38,6 +39,7 @@ mod index_load;
 mod ingest;
 mod jobs;
 mod large_copy;
+mod large_objects;
 mod migration;
 mod modified_rows;
 mod natives;
@@ -140,6 +142,7 @@ struct Open {
     validations: Vec<rules::Validation>,
     own: Vec<ObjectId>,
     savepoints: Vec<savepoints::Savepoint>,
+    descriptors: large_objects::Descriptors,
     /// What it does to channels once it is committed.
     wanted: Wanted,
     deferred: Arc<Deferred>,

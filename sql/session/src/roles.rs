@@ -119,7 +119,16 @@ impl Session {
     }
 
     pub(super) async fn run_access(&mut self, statement: &Access) -> Result<Answer> {
-        self.define(Definition::Access(statement)).await
+        if let Access::LargeObjects { ids, change } = statement {
+            for id in ids {
+                self.change_large_object(*id, change).await?;
+            }
+            return Ok(Answer::Done(statement.command().to_owned()));
+        }
+        let before = self.open_catalog()?;
+        let answer = self.define(Definition::Access(statement)).await?;
+        self.release_large_objects(statement, &before).await?;
+        Ok(answer)
     }
 
     /// `DROP DATABASE … WITH (FORCE)`.

@@ -114,6 +114,7 @@ impl Session {
         open.kept_settings = savepoint.kept_settings.clone();
         let (settings, cursors_opened) = (savepoint.settings.clone(), savepoint.cursors_opened);
         open.savepoints.truncate(at + 1);
+        open.descriptors.back_to(cursors_opened);
         self.has_new_settings |= self.settings.all() != settings.all();
         self.settings = settings;
         self.follow_zone();

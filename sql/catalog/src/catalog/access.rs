@@ -107,6 +107,9 @@ pub struct DatabaseAccess {
     /// By role. Those of [`PUBLIC_ROLE`] apply to all.
     pub settings: BTreeMap<RoleId, SessionDefaults>,
     pub extensions: BTreeMap<String, super::extensions::Installed>,
+    /// By the OID of the large object. They need cluster version 11.
+    #[serde(skip_serializing_if = "super::is_default")]
+    pub large_object_comments: Arc<BTreeMap<u32, String>>,
     pub refuses_connections: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<super::subscriptions::Subscription>,
@@ -151,6 +154,7 @@ pub enum Lockers {
 pub enum AccessData {
     Object(ObjectAccess),
     Database(DatabaseAccess),
+    LargeObjects(super::LargeObjectStore),
     Role(Role),
     /// `known` lags behind `required` until every node follows that.
     TableLocks {
@@ -212,6 +216,7 @@ impl AccessRecord {
                 let owners = database.subscriptions.iter().map(|subscription| subscription.owner);
                 database.access.roles().chain(owners).chain([self.subject()]).collect()
             }
+            AccessData::LargeObjects(_) => Vec::new(),
             AccessData::Role(role) => role.member_of.iter().copied().collect(),
             AccessData::TableLocks { .. } | AccessData::Pending(_) => Vec::new(),
         }

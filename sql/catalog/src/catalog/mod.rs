@@ -18,6 +18,7 @@ mod index_options;
 mod indexes;
 mod inherit;
 pub mod jobs;
+mod large_objects;
 mod names;
 mod objects;
 mod partition;
@@ -47,6 +48,7 @@ pub use footprint::{Footprint, Resource};
 pub use hypertable::{Compression, Hypertable, TimeSpan};
 pub use index_options::{ExclusionOperator, IndexMethod, IndexOptions, OperatorClass, btree_gist_class};
 pub use indexes::Mark;
+pub use large_objects::LargeObjectStore;
 pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
 pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, compare_limits};
 pub use partition_hash::{is_hashable, lookup3, partition_hash};
@@ -288,9 +290,10 @@ impl Catalog {
         self.objects().filter_map(Object::as_table)
     }
 
-    /// The keyspaces of the tables and indexes of all databases.
+    /// The keyspaces of the tables, indexes and large objects of all databases.
     pub fn all_keyspaces(&self) -> impl Iterator<Item = &str> {
-        self.objects.values().filter_map(Object::as_table).flat_map(|table| table.keyspaces())
+        let tables = self.objects.values().filter_map(Object::as_table).flat_map(|table| table.keyspaces());
+        tables.chain(self.all_large_objects().flat_map(LargeObjectStore::keyspaces))
     }
 
     /// The table of that number.

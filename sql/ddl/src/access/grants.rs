@@ -97,12 +97,12 @@ impl AclEdit<'_> {
 }
 
 /// A statement's effect on one object.
-struct Request<'a> {
-    grant: &'a Grant,
-    grantees: &'a [RoleId],
-    id: ObjectId,
-    kind: AclKind,
-    privileges: Requested<'a>,
+pub(super) struct Request<'a> {
+    pub(super) grant: &'a Grant,
+    pub(super) grantees: &'a [RoleId],
+    pub(super) id: ObjectId,
+    pub(super) kind: AclKind,
+    pub(super) privileges: Requested<'a>,
 }
 
 impl Editor<'_> {
@@ -135,12 +135,16 @@ impl Editor<'_> {
         self.revoke_in_cluster(&grantees, &revoked).await
     }
 
-    fn grants_as(&self, owner: RoleId) -> bool {
+    pub(super) fn grants_as(&self, owner: RoleId) -> bool {
         let rights = self.rights();
         rights.manages_roles || rights.inherits(owner)
     }
 
-    fn edit_access(&mut self, mut access: ObjectAccess, request: &Request<'_>) -> Result<ObjectAccess> {
+    pub(super) fn edit_access(
+        &mut self,
+        mut access: ObjectAccess,
+        request: &Request<'_>,
+    ) -> Result<ObjectAccess> {
         let Request { grant, id, kind, privileges, .. } = request;
         let (directory, catalog, whole) =
             (self.directory(), self.environment.catalog.clone(), privileges.whole & kind.privileges());

@@ -4,6 +4,7 @@ mod authorize;
 mod defaults;
 mod editor;
 mod grants;
+mod large_objects;
 mod memberships;
 mod owners;
 mod policies;
@@ -24,7 +25,7 @@ use trandb_sql_types::parse::ast::Access;
 const INVALID_GRANT_OPERATION: &str = "0LP01";
 
 impl Schema<'_> {
-    pub(super) fn editor(&mut self) -> Editor<'_> {
+    pub fn editor(&mut self) -> Editor<'_> {
         Editor {
             database: self.database,
             environment: self.environment,
@@ -64,6 +65,9 @@ impl Editor<'_> {
                 Access::Privileges { grant, objects } => self.change_privileges(grant, objects).await,
                 Access::DefaultPrivileges { roles, schemas, kind, grant } => {
                     self.change_defaults(roles, schemas, *kind, grant).await
+                }
+                Access::LargeObjects { .. } => {
+                    Err(SqlError::unsupported("a large object below cluster version 11"))
                 }
                 Access::ReassignOwned { roles, to } => self.reassign_owned(roles, to).await,
                 Access::DropOwned { .. } => {

@@ -90,7 +90,7 @@ impl Editor<'_> {
     }
 
     /// Resolves the role that is to own something. None: the owner stays, as it does with a warning if a dump names an unknown role.
-    pub(crate) async fn new_owner(&mut self, name: &str) -> Result<Option<RoleId>> {
+    pub async fn new_owner(&mut self, name: &str) -> Result<Option<RoleId>> {
         let error = match self.entry(name) {
             Ok(_) if self.has_catalog => {
                 self.require_member(name)?;
@@ -211,7 +211,7 @@ impl Editor<'_> {
     }
 
     /// Revokes the privileges of some roles that the current user has granted, or could have.
-    fn revoke_from(&self, access: &mut ObjectAccess, roles: &[RoleId]) {
+    pub fn revoke_from(&self, access: &mut ObjectAccess, roles: &[RoleId]) {
         let (rights, owner) = (self.rights(), access.owner);
         let edit = AclEdit { grant: &Grant::default(), owner, directory: &self.directory(), outer: &[] };
         for items in access.lists_mut() {
@@ -326,6 +326,7 @@ impl Editor<'_> {
                     forget(&mut database.access);
                     database.settings.remove(&role);
                 }
+                AccessData::LargeObjects(_) => {}
                 AccessData::Role(member) => {
                     member.member_of.remove(&role);
                     member.administers.remove(&role);

@@ -20,7 +20,7 @@ pub(super) fn kind_of(kind: GrantKind) -> AclKind {
     }
 }
 
-fn refuse_invalid(privileges: Privileges, kind: &str) -> Result<()> {
+pub(super) fn refuse_invalid(privileges: Privileges, kind: &str) -> Result<()> {
     privileges.keywords().next().map_or(Ok(()), |name| {
         Err(SqlError::new(INVALID_GRANT_OPERATION, format!("invalid privilege type {name} for {kind}")))
     })

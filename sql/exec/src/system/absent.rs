@@ -50,7 +50,6 @@ pub(super) const TABLES: &[Definition] = &[
         none,
     ),
     table(3118, "pg_foreign_table", &[("ftrelid", Oid), ("ftserver", Oid), ("ftoptions", TEXTS)], none),
-    table(2995, "pg_largeobject_metadata", &[("oid", Oid), ("lomowner", Oid), ("lomacl", TEXTS)], none),
     table(6243, "pg_parameter_acl", &[("oid", Oid), ("parname", Text), ("paracl", TEXTS)], none),
     table(
         6104,

@@ -17,6 +17,7 @@ mod graphs;
 pub(crate) mod hypertables;
 mod indexes;
 pub mod jobs;
+mod large_objects;
 mod listing;
 mod partition;
 mod pg;
@@ -69,6 +70,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         partition::TABLES,
         privileges::TABLES,
         policies::TABLES,
+        large_objects::TABLES,
         databases::TABLES,
         pg::TABLES,
         depend::TABLES,

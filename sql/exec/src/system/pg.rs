@@ -5,7 +5,7 @@ use super::listing::Lookup;
 use trandb_sql_catalog::catalog::extensions::AVAILABLE;
 use trandb_sql_catalog::catalog::{PG_CATALOG, SystemTable};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::definitions::{comments, shared_comments};
+use trandb_sql_expr::functions::definitions::{comments, large_object_comments, shared_comments};
 use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::types::Type::{Bool, Int2, Int4, Interval, Name, Oid, Regproc, Text};
@@ -60,7 +60,7 @@ pub(super) const TABLES: &[Definition] = &[
     computed! {
         2609 PG_CATALOG.pg_description(_, catalog, listing)
         by [objoid: Object] density 0.1
-        for comment in comments(listing.objects(), catalog);
+        for comment in comments(listing.objects(), catalog).into_iter().chain(large_object_comments(.., catalog));
         objoid: Oid = comment.object,
         classoid: Oid = comment.class,
         objsubid: Int4 = comment.column,

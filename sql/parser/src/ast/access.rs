@@ -41,6 +41,11 @@ pub enum Access {
         grant: Grant,
         objects: GrantObjects,
     },
+    /// A statement about the large objects with these OIDs.
+    LargeObjects {
+        ids: Vec<u32>,
+        change: LargeObjectChange,
+    },
     /// The kind is `Tables`, `Sequences`, `Routines`, `Types` or `Schemas`.
     DefaultPrivileges {
         roles: Vec<Ident>,
@@ -58,6 +63,13 @@ pub enum Access {
     },
 }
 
+#[derive(Debug, Clone, PartialEq)]
+pub enum LargeObjectChange {
+    Owner(Ident),
+    Privileges(Grant),
+    Comment(Option<String>),
+}
+
 impl Access {
     /// Returns the command tag.
     pub fn command(&self) -> &'static str {
@@ -69,6 +81,12 @@ impl Access {
             Self::Membership { .. } => "REVOKE ROLE",
             Self::Privileges { grant, .. } if grant.is_grant => "GRANT",
             Self::Privileges { .. } => "REVOKE",
+            Self::LargeObjects { change, .. } => match change {
+                LargeObjectChange::Owner(_) => "ALTER LARGE OBJECT",
+                LargeObjectChange::Privileges(grant) if grant.is_grant => "GRANT",
+                LargeObjectChange::Privileges(_) => "REVOKE",
+                LargeObjectChange::Comment(_) => "COMMENT",
+            },
             Self::DefaultPrivileges { .. } => "ALTER DEFAULT PRIVILEGES",
             Self::DropOwned { .. } => "DROP OWNED",
             Self::ReassignOwned { .. } => "REASSIGN OWNED",

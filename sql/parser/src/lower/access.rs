@@ -3,7 +3,7 @@
 use super::function::routine_kind;
 use super::name::{integer, string, words};
 use super::{Lowering, unsupported_in};
-use crate::ast::{Access, Grant, GrantKind, GrantObjects, Ident, Privilege, RoleOptions};
+use crate::ast::{Access, Grant, GrantKind, GrantObjects, Ident, LargeObjectChange, Privilege, RoleOptions};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
@@ -12,12 +12,22 @@ impl Lowering<'_> {
     pub(super) fn access(&mut self, node: Node<'_>) -> Result<Access> {
         Ok(match node.kind() {
             GRANT | REVOKE => match node.child(ON_PRIVILEGE_OBJECTS_CLAUSE) {
+                Some(on) if let Some(objects) = on.child(PRIVILEGE_LARGE_OBJECT) => {
+                    large_objects(objects, LargeObjectChange::Privileges(self.grant(node)?))?
+                }
                 Some(on) => Access::Privileges {
                     grant: self.grant(node)?,
                     objects: self.grant_objects(on.single()?)?,
                 },
                 None => self.role_membership(node)?,
             },
+            ALTER_LARGE_OBJECT => {
+                large_objects(node, LargeObjectChange::Owner(self.role(node.expect(ROLE_REF)?)?))?
+            }
+            COMMENT_ON => {
+                let text = node.child(LITERAL).map(string).transpose()?;
+                large_objects(node.first()?, LargeObjectChange::Comment(text))?
+            }
             ALTER_DEFAULT_PRIVILEGES => self.default_privileges(node)?,
             DROP_ROLE | DROP_USER | DROP_GROUP => {
                 Access::DropRoles { names: self.roles(node)?, if_exists: node.has(IF_EXISTS) }
@@ -162,6 +172,15 @@ impl Lowering<'_> {
             grant: self.grant(action)?,
         })
     }
+}
+
+/// The children of `list` are OIDs, apart from a role.
+fn large_objects(list: Node<'_>, change: LargeObjectChange) -> Result<Access> {
+    let id = |node: Node<'_>| {
+        u32::try_from(integer(node)?).map_err(|_| ParseError::new("22003", "OID out of range", node.offset()))
+    };
+    let ids = list.nodes().filter(|node| node.kind() != ROLE_REF).map(id).collect::<Result<_>>()?;
+    Ok(Access::LargeObjects { ids, change })
 }
 
 fn role_attribute(node: Node<'_>, options: &mut RoleOptions) -> Result<()> {

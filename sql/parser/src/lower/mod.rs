@@ -118,6 +118,7 @@ impl<'a> Lowering<'a> {
             | GRANT
             | REVOKE
             | ALTER_DEFAULT_PRIVILEGES
+            | ALTER_LARGE_OBJECT
             | DROP_OWNED
             | REASSIGN => {
                 return self.access(node).map(Statement::Access);
@@ -172,6 +173,7 @@ impl<'a> Lowering<'a> {
             CREATE_SUBSCRIPTION | ALTER_SUBSCRIPTION | DROP_SUBSCRIPTION => return self.subscription(node),
             COMMENT_ON if node.has(OBJECT_SUBSCRIPTION) => return self.subscription(node),
             TRUNCATE => self.truncate(node)?,
+            COMMENT_ON if node.has(OBJECT_LARGE_OBJECT) => return self.access(node).map(Statement::Access),
             COMMENT_ON => self.comment(node)?,
             REFRESH => self.refresh(node)?,
             _ => return self.session_statement(node),

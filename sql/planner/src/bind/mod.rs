@@ -37,6 +37,7 @@ pub mod graph;
 mod group;
 pub mod hints;
 mod json;
+mod large_objects;
 mod legacy;
 mod limit;
 mod literals;

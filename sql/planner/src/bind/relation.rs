@@ -94,7 +94,8 @@ impl Binder<'_> {
                     ..Field::new(*name, *ty, Modifier::NONE)
                 });
                 let number = Field { is_hidden: true, ..Field::new(TABLE_NUMBER, Type::Oid, Modifier::NONE) };
-                Query { plan: Plan::System(table), fields: fields.chain([number]).collect() }
+                let plan = self.large_object_rows(table)?.unwrap_or(Plan::System(table));
+                Query { plan, fields: fields.chain([number]).collect() }
             }
             Relation::Sequence(sequence) => {
                 let fields = [("last_value", Type::Int8), ("log_cnt", Type::Int8), ("is_called", Type::Bool)];

@@ -129,6 +129,11 @@ pub trait Client: Send {
     /// A row of a result.
     fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<(), Abort>;
 
+    /// The result of a [`FunctionCall`](super::FunctionCall).
+    fn function_result(&mut self, _value: &Value, _format: RowFormat<'_>) -> Result<()> {
+        Err(SqlError::unsupported("a function call in this protocol"))
+    }
+
     /// A statement has completed, with this command tag. Its transaction may still fail to commit.
     fn complete(&mut self, tag: &str);
 

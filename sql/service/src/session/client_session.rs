@@ -5,7 +5,7 @@
 use super::admission::{SessionOptions, admit};
 use super::client::{Abort, Client, End, RowFormat};
 use super::interrupts::Interrupts;
-use super::portals::{Binding, Parameter, Portals};
+use super::portals::{Binding, FunctionCall, Parameter, Portals};
 use super::runner::{KEEP_ALIVE, Runner};
 use crate::connection::SessionMessage;
 use crate::engine::SqlEngine;
@@ -201,6 +201,22 @@ impl ClientSession {
                 return Ok(());
             }
             let result = self.portals.execute(&mut self.runner, client, portal, rows_max, is_last).await;
+            self.end_step(client, result).await
+        })
+    }
+
+    /// A step that calls a function by its OID. [`Self::sync`] must follow.
+    #[inline(never)]
+    pub fn call_function<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        call: FunctionCall,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            if !self.begin_step()? {
+                return Ok(());
+            }
+            let result = call.run(&mut self.runner, client).await;
             self.end_step(client, result).await
         })
     }

@@ -30,6 +30,6 @@ pub use admission::{PROTOCOL_EXTENSION, Profile, STARTUP_TIMEOUT, SessionOptions
 pub use client::{Abort, Client, CopyInput, End, RowFormat, report_text};
 pub use client_session::ClientSession;
 pub use interrupts::Interrupts;
-pub use portals::{Binding, Parameter};
+pub use portals::{Binding, FunctionCall, Parameter};
 pub use task::{SessionTask, SessionWork, check_no_zero_byte};
 pub use timer::Timer;

@@ -44,6 +44,38 @@ pub struct Binding {
     pub format_codes: Vec<i16>,
 }
 
+/// A call through PostgreSQL's fast-path interface.
+#[derive(Debug)]
+pub struct FunctionCall {
+    /// The OID in `pg_proc`.
+    pub function: u32,
+    /// One for each parameter of the function.
+    pub arguments: Vec<Parameter>,
+    /// Passed to the client with the result.
+    pub format_code: i16,
+}
+
+impl FunctionCall {
+    /// Runs it as a query. The client's own unnamed statement and portal stay as they are.
+    pub(super) async fn run(self, runner: &mut Runner, client: &mut dyn Client) -> Result<(), Abort> {
+        let (text, types) = runner.session.fast_path_query(self.function).await?;
+        let (mut own, binding) =
+            (Portals::default(), Binding { parameters: self.arguments, ..Binding::default() });
+        own.prepare(runner, "", &text, &types).await?;
+        own.bind(&runner.session, binding, client.encoding()).await?;
+
+        let portal = own.portals.remove("").ok_or_else(|| no_portal(""))?;
+        if let Answer::Rows { fields, rows, names, .. } =
+            runner.execute(client, &portal.prepared, &portal.params, true, None).await?
+            && let [row] = &rows[..]
+        {
+            let format = RowFormat { fields: &fields, codes: &[self.format_code], names: names.as_deref() };
+            return Ok(client.function_result(&row[0], format)?);
+        }
+        Err(SqlError::internal("a function call has not returned one row").into())
+    }
+}
+
 /// A statement with its parameters.
 struct Portal {
     prepared: Arc<Prepared>,

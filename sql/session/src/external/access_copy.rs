@@ -96,6 +96,14 @@ impl<'a> AccessCopy<'a> {
         id
     }
 
+    /// Gives the namesake of every role that a large object could refer to an OID that rows can store.
+    pub(super) fn all_roles(&mut self, copy: &mut DatabaseCopy) {
+        let recorded: Vec<RoleId> = self.source.entries().filter_map(|entry| entry.record).collect();
+        for role in recorded {
+            self.role(role, copy);
+        }
+    }
+
     fn map_access(&mut self, access: &mut ObjectAccess, copy: &mut DatabaseCopy) {
         let owner = access.owner;
         for acl in access.lists_mut() {

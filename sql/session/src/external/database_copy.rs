@@ -122,6 +122,13 @@ impl DatabaseCopy {
             }
         }
         access.database(key, self);
+        if let Some(mut store) = catalog.large_objects().cloned() {
+            access.all_roles(self);
+            self.renumber_keyspace(&mut store.metadata);
+            self.renumber_keyspace(&mut store.pages);
+            self.plan_rewrite(&store.metadata_table());
+            objects.push(store.into_record(self.new_id(key)));
+        }
         let records = access.finish(self);
 
         objects.iter_mut().for_each(|object| self.renumber(object, catalog));

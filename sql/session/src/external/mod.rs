@@ -52,7 +52,13 @@ impl CatalogSnapshot {
         let (mut catalog, mut databases) = (self.0.clone(), Vec::new());
         for name in std::iter::once(None).chain(self.0.databases().into_iter().map(|(_, name)| Some(name))) {
             catalog.database = name;
-            let keyspaces = catalog.tables().flat_map(|table| table.keyspaces()).map(str::to_owned).collect();
+            let large_objects = catalog.large_objects().into_iter().flat_map(|store| store.keyspaces());
+            let keyspaces = catalog
+                .tables()
+                .flat_map(|table| table.keyspaces())
+                .chain(large_objects)
+                .map(str::to_owned)
+                .collect();
             databases.push((catalog.database_name().to_owned(), catalog.placement_id(), keyspaces));
         }
         databases

@@ -1,6 +1,6 @@
 //! Built-in routines that run in the session, like user-defined ones. They can run statements and change the catalog.
 //!
-//! All are volatile, are called with NULL arguments too, and may be called by everybody: each checks its own privileges.
+//! All are called with NULL arguments too, and may be called by everybody: each checks its own privileges.
 
 mod call;
 
@@ -9,14 +9,22 @@ pub(super) use call::{Call, set_of};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, LazyLock};
 use trandb_sql_catalog::catalog::routines::{Mode, Parameter};
-use trandb_sql_catalog::catalog::{ObjectId, PG_CATALOG, Routine};
+use trandb_sql_catalog::catalog::{ObjectId, PG_CATALOG, Routine, Volatility};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
 /// The routines of each feature.
-const FEATURES: &[&[Native]] =
-    &[super::advisor::NATIVES, super::continuous::NATIVES, super::hypertables::NATIVES, super::jobs::NATIVES];
+const FEATURES: &[&[Native]] = &[
+    super::advisor::NATIVES,
+    super::continuous::NATIVES,
+    super::hypertables::NATIVES,
+    super::jobs::NATIVES,
+    super::large_objects::NATIVES,
+];
+
+/// These read at the snapshot of the calling statement. All others are volatile.
+const STABLE: &[&str] = &["lo_get"];
 
 type Body = for<'a> fn(Call<'a>) -> BoxFuture<'a, Result<Value>>;
 
@@ -75,6 +83,7 @@ impl Native {
             id,
             schema: PG_CATALOG,
             name: self.name.to_owned(),
+            volatility: if STABLE.contains(&self.name) { Volatility::Stable } else { Volatility::Volatile },
             parameters: self.inputs.iter().map(|input| (input.name.to_owned(), input.ty.oid())).collect(),
             declared: inputs.chain(outputs).collect(),
             returns: returns.oid(),

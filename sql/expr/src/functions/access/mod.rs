@@ -2,9 +2,11 @@
 
 mod inquiry;
 mod items;
+mod large_objects;
 
 pub(super) use items::ROWS;
 pub use items::{acl_items, acl_value, column_acl_value, shown_acl};
+pub use large_objects::{LARGE_OBJECT_ACL, LARGE_OBJECT_OWNER};
 
 use super::{Environment, Function, f, int_at};
 use std::sync::Arc;

@@ -8,7 +8,9 @@ use crate::functions::names::own_id;
 use crate::functions::system::{DATABASE_ID, optional};
 use crate::functions::{Environment, int_at};
 use trandb_sql_catalog::catalog::subscriptions::PG_SUBSCRIPTION;
+use std::ops::RangeBounds;
 use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Object, PUBLIC};
+use trandb_sql_catalog::large_objects;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
@@ -79,6 +81,12 @@ pub fn comments<'a>(objects: impl Iterator<Item = &'a Object>, catalog: &Catalog
     all
 }
 
+/// Returns the comments on the large objects in a range of OIDs.
+pub fn large_object_comments(ids: impl RangeBounds<u32>, catalog: &Catalog) -> Vec<Comment> {
+    let all = catalog.database_access(catalog.own_database_key()).large_object_comments;
+    all.range(ids).map(|(id, text)| comment(large_objects::PAGES, *id, text)).collect()
+}
+
 /// Returns the comments on databases and roles.
 pub fn shared_comments(environment: &Environment) -> Vec<Comment> {
     let catalog = &environment.catalog;
@@ -110,6 +118,10 @@ fn find(all: Vec<Comment>, args: &[Value], catalog: &Catalog) -> Result<Value> {
 
 pub(super) fn description(args: &[Value], environment: &Environment) -> Result<Value> {
     let catalog = &environment.catalog;
+    if args.get(1).and_then(Value::as_text) == Some("pg_largeobject") {
+        let id = int_at(args, 0) as u32;
+        return find(large_object_comments(id..=id, catalog), args, catalog);
+    }
     let Some(id) = own_id(int_at(args, 0), &environment.catalog) else { return Ok(Value::Null) };
     let found = match catalog.object(id).or_else(|| catalog.owner_of_part(id)) {
         Some(Object::Schema(_) | Object::Access(_)) | None => {

@@ -8,7 +8,7 @@ mod indexes;
 mod partitions;
 mod statistics;
 
-pub use comments::{comments, shared_comments};
+pub use comments::{comments, large_object_comments, shared_comments};
 pub use constraints::{Constraint, Rule, action_names, is_primary};
 pub(super) use indexes::key_text;
 pub use indexes::{as_index_key, index_definition, is_unique};
