@@ -28,6 +28,10 @@ fn samples(ty: Type) -> Vec<Value> {
         Type::Xid | Type::Xid8 => &["0"],
         Type::PgLsn => &["0/0", "FFFFFFFF/FFFFFFFF"],
         Type::PgSnapshot | Type::TxidSnapshot => &["1:1:", "1:9223372036854775807:1,5"],
+        Type::Hstore => &["", r#"""=>NULL, ä=>1e999999, t=>t"#],
+        Type::Ltree => &["", "ä", "a.b_c.a"],
+        Type::Lquery => &["*", "!ä%@*|b{0}.*{65535}"],
+        Type::Ltxtquery => &["a", "!(ä%@* | b) & c"],
         Type::Money => &["0", "92233720368547758.07", "-92233720368547758.08"],
         Type::Record => return vec![Value::Record([Value::Null].into())],
         Type::Array(_) => {

@@ -12,6 +12,7 @@ mod layers;
 mod memory;
 mod models;
 mod pgoutput;
+mod new_types;
 mod plans;
 mod qualified_names;
 mod released;

@@ -51,6 +51,7 @@ scripts! {
     spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
     transactions triggers types views with zones
     deferrable_primary_keys exclusion extended_statistics role_renames
+    hstore large_objects ltree money transaction_ids
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
 }

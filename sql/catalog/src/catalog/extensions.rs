@@ -1,7 +1,7 @@
 //! The built-in extensions. `CREATE EXTENSION` records that a database uses one.
 //!
-//! Their functions, and `citext`, are available without it. Their relations, and everything spatial, are not. A name is looked up among
-//! the user's objects first, and then in the extensions regardless of the search path.
+//! Their functions, and `citext`, are available without it. Their relations, and all of `postgis`, `hstore` and `ltree`, are not. A name is
+//! looked up among the user's objects first, and then in the extensions regardless of the search path.
 
 use super::{
     AccessData, AccessRecord, Catalog, Name, ObjectId, PG_CATALOG, SystemTable, TIMESCALEDB_INFORMATION,
@@ -89,6 +89,8 @@ pub const AVAILABLE: &[Extension] = &[
     extension(7, "unaccent", "1.1", "removes accents from text"),
     extension(8, "uuid-ossp", "1.1", "generates UUIDs"),
     POSTGIS,
+    extension(13, "hstore", "1.8", "sets of keys and values"),
+    extension(14, "ltree", "1.2", "label paths in a hierarchy"),
     extension(10, "timescaledb", "2.17.2", "hypertables and continuous aggregates"),
     extension(11, "hypopg", "1.3.1", "hypothetical indexes"),
 ];
@@ -125,6 +127,11 @@ pub fn extension_of(name: &str) -> Option<&'static str> {
         | "show_trgm"
         | "show_limit"
         | "set_limit" => "pg_trgm",
+        "hstore" | "akeys" | "avals" | "skeys" | "svals" | "each" | "slice" | "exist" | "exists_any"
+        | "exists_all" | "defined" | "delete" | "populate_record" => "hstore",
+        _ if name.starts_with("hstore_to_") => "hstore",
+        "ltree" | "lquery" | "ltxtquery" | "subltree" | "subpath" | "nlevel" | "index" | "lca"
+        | "text2ltree" | "ltree2text" => "ltree",
         "digest" | "hmac" => "pgcrypto",
         "unaccent" => "unaccent",
         _ if ["uuid_generate_v", "uuid_ns_", "uuid_nil"].iter().any(|prefix| name.starts_with(prefix)) => {
@@ -171,7 +178,7 @@ impl Catalog {
 
     /// The built-in types of the current database, without arrays.
     pub fn built_in_types(&self) -> impl Iterator<Item = Type> {
-        Type::all().filter(|ty| !ty.is_spatial() || self.has_extension(POSTGIS.name))
+        Type::all().filter(|ty| ty.required_extension().is_none_or(|name| self.has_extension(name)))
     }
 
     /// Returns the extensions of the current database. An extension is dropped with its schema.

@@ -46,9 +46,11 @@ impl IndexOptions {
 
     /// The class as a definition shows it. None for the default class of the column's type.
     pub fn shown_class(&self, position: usize) -> Option<&'static str> {
-        use OperatorClass::{Array, Geography, Geometry, Jsonb, Tsvector};
+        use OperatorClass::{Array, Geography, Geometry, Hstore, Jsonb, Ltree, LtreeArray, Tsvector};
         let class = self.class(position);
-        class.name(self.method).filter(|_| !matches!(class, Array | Jsonb | Tsvector | Geometry | Geography))
+        class.name(self.method).filter(|_| {
+            !matches!(class, Array | Jsonb | Tsvector | Geometry | Geography | Hstore | Ltree | LtreeArray)
+        })
     }
 }
 
@@ -180,6 +182,12 @@ pub enum OperatorClass {
     GeometryNd,
     /// The longitude and latitude of a `geography`.
     Geography,
+    /// The keys and the pairs of an `hstore`.
+    Hstore,
+    /// An `ltree`, its ancestors and its labels.
+    Ltree,
+    /// The same for each element of an array.
+    LtreeArray,
 }
 
 impl OperatorClass {
@@ -194,6 +202,10 @@ impl OperatorClass {
             Self::Jsonb => "jsonb_ops",
             Self::JsonbPath => "jsonb_path_ops",
             Self::Tsvector => "tsvector_ops",
+            Self::Hstore if method == IndexMethod::Gist => "gist_hstore_ops",
+            Self::Hstore => "gin_hstore_ops",
+            Self::Ltree => "gist_ltree_ops",
+            Self::LtreeArray => "gist__ltree_ops",
             Self::Trigram if method == IndexMethod::Gist => "gist_trgm_ops",
             Self::Trigram => "gin_trgm_ops",
             Self::Geometry => "gist_geometry_ops_2d",

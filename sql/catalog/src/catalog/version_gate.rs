@@ -69,9 +69,17 @@ fn interval_fields(object: &Object) -> Option<String> {
         .then(|| "an interval with fields".to_owned())
 }
 
-/// Finds a built-in type of version 11 that a record declares, or that one of its definitions names.
+/// Finds a built-in type of version 11 that a record declares or installs, or that one of its definitions names.
 fn version_11_type(object: &Object, _: &Catalog) -> Option<String> {
     let mut types: Vec<Type> = declared_types(object).into_iter().filter_map(Type::of_oid).collect();
+    if let Object::Access(record) = object
+        && let super::AccessData::Database(database) = &record.data
+    {
+        types.extend(
+            Type::all()
+                .filter(|ty| ty.extension().is_some_and(|name| database.extensions.contains_key(name))),
+        );
+    }
     for (_, text) in object.clone().definitions_mut() {
         let words: Vec<String> =
             significant(text).map(|word| word.name().unwrap_or_else(|| word.text.to_owned())).collect();

@@ -1,5 +1,7 @@
 //! Translates a predicate into a condition on the tokens of an inverted index. Every row that passes the predicate meets the condition.
 
+mod ltree;
+
 use super::cells::Extent;
 use super::tokens::{self, PathHash, Token};
 use crate::catalog::OperatorClass;
@@ -31,6 +33,8 @@ pub enum SearchOperator {
     PathExists,
     PathMatches,
     TextMatches,
+    /// A pattern of the extension `ltree`, or any of an array of them.
+    LabelsMatch,
     Like,
     Regex,
     Similar(trigram::Measure),
@@ -53,19 +57,20 @@ impl SearchOperator {
 
     /// The operator with this sign, if the class supports it.
     pub fn of(class: OperatorClass, sign: &str) -> Option<Self> {
-        use OperatorClass::{Array, Jsonb, JsonbPath, Scalar, Trigram, Tsvector};
+        use OperatorClass::{Array, Hstore, Jsonb, JsonbPath, Ltree, LtreeArray, Scalar, Trigram, Tsvector};
         Some(match (class, sign) {
-            (Scalar | Array | Trigram, "=") => Self::Equal,
-            (Array | Jsonb | JsonbPath, "@>") => Self::Contains,
-            (Array, "<@") => Self::ContainedBy,
+            (Scalar | Array | Trigram | Ltree, "=") => Self::Equal,
+            (Array | Jsonb | JsonbPath | Hstore | Ltree | LtreeArray, "@>") => Self::Contains,
+            (Array | Ltree | LtreeArray, "<@") => Self::ContainedBy,
             (Array, "&&") => Self::Overlaps,
             (OperatorClass::Range, "=") => Self::Equal,
             (OperatorClass::Range, "@>") => Self::Contains,
             (OperatorClass::Range, "<@") => Self::ContainedBy,
             (OperatorClass::Range, "&&" | "-|-") => Self::Touches,
-            (Jsonb, "?") => Self::HasKey,
-            (Jsonb, "?|") => Self::HasAnyKey,
-            (Jsonb, "?&") => Self::HasAllKeys,
+            (Ltree | LtreeArray, "~" | "?" | "@") => Self::LabelsMatch,
+            (Jsonb | Hstore, "?") => Self::HasKey,
+            (Jsonb | Hstore, "?|") => Self::HasAnyKey,
+            (Jsonb | Hstore, "?&") => Self::HasAllKeys,
             (Jsonb | JsonbPath, "@?") => Self::PathExists,
             (Jsonb | JsonbPath, "@@") => Self::PathMatches,
             (Tsvector, "@@" | "@@@") => Self::TextMatches,
@@ -151,6 +156,13 @@ impl SearchColumn {
             (Op::Touches, _) => self.ranges(operator, operand),
             (Op::Contains | Op::ContainedBy, _) if self.class == OperatorClass::Range => {
                 self.ranges(operator, operand)
+            }
+            (Op::LabelsMatch, _) => self.ltree(operator, operand),
+            _ if matches!(self.class, OperatorClass::Ltree | OperatorClass::LtreeArray) => {
+                self.ltree(operator, operand)
+            }
+            (Op::Contains, _) if let Some(hstore) = operand.as_scalar() => {
+                TokenQuery::and(self.each(tokens::of_pairs(hstore)))
             }
             (Op::Contains, Value::Json(json)) => self.containment(json),
             (Op::Contains, Value::Array(array)) if array.elements.is_empty() => TokenQuery::All,

@@ -11,6 +11,8 @@ use crate::catalog::OperatorClass;
 use crate::encoding::{KeyBuilder, Part, SEPARATOR};
 use bytes::Bytes;
 use trandb_sql_types::types::Type;
+use trandb_sql_types::value::ltree::Ltree;
+use trandb_sql_types::value::scalars::Hstore;
 use trandb_sql_types::value::text_search::{TsVector, trigram};
 use trandb_sql_types::value::{Json, Value};
 
@@ -37,7 +39,12 @@ impl PathHash {
         Self(bytes.iter().fold(step(self.0, &tag), step))
     }
 
-    fn token(self) -> Token {
+    /// The token of the `ltree` with exactly these labels. [`Self::token`] is that of its descendants too.
+    pub(super) fn whole_path(self) -> Token {
+        self.add(0xfd, &[]).token()
+    }
+
+    pub(super) fn token(self) -> Token {
         self.0.to_be_bytes().into()
     }
 
@@ -64,6 +71,28 @@ impl PathHash {
 /// The token of a key that `?` finds.
 pub(super) fn of_key(key: &str) -> Token {
     PathHash::ROOT.member(key).token()
+}
+
+/// The tokens of the pairs of an `hstore`.
+pub(super) fn of_pairs(hstore: &Hstore) -> impl Iterator<Item = Token> {
+    hstore.pairs().iter().map(|(key, value)| {
+        PathHash::ROOT.member(key).add(0xfe, value.as_deref().unwrap_or_default().as_bytes()).token()
+    })
+}
+
+/// The token of a label in any position of an `ltree`.
+pub(super) fn of_label(label: &str) -> Token {
+    PathHash::ROOT.add(0xfe, label.as_bytes()).token()
+}
+
+fn of_ltree(path: &Ltree) -> Vec<Token> {
+    let (mut tokens, mut prefix) = (Vec::new(), PathHash::ROOT);
+    for label in path.labels() {
+        prefix = prefix.member(label);
+        tokens.extend([prefix.token(), of_label(label)]);
+    }
+    tokens.push(prefix.whole_path());
+    tokens
 }
 
 pub(super) fn of_scalar(value: &Value, ty: Type) -> Token {
@@ -113,6 +142,13 @@ pub(super) fn of_value(value: &Value, ty: Type, class: OperatorClass) -> Vec<Tok
             .flat_map(TsVector::lexemes)
             .map(|lexeme| of_lexeme(lexeme.text))
             .collect(),
+        (OperatorClass::Hstore, _) if let Some(hstore) = value.as_scalar::<Hstore>() => {
+            hstore.pairs().iter().map(|(key, _)| of_key(key)).chain(of_pairs(hstore)).collect()
+        }
+        (OperatorClass::Ltree, _) => value.as_scalar().map(of_ltree).unwrap_or_default(),
+        (OperatorClass::LtreeArray, Value::Array(array)) => {
+            array.elements.iter().filter_map(Value::as_scalar).flat_map(of_ltree).collect()
+        }
         (OperatorClass::Trigram, _) => {
             trigram::distinct(value.as_text().unwrap_or_default()).into_iter().map(of_trigram).collect()
         }

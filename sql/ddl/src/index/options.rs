@@ -51,12 +51,15 @@ pub(super) fn method_of(create: &CreateIndex) -> Result<IndexMethod> {
 /// The operator class of a key column of this type.
 pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Result<OperatorClass> {
     use OperatorClass::{
-        Array, CharPattern, Geography, Geometry, GeometryNd, Jsonb, JsonbPath, Scalar, TextPattern, Trigram,
-        Tsvector, VarcharPattern,
+        Array, CharPattern, Geography, Geometry, GeometryNd, Hstore, Jsonb, JsonbPath, Ltree, LtreeArray,
+        Scalar, TextPattern, Trigram, Tsvector, VarcharPattern,
     };
     let Some(name) = name else {
         return match (method, ty) {
             (IndexMethod::Gin | IndexMethod::Gist, Type::Tsvector) => Ok(Tsvector),
+            (IndexMethod::Gin | IndexMethod::Gist, Type::Hstore) => Ok(Hstore),
+            (IndexMethod::Gist, Type::Ltree) => Ok(Ltree),
+            (IndexMethod::Gist, Type::Array(Type::Ltree)) => Ok(LtreeArray),
             (IndexMethod::Gin, Type::Jsonb) => Ok(Jsonb),
             (IndexMethod::Gin, Type::Array(_)) => Ok(Array),
             (IndexMethod::Gist, Type::Geometry) => Ok(Geometry),
@@ -73,8 +76,8 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
     };
     let classes: &[OperatorClass] = match method {
         IndexMethod::Btree | IndexMethod::Hash => &[TextPattern, VarcharPattern, CharPattern],
-        IndexMethod::Gin => &[Array, Jsonb, JsonbPath, Tsvector, Trigram],
-        IndexMethod::Gist => &[Tsvector, Trigram, Geometry, GeometryNd, Geography],
+        IndexMethod::Gin => &[Array, Jsonb, JsonbPath, Tsvector, Trigram, Hstore],
+        IndexMethod::Gist => &[Tsvector, Trigram, Geometry, GeometryNd, Geography, Hstore, Ltree, LtreeArray],
         IndexMethod::Brin => &[],
     };
     match classes.iter().find(|class| class.name(method) == Some(name)) {
@@ -87,6 +90,7 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
                 false => Err(SqlError::unsupported(format!("the gist operator class {name} for type {ty}"))),
             }
         }
+        None if ty == Type::Hstore && name == format!("{}_hstore_ops", method.name()) => Ok(Scalar),
         None if name == "varchar_ops" || name == operator_class(ty).1 => class_of(method, None, ty),
         None => {
             Err(SqlError::unsupported(format!("the {} operator class {name} for type {ty}", method.name())))
@@ -123,6 +127,9 @@ pub(crate) fn check_index(table: &Table, index: &Index) -> Result<()> {
             _ if index.options.is_btree_gist(position) && btree_gist_class(ty).is_none() => {
                 return Err(no_gist_class(ty));
             }
+            OperatorClass::Hstore => ty == Type::Hstore,
+            OperatorClass::Ltree => ty == Type::Ltree,
+            OperatorClass::LtreeArray => ty == Type::Array(&Type::Ltree),
             OperatorClass::Tsvector => ty == Type::Tsvector,
             OperatorClass::Trigram => matches!(ty, Type::Text | Type::Varchar | Type::Citext),
             OperatorClass::Array => check_type(ty).map(|()| ty.element().is_some())?,

@@ -10,6 +10,7 @@
 //! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time`, `money`, `lsn`, `transactions` | other scalar types |
 //! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
 //! | `json`, `trigram`, `tsvector_trigger` | documents and search |
+//! | `hstore`, `ltree` | the extensions of these names |
 //! | `geometry` | the formats and accessors of PostGIS |
 //! | `environment`, `system`, `names`, `definitions`, `access`, `routines` | the session and the catalog |
 //! | `rows` | set-returning functions |
@@ -31,10 +32,12 @@ mod format;
 mod from_clause;
 mod geometry;
 mod hashes;
+mod hstore;
 pub mod json;
 mod legacy;
 mod like;
 mod lsn;
+mod ltree;
 mod math;
 pub(crate) mod money;
 pub mod names;
@@ -79,8 +82,8 @@ pub(crate) use wire::deserialize;
 use trandb_sql_catalog::catalog::Volatility;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::CallTypes;
+use trandb_sql_types::value::{Scalar, Value};
 
 /// Any type, as an argument.
 pub const ANY: Type = Type::Unknown;
@@ -235,6 +238,11 @@ impl Function {
 /// The text at that place.
 pub fn text_at(args: &[Value], at: usize) -> &str {
     args.get(at).and_then(Value::as_text).unwrap_or_default()
+}
+
+/// The [`Scalar`] in an argument that is not NULL.
+fn scalar_of<T: Scalar>(value: &Value) -> Result<&T> {
+    value.as_scalar().ok_or_else(|| SqlError::internal(format!("an argument is not of type {}", T::TYPE)))
 }
 
 /// The whole number at that place.

@@ -2,8 +2,9 @@
 
 use super::{
     Function, RowsFunction, access, arithmetic, array, array_shape, array_strings, bits, bytes, citext,
-    definitions, digits, enums, format, from_clause, geometry, hashes, json, lsn, math, money, network,
-    partition, pattern, point, range, records, routines, rows, system, text, time, transactions, trigram,
+    definitions, digits, enums, format, from_clause, geometry, hashes, hstore, json, lsn, ltree, math, money,
+    network, partition, pattern, point, range, records, routines, rows, system, text, time, transactions,
+    trigram,
 };
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, OnceLock};
@@ -24,13 +25,14 @@ static SPECIALIZED: Tables = &[
     &[trigram::FUNCTIONS, enums::FUNCTIONS, records::FUNCTIONS, range::FUNCTIONS],
     &[bits::FUNCTIONS, network::FUNCTIONS, citext::FUNCTIONS, point::FUNCTIONS],
     &[money::FUNCTIONS, lsn::FUNCTIONS, transactions::FUNCTIONS],
+    &[hstore::FUNCTIONS, ltree::FUNCTIONS],
     geometry::TABLES,
 ];
 
 static SET_RETURNING: &[&[RowsFunction]] = &[rows::FUNCTIONS, json::ROWS];
 
 static SPECIALIZED_SET_RETURNING: &[&[RowsFunction]] =
-    &[access::ROWS, partition::ROWS, range::ROWS, transactions::ROWS];
+    &[access::ROWS, partition::ROWS, range::ROWS, transactions::ROWS, hstore::ROWS];
 
 /// Functions that the planner and the executor are compiled without.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use super::names::type_name;
 use super::overload::Polymorphic;
 use super::text::quote_name;
 use super::variables::Declared;
-use super::{Environment, Function, f, int_at, local, stable};
+use super::{Environment, Function, f, int_at, stable};
 use trandb_sql_catalog::catalog::routines::{Language, Mode, Parameter};
 use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -204,10 +204,6 @@ fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
 }
 
 /// A number for the transaction: its start time in microseconds, and ten bits of its session's process ID.
-fn current_transaction(_: &[Value], environment: &Environment) -> Result<Value> {
-    Ok(Value::Int(transaction_id(environment)))
-}
-
 /// The transaction's start time, then ten bits that tell concurrent sessions apart. These also depend on the high bits of the time,
 /// so that the low 32 bits, which rows store as `xmin`, repeat no more often than random ones.
 pub fn transaction_id(environment: &Environment) -> i64 {
@@ -232,8 +228,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
             default_of(routine.declared.get(usize::try_from(int_at(args, 1) - 1).ok()?)?, environment)
         })
     }),
-    local(stable(f("txid_current", &[], Type::Int8, current_transaction))),
-    local(stable(f("pg_current_xact_id", &[], Type::Xid8, current_transaction))),
     stable(f("pg_trigger_depth", &[], Int4, |_, environment| {
         Ok(Value::Int(environment.frame.trigger_depth))
     })),

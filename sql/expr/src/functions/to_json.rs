@@ -5,6 +5,7 @@ use std::sync::Arc;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::scalars::Hstore;
 use trandb_sql_types::value::{Array, Decimal, Json, Value, natural_type, size, to_text, write_json_string};
 
 struct Writer<'a> {
@@ -78,6 +79,7 @@ impl Writer<'_> {
                 self.out += &to_text(value, ty)
             }
             Value::Text(text) if ty == Type::Json => self.out += text,
+            _ if let Some(hstore) = value.as_scalar::<Hstore>() => self.out += &hstore.json_text(false),
             _ if ty == Type::Geometry => self.out += &super::geometry::json_text(value)?,
             Value::Timestamp(_) => write_json_string(&iso_timestamp(value, ty), &mut self.out),
             _ => write_json_string(&to_text(value, ty), &mut self.out),

@@ -1,14 +1,20 @@
 //! Functions on transaction IDs and snapshots.
+//!
+//! A transaction has its ID from its start. Visibility follows commit timestamps, and no log maps IDs to outcomes, so the functions that
+//! ask about other transactions fail.
 
+use super::routines::transaction_id;
 use super::rows::{self, Rows, one};
-use super::{Environment, Function, RowsFunction, f, int_at};
-use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::types::Type::{Bool, Int8, PgSnapshot, TxidSnapshot, Xid8};
+use super::{Environment, Function, RowsFunction, f, int_at, local, scalar_of, stable, volatile};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type::{
+    Bool, Int8, Oid, PgSnapshot, Text, Timestamptz, TxidSnapshot, Xid, Xid8,
+};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::Snapshot;
 
 fn snapshot<const TXID: bool>(value: &Value) -> Result<&Snapshot<TXID>> {
-    value.as_scalar().ok_or_else(|| SqlError::internal("an argument is not a snapshot"))
+    scalar_of(value)
 }
 
 fn is_visible<const TXID: bool>(args: &[Value], _: &Environment) -> Result<Value> {
@@ -21,7 +27,39 @@ fn in_progress<const TXID: bool>(args: &[Value], _: &Environment) -> Result<Rows
     one(ids.unwrap_or_default().into_iter().map(Value::Int))
 }
 
+fn current_id(_: &[Value], environment: &Environment) -> Result<Value> {
+    Ok(Value::Int(transaction_id(environment)))
+}
+
+fn status(args: &[Value], environment: &Environment) -> Result<Value> {
+    match int_at(args, 0) == transaction_id(environment) {
+        true => Ok("in progress".into()),
+        false => Err(SqlError::unsupported("the status of another transaction")
+            .hint("Let the transaction write a row, and look for that row.")),
+    }
+}
+
+fn current_snapshot(_: &[Value], _: &Environment) -> Result<Value> {
+    Err(SqlError::unsupported("a snapshot in terms of transaction IDs")
+        .hint("Use pg_export_snapshot() to share a snapshot, or a change feed to follow commits."))
+}
+
+/// PostgreSQL fails in the same way while `track_commit_timestamp` is off.
+fn untracked<T>(_: &[Value], _: &Environment) -> Result<T> {
+    Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, "could not get commit timestamp data")
+        .detail("Commit timestamps are not recorded by transaction ID."))
+}
+
 pub(super) const FUNCTIONS: &[Function] = &[
+    local(stable(f("pg_current_xact_id", &[], Xid8, current_id))),
+    local(stable(f("pg_current_xact_id_if_assigned", &[], Xid8, current_id))),
+    local(stable(f("txid_current", &[], Int8, current_id))),
+    local(stable(f("txid_current_if_assigned", &[], Int8, current_id))),
+    volatile(f("pg_xact_status", &[Xid8], Text, status)),
+    volatile(f("txid_status", &[Int8], Text, status)),
+    local(stable(f("pg_current_snapshot", &[], PgSnapshot, current_snapshot))),
+    local(stable(f("txid_current_snapshot", &[], TxidSnapshot, current_snapshot))),
+    volatile(f("pg_xact_commit_timestamp", &[Xid], Timestamptz, untracked)),
     f("pg_snapshot_xmin", &[PgSnapshot], Xid8, |args, _| Ok(snapshot::<false>(&args[0])?.xmin.into())),
     f("pg_snapshot_xmax", &[PgSnapshot], Xid8, |args, _| Ok(snapshot::<false>(&args[0])?.xmax.into())),
     f("pg_visible_in_snapshot", &[Xid8, PgSnapshot], Bool, is_visible::<false>),
@@ -31,6 +69,20 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 pub(super) const ROWS: &[RowsFunction] = &[
+    rows::f(
+        "pg_xact_commit_timestamp_origin",
+        &[Xid],
+        0,
+        &[("timestamp", Timestamptz), ("roident", Oid)],
+        untracked,
+    ),
+    rows::f(
+        "pg_last_committed_xact",
+        &[],
+        0,
+        &[("xid", Xid), ("timestamp", Timestamptz), ("roident", Oid)],
+        untracked,
+    ),
     rows::f("pg_snapshot_xip", &[PgSnapshot], 0, &[("pg_snapshot_xip", Xid8)], in_progress::<false>),
     rows::f("txid_snapshot_xip", &[TxidSnapshot], 0, &[("txid_snapshot_xip", Int8)], in_progress::<true>),
 ];

@@ -22,7 +22,7 @@ impl Binder<'_> {
         self.require_schema(&catalog.object_name(&written.name)?)?;
         type_name::resolve(written, catalog, &|name| {
             let name = catalog.object_name(name).ok()?;
-            if let Some(ty) = self.stored_spatial_type(&name) {
+            if let Some(ty) = self.stored_extension_type(&name) {
                 return Some((ty, Modifier::NONE));
             }
             let anywhere = || self.is_stored.get().then(|| catalog.type_in_any_schema(&name.name)).flatten();

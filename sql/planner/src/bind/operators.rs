@@ -3,6 +3,8 @@
 mod compare;
 mod spatial;
 
+pub(super) use spatial::operator_extension;
+
 use super::Binder;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::functions::{CastKind, can_cast, resolve};
@@ -96,6 +98,8 @@ impl Binder<'_> {
         // A literal has the type of the other side, if there is such an operator.
         let (guess_left, guess_right) = match (left.ty, right.ty) {
             (Type::Unknown, Type::Unknown) => (Type::Text, Type::Text),
+            (Type::Array(Type::Ltree), Type::Unknown) => (left.ty, Type::Ltree),
+            (Type::Unknown, Type::Array(Type::Ltree)) => (Type::Ltree, right.ty),
             (Type::Unknown, other) => (other, other),
             (other, Type::Unknown) => (other, other),
             both => both,
@@ -109,7 +113,8 @@ impl Binder<'_> {
             return self.call_bound(sign, sides);
         }
         let joins_texts = |ty: Type| ty.is_text() || matches!(ty, Type::Unknown | Type::Citext);
-        let is_plain = |ty: Type| ty.element().is_none() && !matches!(ty, Type::Jsonb | Type::Bytea);
+        let is_plain =
+            |ty: Type| ty.element().is_none() && !matches!(ty, Type::Jsonb | Type::Bytea | Type::Ltree);
         let is_bits = |ty: Type| matches!(ty, Type::Bit | Type::Varbit | Type::Unknown);
         if sign == "||" && is_bits(left.ty) && is_bits(right.ty) {
             return self.call_bound(

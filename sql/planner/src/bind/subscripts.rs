@@ -130,6 +130,9 @@ impl Binder<'_> {
     }
 
     fn subscript_value(&self, container: Type, subscript: Expr) -> Result<Expr> {
+        if container == Type::Hstore {
+            return self.coerce(subscript, Type::Text, Modifier::NONE, CastKind::Assignment);
+        }
         match container == Type::Jsonb && !subscript.ty.is_integer() {
             true => self.implicit(subscript, Type::Text),
             false => self.coerce(subscript, Type::Int4, Modifier::NONE, CastKind::Assignment),
@@ -146,6 +149,8 @@ impl Binder<'_> {
                 return self.coerce(letter, Type::OneChar, Modifier::NONE, CastKind::Explicit);
             }
             (Type::Point, 1) => return self.call_bound("[]", vec![value, numbers.remove(0)]),
+            (Type::Hstore, 1) => return self.call_bound("->", vec![value, numbers.remove(0)]),
+            (Type::Hstore, _) => return Err(SqlError::unsupported("more than one subscript of an hstore")),
             (Type::Jsonb, _) => (Type::Jsonb, Modifier::NONE),
             (ty, _) if let Some(element) = ty.element() => {
                 (element, self.environment.catalog.element_modifier(value.modifier))
@@ -161,6 +166,7 @@ impl Binder<'_> {
 
     fn slice(&self, array: Expr, step: &[Accessor], scope: &Scope<'_>) -> Result<Expr> {
         let ty = match array.ty {
+            Type::Hstore => return Err(SqlError::unsupported("a slice of an hstore")),
             Type::Point | Type::Name => return Err(SqlError::unsupported("a slice of a fixed-length array")),
             ty => ty
                 .element()

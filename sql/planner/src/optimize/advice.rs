@@ -71,8 +71,10 @@ fn inverted_key(scan: &Scan, predicate: &Expr) -> Option<String> {
     let column = &scan.table.columns[scan.ordinal(strip_casts(operation.tested).as_column()?)];
     let class = operation.class().filter(|_| !is_indexed(scan, column, true))?;
     let name = class.name(IndexMethod::Gin).filter(|_| class == OperatorClass::Trigram);
+    let method =
+        if matches!(class, OperatorClass::Ltree | OperatorClass::LtreeArray) { "gist" } else { "gin" };
     Some(format!(
-        "USING gin ({}{})",
+        "USING {method} ({}{})",
         quote_name(&column.name),
         name.map(|name| format!(" {name}")).unwrap_or_default()
     ))

@@ -50,11 +50,19 @@ impl<'a> Operation<'a> {
             .filter(|_| !is_any && is_key(left))
     }
 
+    /// Distinguishes the operators of all arrays from those of `ltree[]` with the same signs.
+    fn compares_arrays(&self) -> bool {
+        !self.is_any && self.operand.ty == self.tested.ty
+    }
+
     /// The operator class of an inverted index that would serve it. None for an equality, which a B-tree serves better.
     pub(super) fn class(&self) -> Option<OperatorClass> {
         let class = match self.tested.ty {
             Type::Jsonb => OperatorClass::Jsonb,
             Type::Tsvector => OperatorClass::Tsvector,
+            Type::Hstore => OperatorClass::Hstore,
+            Type::Ltree => OperatorClass::Ltree,
+            Type::Array(Type::Ltree) if !self.compares_arrays() => OperatorClass::LtreeArray,
             Type::Array(_) => OperatorClass::Array,
             Type::Text | Type::Varchar => OperatorClass::Trigram,
             _ => return None,
@@ -78,11 +86,17 @@ fn indexed_column(scan: &Scan, tested: &Expr) -> Option<usize> {
 
 /// The search of an inverted index that finds all rows that pass a predicate.
 pub(super) fn search(scan: &Scan, index: &Index, predicate: &Expr) -> Option<Search> {
-    let Operation { tested, sign, operand, is_any } = Operation::of(predicate)?;
+    let operation = Operation::of(predicate)?;
+    let Operation { tested, sign, operand, is_any } = operation;
     let column = &scan.table.columns[indexed_column(scan, tested)?];
     let mut parts = index.columns.iter().enumerate().filter(|(_, part)| part.column == column.id);
     parts.find_map(|(position, _)| {
         let column = SearchColumn { position, class: index.options.class(position), ty: column.ty() };
+        if column.ty == Type::Array(&Type::Ltree)
+            && operation.compares_arrays() != (column.class == OperatorClass::Array)
+        {
+            return None;
+        }
         let operator = SearchOperator::of(column.class, sign)?;
         Some(Search { column, operator, sign, operand: operand.clone(), is_any })
     })

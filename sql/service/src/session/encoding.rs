@@ -93,13 +93,14 @@ pub fn encode_binary(value: &Value, ty: Type, encoding: Encoding, out: &mut Vec<
 fn is_plain_text(ty: Type) -> bool {
     use Type::{Char, Enum, Json, Jsonb, Name, OneChar, Text, Unknown, Varchar};
     matches!(ty, Unknown | Text | Varchar | Char | OneChar | Name | Json | Jsonb | Enum(_))
+        || matches!(ty, Type::Ltree | Type::Lquery | Type::Ltxtquery)
 }
 
 /// Text within binary arrays and records is not converted, so it must need no conversion.
 fn check_nested_text(value: &Value, ty: Type, encoding: Encoding) -> Result<()> {
-    let is_nested = matches!(value, Value::Array(_) | Value::Record(_));
+    let is_nested = matches!(value, Value::Array(_) | Value::Record(_)) || ty == Type::Hstore;
     if encoding == Encoding::Latin1 && is_nested && !to_text(value, ty).is_ascii() {
-        return Err(unconverted("non-ASCII text within a binary array or record"));
+        return Err(unconverted("non-ASCII text within a binary array, record or hstore"));
     }
     Ok(())
 }

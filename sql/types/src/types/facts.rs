@@ -69,6 +69,10 @@ types! {
     Bit 1560 1561 -1 'V' ["bit"];
     Varbit 1562 1563 -1 'V' ["bit varying", "varbit"];
     Citext 15900 15901 -1 'S' ["citext"];
+    Hstore 15920 15921 -1 'U' ["hstore"];
+    Ltree 15922 15923 -1 'U' ["ltree"];
+    Lquery 15924 15925 -1 'U' ["lquery"];
+    Ltxtquery 15926 15927 -1 'U' ["ltxtquery"];
     Tid 27 1010 6 'U' ["tid"];
     Xid 28 1011 4 'U' ["xid"];
     Xid8 5069 271 8 'U' ["xid8"];

@@ -128,6 +128,14 @@ pub enum Type {
     Varbit,
     /// `citext`
     Citext,
+    /// `hstore`
+    Hstore,
+    /// `ltree`
+    Ltree,
+    /// `lquery`
+    Lquery,
+    /// `ltxtquery`
+    Ltxtquery,
     /// `tid`
     Tid,
     /// `xid`
@@ -235,8 +243,15 @@ impl Type {
     pub fn extension(self) -> Option<&'static str> {
         match self.element().unwrap_or(self) {
             Self::Citext => Some("citext"),
+            Self::Hstore => Some("hstore"),
+            Self::Ltree | Self::Lquery | Self::Ltxtquery => Some("ltree"),
             other => other.is_spatial().then_some("postgis"),
         }
+    }
+
+    /// The extension without which it does not exist.
+    pub fn required_extension(self) -> Option<&'static str> {
+        self.extension().filter(|name| *name != "citext")
     }
 
     /// Whether a user's type or table can hide its name. Stored definitions qualify such a type.
@@ -305,7 +320,7 @@ impl Type {
     #[inline]
     pub fn lacks_equality(self) -> bool {
         matches!(self, Self::Json | Self::Jsonpath | Self::Point | Self::Box2d | Self::Box3d | Self::Spheroid)
-            || matches!(self, Self::PgSnapshot | Self::TxidSnapshot)
+            || matches!(self, Self::PgSnapshot | Self::TxidSnapshot | Self::Lquery | Self::Ltxtquery)
     }
 
     fn check_operator(self, kind: &str, lacks_it: &dyn Fn(Self) -> bool) -> Result<()> {

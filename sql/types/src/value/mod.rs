@@ -13,6 +13,7 @@ mod digits;
 pub mod interval;
 pub(crate) mod json;
 pub mod jsonpath;
+pub mod ltree;
 mod packed;
 pub mod range;
 mod record;

@@ -127,8 +127,10 @@ impl Catalog {
     pub fn type_oid_named(&self, name: &Name, path: &[String]) -> Option<u32> {
         let schemas = self.schemas_of(name, path);
         let mut own = schemas.iter().filter_map(|schema| self.type_in(*schema, &name.name));
-        if let Some(ty) = Type::named(&name.name).filter(|ty| ty.is_spatial()) {
-            return own.next().or_else(|| self.reaches_extension(name, "postgis").then(|| ty.oid()));
+        if let Some(ty) = Type::named(&name.name)
+            && let Some(extension) = ty.required_extension()
+        {
+            return own.next().or_else(|| self.reaches_extension(name, extension).then(|| ty.oid()));
         }
         let is_visible =
             |ty: &Type| schemas.contains(&PG_CATALOG) || ty.element().unwrap_or(*ty) == Type::Citext;

@@ -1,6 +1,6 @@
 //! Which casts exist.
 
-use crate::functions::{bits, geometry, money, network, time};
+use crate::functions::{bits, geometry, hstore, money, network, time};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
@@ -77,7 +77,7 @@ pub(super) fn registered(from: Type, to: Type) -> Option<&'static Cast> {
         return None;
     }
     let spatial = if from.is_spatial() || to.is_spatial() { geometry::CASTS } else { &[] };
-    [spatial, time::CASTS, bits::CASTS, network::CASTS, money::CASTS]
+    [spatial, time::CASTS, bits::CASTS, network::CASTS, money::CASTS, hstore::CASTS]
         .into_iter()
         .flatten()
         .find(|cast| cast.from == from && cast.to == to)

@@ -282,14 +282,16 @@ impl Printer<'_> {
                 (_, Some(element)) if step.iter().all(|next| matches!(next, Accessor::Subscript(_))) => {
                     (element, self.binder.environment.catalog.element_modifier(base.modifier))
                 }
+                (_, None) if base.ty == Type::Hstore => (Type::Text, Modifier::NONE),
                 (_, None) if base.ty != Type::Jsonb => return unsupported(),
                 _ => (base.ty, base.modifier),
             };
             let mut doc = if is_bare { base.doc } else { text!["(", base.doc, ")"] };
             for accessor in step {
-                doc.push(
-                    self.accessor(accessor, if base.ty == Type::Jsonb { Type::Text } else { Type::Int4 })?,
-                );
+                doc.push(self.accessor(
+                    accessor,
+                    if matches!(base.ty, Type::Jsonb | Type::Hstore) { Type::Text } else { Type::Int4 },
+                )?);
             }
             (base, accessors) = (Term::new(doc, class, ty).with_modifier(modifier), rest);
         }

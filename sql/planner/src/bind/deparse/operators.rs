@@ -3,7 +3,7 @@
 use super::layout::{Doc, text};
 use super::term::{Class, Term, list};
 use super::{Printer, unsupported};
-use trandb_sql_catalog::catalog::extensions::POSTGIS;
+use crate::bind::operators::operator_extension;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
@@ -146,8 +146,8 @@ impl Printer<'_> {
                 (self.arguments(operator, vec![operand], &bound)?.remove(0), bound.ty)
             }
         };
-        let class = Class::Operator(None);
-        Ok(Term::new(self.grouped(text![operator, " ", self.operand(operand, class, false)]), class, ty))
+        let (class, name) = (Class::Operator(None), self.operator_name(operator, &[operand.ty]));
+        Ok(Term::new(self.grouped(text![name, " ", self.operand(operand, class, false)]), class, ty))
     }
 
     /// The types that an operator takes, and that of its result.
@@ -170,13 +170,12 @@ impl Printer<'_> {
     }
 
     /// An operator of an extension has its schema, unless the search path finds it.
-    fn operator_name(&self, operator: &str, types: [Type; 2]) -> String {
+    fn operator_name(&self, operator: &str, types: &[Type]) -> String {
         let (catalog, path) = (&self.binder.environment.catalog, &self.binder.environment.path);
         let extension = match types {
-            _ if operator == "||" => None,
-            [Type::Citext, _] => Some("citext"),
+            [Type::Citext, _] if operator != "||" => Some("citext"),
             [Type::Text, Type::Text] if operator.contains('%') || operator.contains("<->") => Some("pg_trgm"),
-            _ => types.iter().any(|ty| ty.is_spatial() && ty.element().is_none()).then_some(POSTGIS.name),
+            _ => operator_extension(operator, types),
         };
         let schema = extension
             .filter(|name| catalog.has_extension(name))
@@ -194,7 +193,7 @@ impl Printer<'_> {
             "*" | "/" | "%" => Some(2),
             _ => None,
         });
-        let name = format!(" {} ", self.operator_name(operator, [left.ty, right.ty]));
+        let name = format!(" {} ", self.operator_name(operator, &[left.ty, right.ty]));
         Ok(Term::new(
             self.grouped(text![self.operand(left, class, true), name, self.operand(right, class, false)]),
             class,
@@ -357,7 +356,8 @@ impl Printer<'_> {
             self.operand(self.implicit(left, types[0])?, Class::Other, true),
             self.operand(array, Class::Other, false),
         );
-        let words = format!(" {} {} (", self.operator_name(operator, types), if all { "ALL" } else { "ANY" });
+        let words =
+            format!(" {} {} (", self.operator_name(operator, &types), if all { "ALL" } else { "ANY" });
         Ok(Term::new(self.grouped(text![left, words, array, ")"]), Class::Other, Type::Bool))
     }
 

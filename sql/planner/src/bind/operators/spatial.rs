@@ -1,11 +1,11 @@
-//! Resolves the names of the extension `postgis`.
+//! Resolves the names of the extensions whose types exist only once they are created, mainly `postgis`.
 
 use crate::bind::Binder;
 use trandb_sql_catalog::catalog::extensions::{POSTGIS, extension_of};
 use trandb_sql_catalog::catalog::{Name, ObjectId, PG_CATALOG};
 use trandb_sql_expr::functions::names::{name_in, type_name};
 use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_expr::functions::{Environment, Function, exists, resolve};
+use trandb_sql_expr::functions::{Environment, Function, Returns, exists, resolve};
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Span, TypeName};
@@ -13,6 +13,23 @@ use trandb_sql_types::types::{Modifier, Type};
 
 fn is_spatial(function: &Function) -> bool {
     function.args.iter().any(|ty| ty.is_spatial()) || extension_of(function.name) == Some(POSTGIS.name)
+}
+
+/// The extension without which a function does not exist, judging by its types.
+fn required_extension(function: &Function) -> Option<&'static str> {
+    let result = if let Returns::Is(ty) = function.returns { Some(ty) } else { None };
+    function.args.iter().copied().chain(result).find_map(Type::required_extension)
+}
+
+/// The same for the operator on these types. Operators on all arrays, and the concatenation of text, belong to no extension.
+pub(in crate::bind) fn operator_extension(operator: &str, types: &[Type]) -> Option<&'static str> {
+    let of_scalar =
+        || types.iter().filter(|ty| ty.element().is_none()).find_map(|ty| ty.required_extension());
+    match types.iter().find_map(|ty| ty.required_extension())? {
+        "postgis" => of_scalar().filter(|_| operator != "||"),
+        _ if super::comparison(operator).is_some() => of_scalar(),
+        _ => required_extension(resolve(operator, types).ok()?),
+    }
 }
 
 /// The error for a call that is outside of the implemented subset.
@@ -45,9 +62,9 @@ impl Binder<'_> {
         self.is_stored.get() && self.record.borrow().is_none()
     }
 
-    pub(in crate::bind) fn stored_spatial_type(&self, name: &Name) -> Option<Type> {
+    pub(in crate::bind) fn stored_extension_type(&self, name: &Name) -> Option<Type> {
         let is_built_in = self.is_checked() && name.schema.as_deref() == Some("pg_catalog");
-        is_built_in.then(|| Type::named(&name.name))?.filter(|ty| ty.is_spatial())
+        is_built_in.then(|| Type::named(&name.name))?.filter(|ty| ty.required_extension().is_some())
     }
 
     /// Resolves a built-in function. A spatial one needs its extension.
@@ -56,6 +73,13 @@ impl Binder<'_> {
             Ok(function) if is_spatial(function) && !self.is_checked() && !self.has_postgis() => {
                 Err(Function::undefined(name, args)
                     .detail("Spatial functions and operators need CREATE EXTENSION postgis."))
+            }
+            Ok(function)
+                if let Some(extension) = required_extension(function)
+                    && !self.is_checked()
+                    && !self.environment.catalog.has_extension(extension) =>
+            {
+                Err(Function::undefined(name, args).detail(format!("It needs CREATE EXTENSION {extension}.")))
             }
             Err(_) if self.environment.catalog.is_unsupported_function(name) => {
                 Err(SqlError::unsupported(format!("function {name}")))
@@ -100,7 +124,7 @@ impl Binder<'_> {
         Some((stored, shown))
     }
 
-    /// Binds an operator with its schema and position. A spatial one is shown with its schema if PostgreSQL would not find it otherwise.
+    /// Binds an operator with its schema and position. An extension's is shown with its schema if PostgreSQL would not find it otherwise.
     pub(in crate::bind) fn written_binary(
         &self,
         operator: &str,
@@ -116,15 +140,15 @@ impl Binder<'_> {
                 format!("operator does not exist: {schema}.{operator}"),
             ));
         }
-        let is_spatial = || {
-            operator != "||" && [left.ty, right.ty].iter().any(|ty| ty.is_spatial() && ty.element().is_none())
-        };
-        if self.record.borrow().is_some() && (schema.is_some() || is_spatial()) {
+        let extension = || operator_extension(operator, &[left.ty, right.ty]);
+        if self.record.borrow().is_some() && (schema.is_some() || extension().is_some()) {
             let qualified = |schema: &str| format!("OPERATOR({}.{operator})", quote_name(schema));
             // A written schema may be renamed later, and it affects the precedence.
             let stored = schema.map_or_else(|| operator.to_owned(), |_| qualified("pg_catalog"));
-            let home = catalog.schema_name(catalog.extension_schema(POSTGIS.name));
-            let shown = if is_spatial() && !path.contains(&home) { qualified(&home) } else { stored.clone() };
+            let home = extension().map(|name| catalog.schema_name(catalog.extension_schema(name)));
+            let shown = home
+                .filter(|home| !path.contains(home))
+                .map_or_else(|| stored.clone(), |home| qualified(&home));
             self.mention_extension(span, stored, shown);
         }
         self.binary(operator, left, right)

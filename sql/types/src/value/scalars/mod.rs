@@ -3,6 +3,7 @@
 mod bits;
 mod call_types;
 mod citext;
+mod hstore;
 mod inet;
 mod lsn;
 mod macaddr;
@@ -15,6 +16,7 @@ mod unloaded;
 pub use bits::Bits;
 pub use call_types::CallTypes;
 pub use citext::Citext;
+pub use hstore::Hstore;
 pub use inet::{Address, Cidr, Inet};
 pub use lsn::Lsn;
 pub use macaddr::Macaddr;
@@ -25,7 +27,7 @@ pub(crate) use tid::Tid;
 pub use unloaded::Unloaded;
 
 use super::scalar::Input;
-use super::{datetime, jsonpath, spatial, text_search};
+use super::{datetime, jsonpath, ltree, spatial, text_search};
 use crate::types::Type;
 
 /// The input functions of a type, if it is one of these.
@@ -34,6 +36,10 @@ pub(super) fn input(ty: Type) -> Option<Input> {
         Type::Bit | Type::Varbit => Input::of::<Bits>(),
         Type::Cidr => Input::of::<Cidr>(),
         Type::Citext => Input::of::<Citext>(),
+        Type::Hstore => Input::of::<Hstore>(),
+        Type::Ltree => Input::of::<ltree::Ltree>(),
+        Type::Lquery => Input::of::<ltree::Lquery>(),
+        Type::Ltxtquery => Input::of::<ltree::Ltxtquery>(),
         Type::Inet => Input::of::<Inet>(),
         Type::Jsonpath => Input::of::<jsonpath::JsonPath>(),
         Type::Macaddr => Input::of::<Macaddr>(),
