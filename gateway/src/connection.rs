@@ -17,6 +17,8 @@ pub(crate) struct Connection {
     pub(crate) stream: BoxedStream,
     /// Where it comes from.
     pub(crate) from: IpAddr,
+    /// The client's port.
+    pub(crate) port: u16,
     /// The user that its certificate names; none without TLS.
     pub(crate) certified: Option<CertifiedUser>,
     /// Gets the reason when the connection is to end: answer what is in flight, then go.

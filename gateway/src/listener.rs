@@ -112,7 +112,8 @@ impl Actor for ListenerActor {
         match message {
             ListenerMessage::Accepted { client: (stream, peer, certified), slot } => {
                 let (close, closed) = oneshot::channel();
-                let connection = Connection { stream, from: peer.ip(), certified, close: closed, slot };
+                let connection =
+                    Connection { stream, from: peer.ip(), port: peer.port(), certified, close: closed, slot };
                 let protocol = state.protocol.clone();
                 let pump = Box::new(move |actor| protocol.serve(connection, actor));
                 let arguments =

@@ -151,7 +151,7 @@ impl Grpc {
     }
 
     async fn run(self, connection: Connection, actor: ActorRef<SessionMessage>) -> Closed {
-        let Connection { stream, from, certified, mut close, slot: _slot } = connection;
+        let Connection { stream, from, certified, mut close, slot: _slot, .. } = connection;
         let ordered = |order: Result<Error, _>| {
             Closed::Ordered(order.unwrap_or_else(|_| Error::unavailable("the session has ended")))
         };

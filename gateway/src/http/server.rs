@@ -84,7 +84,7 @@ pub(super) async fn serve(
     router: Router,
     actor: Option<ActorCell>,
 ) -> Closed {
-    let Connection { stream, from, certified, mut close, slot } = connection;
+    let Connection { stream, from, certified, mut close, slot, .. } = connection;
     let client = Client { from, certified, actor };
     let turn = Turn::default();
     let stream = TokioIo::new(PacedStream::new(stream, turn.clone()));

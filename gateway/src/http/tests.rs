@@ -498,6 +498,7 @@ fn served() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
         let _order = order;
         server::serve(
             Connection {
+                port: 0,
                 stream: Box::new(theirs),
                 from: std::net::Ipv4Addr::LOCALHOST.into(),
                 certified: None,

@@ -100,7 +100,7 @@ impl Drop for Pump {
 
 impl Pump {
     pub(super) fn new(connection: Connection, native: Arc<Native>) -> Self {
-        let Connection { stream, from, certified, close, slot } = connection;
+        let Connection { stream, from, certified, close, slot, .. } = connection;
         Self {
             stream,
             close,

@@ -308,6 +308,7 @@ fn pumped(
     let slot = crate::connection::Slots::new(1, metrics::Gauge::noop()).take().expect("free");
     let pump = pump::Pump::new(
         Connection {
+            port: 0,
             stream: Box::new(theirs),
             from: std::net::Ipv4Addr::LOCALHOST.into(),
             certified: None,

@@ -20,13 +20,14 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use startup::Origin;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
 use trandb_runtime::strangers::Places;
+use trandb_sql::session::Endpoints;
 use trandb_sql::{SqlError, state};
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
@@ -46,6 +47,7 @@ pub(crate) fn serve_switched(
 }
 
 struct Postgres {
+    address: Option<SocketAddr>,
     engine: SqlEngine,
     places: Places,
 }
@@ -56,8 +58,9 @@ impl Protocol for Postgres {
     }
 
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
-        let Connection { stream, from, certified, close, slot } = connection;
-        let (wire, origin) = (Wire::new(stream, close), Origin::Postgres(certified));
+        let Connection { stream, from, port, certified, close, slot } = connection;
+        let endpoints = Endpoints { client: Some((from, port).into()), server: self.address };
+        let (wire, origin) = (Wire::new(stream, close), Origin::Postgres(certified, endpoints));
         Box::pin(
             connection::serve(wire, from, origin, actor, self.engine.clone(), self.places.clone())
                 .inspect(|_| drop(slot)),
@@ -82,7 +85,8 @@ pub fn serve_postgres(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let GatewayOptions { connections_max, drain_ms, places, .. } = options;
-        let protocol = Arc::new(Postgres { engine: engine.clone(), places });
+        let protocol =
+            Arc::new(Postgres { address: listener.local_addr().ok(), engine: engine.clone(), places });
         tokio::select! {
             biased;
             () = engine.serve_relayed_cancels() => {}

@@ -10,6 +10,7 @@ use pgwire::messages::{PgWireFrontendMessage as Message, SslNegotiationMetaMessa
 use ractor::ActorRef;
 use std::net::IpAddr;
 use trandb_cluster::access::SignedIn;
+use trandb_sql::session::Endpoints;
 use trandb_sql::{SqlError, state};
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
@@ -18,7 +19,7 @@ use trandb_sql_service::session::{ClientSession, End, PROTOCOL_EXTENSION, Profil
 /// The listener that has accepted a connection.
 pub(super) enum Origin {
     /// The client has yet to authenticate, possibly by its certificate.
-    Postgres(Option<CertifiedUser>),
+    Postgres(Option<CertifiedUser>, Endpoints),
     /// The client has switched protocols, after authenticating as this user.
     Native(Option<SignedIn>),
 }
@@ -38,9 +39,10 @@ pub(super) async fn begin(
         wire.output.push(&NegotiateProtocolVersion::new(Startup::PROTOCOL_VERSION_3_0, extensions));
     }
 
+    let endpoints = if let Origin::Postgres(_, endpoints) = &origin { Some(*endpoints) } else { None };
     let (user, profile) = match origin {
         Origin::Native(user) => (user, Profile::Pooled { prepares_copy: true }),
-        Origin::Postgres(certified) => {
+        Origin::Postgres(certified, _) => {
             let Some(name) = startup.parameters.get("user").filter(|name| !name.is_empty()) else {
                 let message = "no PostgreSQL user name specified in startup packet";
                 return Err(End::Fatal(SqlError::new(state::INVALID_AUTHORIZATION, message)));
@@ -50,8 +52,11 @@ pub(super) async fn begin(
         }
     };
     let options = SessionOptions { user, from, trace: None, profile, parameters: startup.parameters };
-    let session =
+    let mut session =
         ClientSession::open(engine, options, actor, &mut wire.interrupts).await.map_err(End::Fatal)?;
+    if let Some(endpoints) = endpoints {
+        session.set_endpoints(endpoints);
+    }
 
     let (pid, secret) = session.cancel_key();
     wire.output.push(&Authentication::Ok);

@@ -2,7 +2,7 @@
 
 use crate::forwarding::Workers;
 use crate::kv::sessions::Sessions;
-use crate::kv::store::{Source, User};
+use crate::kv::store::{Source, TO_2000, User};
 use crate::options::SqlOptions;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock};
@@ -32,6 +32,7 @@ impl std::fmt::Debug for SqlEngine {
 impl SqlEngine {
     /// Creates it, once per node.
     pub fn new(backend: Arc<dyn Backend>, sessions: Arc<Sessions>, options: SqlOptions) -> Self {
+        sessions.of_node.start_time.get_or_init(|| options.clock.now_ms() as i64 * 1000 - TO_2000);
         Self(Arc::new(State {
             sessions,
             backend: backend.for_sql().unwrap_or(backend),

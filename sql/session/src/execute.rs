@@ -45,6 +45,10 @@ impl Session {
             {
                 Box::pin(self.begin(None, None, true, None)).await?;
             }
+            let is_outermost = !self.is_nested();
+            if is_outermost {
+                self.query.clone_from(&prepared.source);
+            }
             let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
@@ -74,6 +78,7 @@ impl Session {
             };
             self.follow_zone();
             self.routines.environments.clear();
+            self.query.take_if(|_| is_outermost);
             // Within a block, a plain statement can change the role only through the settings.
             let is_plain =
                 matches!(statement, Statement::Query(_) | Statement::Dml(_)) && self.open.is_some();

@@ -36,6 +36,7 @@ mod grants;
 mod hypertables;
 mod identity;
 mod index_load;
+mod information;
 mod ingest;
 mod jobs;
 mod large_copy;
@@ -71,6 +72,7 @@ mod write_buffer;
 
 pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
+pub use information::Endpoints;
 pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
 pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
@@ -95,6 +97,7 @@ use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::Given;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_expr::functions::names::number_of;
+use trandb_sql_expr::functions::seeded::SeededRandom;
 use trandb_sql_expr::functions::{Environment, cast};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -175,6 +178,11 @@ pub struct Session {
     shared: Arc<Shared>,
     user: String,
     connection: i32,
+    /// The addresses of its connection.
+    pub endpoints: Endpoints,
+    /// The text of the client's running statement.
+    query: Option<Arc<str>>,
+    seeded: Arc<SeededRandom>,
     /// The database that it is connected to; none: the one that is always there.
     database: Option<String>,
     /// What it listens to.
@@ -218,6 +226,9 @@ impl Session {
             shared,
             user: user.to_owned(),
             connection,
+            endpoints: Endpoints::default(),
+            query: None,
+            seeded: Arc::default(),
             database: None,
             channels: BTreeSet::new(),
             settings,
@@ -272,6 +283,7 @@ impl Session {
     /// Whether it has state that outlives a transaction, so that a pool cannot share it.
     pub fn has_session_state(&self) -> bool {
         self.settings.differ_from_defaults()
+            || self.seeded.is_seeded()
             || !self.temporary.is_empty()
             || !self.cursors.is_empty()
             || !self.hypothetical.all().is_empty()
@@ -370,6 +382,7 @@ impl Session {
             hypothetical: self.hypothetical.clone(),
             settings: self.settings.all().clone(),
             random: AtomicU64::new(seed),
+            seeded: Some(self.seeded.clone()),
             pending_settings: Mutex::default(),
             notifications: Mutex::default(),
             rows_made,

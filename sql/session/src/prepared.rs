@@ -52,8 +52,8 @@ pub struct Prepared {
     plans: AtomicU64,
     /// Its text without constants.
     text: OnceLock<Text>,
-    /// Its complete text, if it is short enough to be forwarded.
-    pub(super) source: Option<Box<str>>,
+    /// Its complete text.
+    pub(super) source: Option<Arc<str>>,
 }
 
 impl Prepared {
@@ -89,8 +89,7 @@ impl Prepared {
     /// Sets its text, for statistics and `pg_stat_activity`.
     #[must_use]
     pub fn of_text(self, text: &str) -> Self {
-        let source = (text.len() <= super::forwarding::REQUEST_BYTES_MAX).then(|| text.into());
-        Self { text: without_constants(text).into(), source, ..self }
+        Self { text: without_constants(text).into(), source: Some(text.into()), ..self }
     }
 
     /// Its text without constants.

@@ -2,7 +2,7 @@
 
 use super::catalog_copy::CatalogCopy;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_exec::kv::Database;
@@ -15,6 +15,8 @@ pub struct OfNode {
     catalog: Mutex<CatalogCopy>,
     /// The same as other databases than the first have it.
     pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
+    /// When the node started, in microseconds since 2000.
+    pub start_time: OnceLock<i64>,
     sequences: Arc<Sequences>,
     pub(super) orphans: super::orphans::Orphans,
     /// What statements have cost.

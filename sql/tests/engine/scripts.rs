@@ -52,6 +52,7 @@ scripts! {
     transactions triggers types views with zones
     deferrable_primary_keys exclusion extended_statistics role_renames
     hstore large_objects ltree money transaction_ids
+    object_addresses system_information application_queries
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
 }

@@ -287,6 +287,10 @@ pub trait Runtime: Send + Sync {
             Waits::default()
         })
     }
+    /// A number that is derived from the cluster's ID.
+    fn system_identifier(&self) -> Option<i64> {
+        None
+    }
     /// A random number.
     fn random(&self) -> u64;
     /// True only in a simulation with this planted fault.

@@ -183,6 +183,20 @@ impl Introspection for Describer {
         }
     }
 
+    fn rows_with(
+        &self,
+        table: &SystemTable,
+        column: usize,
+        value: &Value,
+        environment: &Environment,
+    ) -> Vec<Row> {
+        let wanted = Wanted::of(std::slice::from_ref(value));
+        let listed = wanted.and_then(|wanted| listed_rows(table, &[(column, wanted)], environment));
+        let mut rows = listed.unwrap_or_else(|| self.rows(table, environment));
+        rows.retain(|row| row[column] == *value);
+        rows
+    }
+
     fn estimated_rows(&self, table: &SystemTable, environment: &Environment) -> f64 {
         estimated_rows(table, environment).unwrap_or_else(|| self.rows(table, environment).len() as f64)
     }

@@ -291,6 +291,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     curve!("radians", f64::to_radians),
     f("pi", &[], Float8, |_, _| Ok(Value::Float(std::f64::consts::PI))),
     volatile(lax("random", &[], Float8, |_, environment| {
-        Ok(Value::Float((environment.random() >> 11) as f64 / (1_u64 << 53) as f64))
+        let seeded = environment.seeded.as_ref().and_then(|generator| generator.draw());
+        Ok(Value::Float(seeded.unwrap_or_else(|| (environment.random() >> 11) as f64 / (1_u64 << 53) as f64)))
     })),
 ];

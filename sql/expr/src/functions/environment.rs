@@ -1,6 +1,7 @@
 //! The state of a session, as functions see it.
 
 use super::routines::CallSignature;
+use super::seeded::{SPLIT_MIX_STEP, SeededRandom, split_mix};
 use super::variables::Frame;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,6 +51,14 @@ pub trait Introspection: std::fmt::Debug + Sync {
 
     /// Computes the rows of a system table.
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
+    /// Computes those that have an OID or a name in a column.
+    fn rows_with(
+        &self,
+        table: &SystemTable,
+        column: usize,
+        value: &Value,
+        environment: &Environment,
+    ) -> Vec<Row>;
     /// Returns their approximate number.
     fn estimated_rows(&self, table: &SystemTable, environment: &Environment) -> f64;
 
@@ -143,6 +152,8 @@ pub struct Environment {
     pub settings: Arc<BTreeMap<String, String>>,
     /// The state of the random number generator.
     pub random: AtomicU64,
+    /// The generator of `setseed`. None outside of a session.
+    pub seeded: Option<Arc<SeededRandom>>,
     /// Pending `set_config` calls: the name, the new value, and whether it is local to the transaction.
     pub pending_settings: Mutex<Vec<(String, Option<String>, bool)>>,
     /// Pending `pg_notify` calls: channel and payload.
@@ -179,6 +190,7 @@ impl Environment {
             hypothetical: trandb_sql_catalog::advisor::Hypotheticals::default(),
             settings: Arc::default(),
             random: AtomicU64::default(),
+            seeded: None,
             pending_settings: Mutex::default(),
             notifications: Mutex::default(),
             rows_made: Arc::default(),
@@ -277,12 +289,7 @@ impl Environment {
 
     /// A random number from a fast generator. One result determines the statement's others.
     pub fn random(&self) -> u64 {
-        // SplitMix64.
-        const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
-        let next = self.random.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
-        let mixed = (next ^ next >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ mixed >> 31
+        split_mix(self.random.fetch_add(SPLIT_MIX_STEP, Ordering::Relaxed).wrapping_add(SPLIT_MIX_STEP))
     }
 
     /// Generates an increasing ID for a row of a table without a primary key.

@@ -13,6 +13,7 @@
 //! | `hstore`, `ltree` | the extensions of these names |
 //! | `geometry` | the formats and accessors of PostGIS |
 //! | `environment`, `system`, `names`, `definitions`, `access`, `routines` | the session and the catalog |
+//! | `information`, `keywords`, `system_row` | further system information functions |
 //! | `rows` | set-returning functions |
 
 pub mod access;
@@ -33,7 +34,9 @@ mod from_clause;
 mod geometry;
 mod hashes;
 mod hstore;
+mod information;
 pub mod json;
+mod keywords;
 mod legacy;
 mod like;
 mod lsn;
@@ -53,7 +56,9 @@ mod registry;
 mod resolve;
 pub mod routines;
 pub mod rows;
+pub mod seeded;
 pub mod system;
+mod system_row;
 pub mod text;
 pub mod time;
 pub mod to_json;
@@ -100,6 +105,8 @@ pub enum Returns {
     Same(usize),
     /// That of the elements of an argument.
     Element(usize),
+    /// A record of these output parameters.
+    Outputs(&'static [(&'static str, Type)]),
 }
 
 /// What computes a function.

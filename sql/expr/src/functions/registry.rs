@@ -19,6 +19,7 @@ static BASIC: Tables = &[
     &[system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS],
     &[routines::FUNCTIONS, partition::FUNCTIONS],
     json::TABLES,
+    super::information::TABLES,
 ];
 
 static SPECIALIZED: Tables = &[
@@ -29,7 +30,8 @@ static SPECIALIZED: Tables = &[
     geometry::TABLES,
 ];
 
-static SET_RETURNING: &[&[RowsFunction]] = &[rows::FUNCTIONS, json::ROWS];
+static SET_RETURNING: &[&[RowsFunction]] =
+    &[rows::FUNCTIONS, super::keywords::ROWS, super::information::ROWS, json::ROWS];
 
 static SPECIALIZED_SET_RETURNING: &[&[RowsFunction]] =
     &[access::ROWS, partition::ROWS, range::ROWS, transactions::ROWS, hstore::ROWS];

@@ -4,7 +4,7 @@ use super::cast::{common_type, is_implicit};
 use super::overload::Polymorphic;
 use super::{ANY, ANY_ARRAY, Function, Returns, named};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::types::{Modifier, Type};
 
 impl Function {
     /// The error for a call that no function or operator fits.
@@ -75,6 +75,9 @@ impl Function {
             args.iter().enumerate().map(cast_to).map(|ty| actual.concrete(ty)).collect::<Result<_>>()?;
         let returns = match self.returns {
             Returns::Is(ty) => actual.concrete(ty)?,
+            Returns::Outputs(outputs) => {
+                Type::record(outputs.iter().map(|(name, ty)| ((*name).to_owned(), *ty, Modifier::NONE)))
+            }
             Returns::Same(at) => types.get(at).copied().unwrap_or(Type::Unknown),
             Returns::Element(at) => types.get(at).and_then(|ty| ty.element()).unwrap_or(Type::Unknown),
         };

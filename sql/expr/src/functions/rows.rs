@@ -175,10 +175,11 @@ pub(super) const FUNCTIONS: &[RowsFunction] = &[
     }),
     f("pg_options_to_table", &[TEXTS], 0, &[("option_name", Text), ("option_value", Text)], |args, _| {
         let row = |option: Value| {
-            let (name, value) = option.as_text()?.split_once('=')?;
+            let Some((name, value)) = option.as_text()?.split_once('=') else {
+                return Some(vec![option, Value::Null]);
+            };
             Some(vec![Value::text(name), Value::text(value)])
         };
         rows(each_element(args).filter_map(row))
     }),
-    f("pg_get_keywords", &[], 0, &[("word", Text), ("catcode", Text), ("catdesc", Text)], |_, _| one([])),
 ];

@@ -6,7 +6,7 @@ use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volat
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Column, Index, Object, TEMPORARY};
 use trandb_sql_catalog::store::check_notification;
-use trandb_sql_types::error::{Result, state};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Modifier;
 use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
 use trandb_sql_types::value::{Array, OutputStyle, Value, natural_type};
@@ -114,40 +114,28 @@ fn find(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
     }
 }
 
+fn setting(args: &[Value], environment: &Environment) -> Result<Value> {
+    let name = text_at(args, 0).to_lowercase();
+    match environment.setting(&name) {
+        Some(value) => Ok(Value::text(shown_setting(&name, &value))),
+        None if args.get(1).is_some_and(Value::is_true) => Ok(Value::Null),
+        None => Err(SqlError::new(
+            state::UNDEFINED_OBJECT,
+            format!("unrecognized configuration parameter \"{name}\""),
+        )),
+    }
+}
+
 fn schemas(environment: &Environment, with_implicit: bool) -> Result<Value> {
     let known =
         environment.path.iter().filter(|schema| environment.catalog.schema(schema).is_some()).cloned();
-    let implicit = with_implicit.then(|| "pg_catalog".to_owned());
+    let is_explicit = environment.path.iter().any(|schema| schema == "pg_catalog");
+    let implicit = (with_implicit && !is_explicit).then(|| "pg_catalog".to_owned());
     Ok(Value::Array(Arc::new(Array::of(implicit.into_iter().chain(known).map(Value::text).collect()))))
 }
 
 pub(super) fn yes(_: &[Value], _: &Environment) -> Result<Value> {
     Ok(Value::Bool(true))
-}
-
-/// Bytes of the values in a table or an index, in a table's indexes, or in both. It is an estimate from the last `ANALYZE`.
-fn size(args: &[Value], environment: &Environment, of_itself: bool, of_indexes: bool) -> Result<Value> {
-    if super::names::relation_name(int_at(args, 0) as u32, &environment.catalog, &[]).is_none() {
-        return Ok(Value::Null);
-    }
-    let is_asked = |id: u32| i64::from(id) == int_at(args, 0);
-    let mut bytes = 0;
-    if let Some(table) = environment.catalog.definer_of(int_at(args, 0) as u32).and_then(Object::as_table)
-        && let Some(known) = &table.statistics
-    {
-        let counts = |index: &&Index| of_itself && is_asked(index.id) || of_indexes && is_asked(table.id);
-        for column in &known.columns {
-            let entries = table
-                .indexes
-                .iter()
-                .filter(counts)
-                .flat_map(|index| index.columns.iter().chain(&table.rows.columns));
-            let copies = entries.filter(|part| part.column == column.column).count()
-                + usize::from(of_itself && is_asked(table.id));
-            bytes += known.rows as i64 * i64::from(column.width) * copies as i64;
-        }
-    }
-    Ok(Value::Int(bytes))
 }
 
 fn pretty_size(args: &[Value], _: &Environment) -> Result<Value> {
@@ -190,27 +178,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_is_other_temp_schema", &[Oid], Bool, |_, _| Ok(Value::Bool(false))),
     f("pg_backend_pid", &[], Int4, |_, environment| Ok(Value::Int(environment.connection.into()))),
     f("pg_is_in_recovery", &[], Bool, |_, environment| Ok(Value::Bool(environment.is_in_recovery()))),
-    f("pg_postmaster_start_time", &[], Type::Timestamptz, |_, environment| {
-        Ok(Value::Timestamp(environment.now))
-    }),
-    f("inet_server_addr", &[], Text, nothing),
-    f("inet_server_port", &[], Int4, nothing),
-    f("inet_client_addr", &[], Text, nothing),
-    f("inet_client_port", &[], Int4, nothing),
-    f("current_setting", &[Text], Text, |args, environment| {
-        let name = text_at(args, 0).to_lowercase();
-        let value = environment.setting(&name).map(|value| Value::text(shown_setting(&name, &value)));
-        value.ok_or_else(|| {
-            trandb_sql_types::error::SqlError::new(
-                "42704",
-                format!("unrecognized configuration parameter \"{name}\""),
-            )
-        })
-    }),
-    f("current_setting", &[Text, Bool], Text, |args, environment| {
-        let name = text_at(args, 0);
-        optional(environment.setting(name).map(|value| shown_setting(name, &value)))
-    }),
+    f("current_setting", &[Text], Text, setting),
+    f("current_setting", &[Text, Bool], Text, setting),
     volatile(lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
         let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
         let setting = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
@@ -234,16 +203,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_table_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regclass, environment)),
     f("pg_type_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regtype, environment)),
     f("pg_collation_is_visible", &[Oid], Bool, yes),
-    f("pg_conversion_is_visible", &[Oid], Bool, yes),
-    f("pg_opclass_is_visible", &[Oid], Bool, yes),
-    f("pg_operator_is_visible", &[Oid], Bool, yes),
-    f("pg_opfamily_is_visible", &[Oid], Bool, yes),
-    f("pg_ts_config_is_visible", &[Oid], Bool, yes),
-    f("pg_ts_dict_is_visible", &[Oid], Bool, yes),
-    f("pg_ts_parser_is_visible", &[Oid], Bool, yes),
-    f("pg_ts_template_is_visible", &[Oid], Bool, yes),
-    f("pg_tablespace_location", &[Oid], Text, nothing),
-    f("pg_tablespace_size", &[Oid], Int8, nothing),
     f("pg_get_serial_sequence", &[Text, Text], Text, |args, environment| {
         let table = number_of(text_at(args, 0), Regclass, Some(environment))?;
         let Some(Object::Table(table)) = object(table, environment) else { return Ok(Value::Null) };
@@ -269,18 +228,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         find(args, Type::Regnamespace, environment)
     }),
     f("to_regrole", &[Text], Type::Regrole, |args, environment| find(args, Type::Regrole, environment)),
-    f("pg_encoding_to_char", &[Int4], Name, |_, _| Ok(Value::text("UTF8"))),
     f("pg_client_encoding", &[], Name, |_, environment| optional(environment.setting("client_encoding"))),
-    f("pg_char_to_encoding", &[Name], Int4, |args, _| {
-        Ok(Value::Int(if text_at(args, 0).eq_ignore_ascii_case("UTF8") { 6 } else { -1 }))
-    }),
     f("pg_stat_get_numscans", &[Oid], Int8, nothing),
-    f("pg_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, false)),
-    f("pg_table_size", &[Regclass], Int8, |args, environment| size(args, environment, true, false)),
-    f("pg_indexes_size", &[Regclass], Int8, |args, environment| size(args, environment, false, true)),
-    f("pg_total_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, true)),
-    f("pg_database_size", &[Name], Int8, nothing),
-    f("pg_database_size", &[Oid], Int8, nothing),
     f("pg_size_pretty", &[Int8], Text, pretty_size),
     f("pg_size_pretty", &[Type::Numeric], Text, pretty_size),
     variadic("num_nulls", &[ANY], Int4, |args, _| {
@@ -290,9 +239,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Ok(Value::Int(args.iter().filter(|arg| !arg.is_null()).count() as i64))
     }),
     f("pg_relation_is_publishable", &[Regclass], Bool, |_, _| Ok(Value::Bool(false))),
-    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| {
-        Err(trandb_sql_types::error::SqlError::unsupported("an advisory lock"))
-    }),
+    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| Err(SqlError::unsupported("an advisory lock"))),
     volatile(f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id()))))),
     volatile(f("gen_random_uuid", &[], Type::Uuid, super::hashes::random_uuid)),
 ];

@@ -81,24 +81,11 @@ fn split_part(args: &[Value]) -> Result<Value> {
     Ok(Value::text(usize::try_from(at).ok().and_then(|at| parts().nth(at)).unwrap_or_default()))
 }
 
-/// Words that are names only where they are quoted.
-const RESERVED: &str = "\
-    all analyse analyze and any array as asc asymmetric authorization between bigint binary bit boolean both case cast char \
-    character check coalesce collate collation column concurrently constraint create cross current_catalog current_date \
-    current_role current_schema current_time current_timestamp current_user dec decimal default deferrable desc distinct do else \
-    end except exists extract false fetch float for foreign freeze from full grant greatest group grouping having ilike in \
-    initially inner inout int integer intersect interval into is isnull join lateral leading least left like limit localtime \
-    localtimestamp national natural nchar none normalize not notnull null nullif numeric offset on only or order out outer \
-    overlaps overlay placing position precision primary real references returning right row select session_user setof similar \
-    smallint some substring symmetric table tablesample then time timestamp to trailing treat trim true union unique user using \
-    values varchar variadic verbose when where window with xmlattributes xmlconcat xmlelement xmlexists xmlforest xmlnamespaces \
-    xmlparse xmlpi xmlroot xmlserialize xmltable";
-
 /// A name as a statement has to write it.
 pub fn quote_name(name: &str) -> String {
     let is_plain = name.starts_with(|first: char| first.is_ascii_lowercase() || first == '_')
         && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_')
-        && !RESERVED.split(' ').any(|word| word == name);
+        && !super::keywords::needs_quotes(name);
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 

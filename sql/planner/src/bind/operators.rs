@@ -95,6 +95,9 @@ impl Binder<'_> {
         {
             return self.call_bound("array_cat", vec![left, right]);
         }
+        if sign == "@>" && right.ty == Type::Aclitem {
+            return self.call_bound("aclcontains", vec![left, right]);
+        }
         // A literal has the type of the other side, if there is such an operator.
         let (guess_left, guess_right) = match (left.ty, right.ty) {
             (Type::Unknown, Type::Unknown) => (Type::Text, Type::Text),

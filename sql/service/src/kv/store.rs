@@ -52,7 +52,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 const AHEAD_MICROS_MAX: i64 = 100_000;
 
 /// Microseconds from 1970 to 2000.
-const TO_2000: i64 = 946_684_800_000_000;
+pub(crate) const TO_2000: i64 = 946_684_800_000_000;
 
 /// The timestamp of a past state. For a time, the first one of its millisecond.
 pub(crate) fn timestamp_of(at: ReadAt) -> Timestamp {
@@ -517,6 +517,10 @@ impl Runtime for Source {
         match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
             Ok(last) | Err(last) => next(last),
         }
+    }
+
+    fn system_identifier(&self) -> Option<i64> {
+        self.backend.cluster_id().map(|id| id.0 as i64 & i64::MAX)
     }
 
     fn continue_after(&self, micros: i64) {

@@ -102,6 +102,7 @@ pub(super) async fn admit(engine: &SqlEngine, options: &SessionOptions) -> Resul
     let pid = engine.next_pid();
     let mut session =
         Session::new(engine.shared(User { signed: options.user, from: options.from }), &user, pid);
+    session.endpoints.client = Some((options.from, 0).into());
     // The database defaults to the one named after the user or, if there is none, to the built-in one.
     let database = options.parameters.get("database").unwrap_or(&user);
     if database != DATABASE

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 use trandb_backend::Place;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
-use trandb_sql::session::{Prepared, Settings, Status};
+use trandb_sql::session::{Endpoints, Prepared, Settings, Status};
 use trandb_sql::value::zone::OwnZone;
 use trandb_sql::{Result, SqlError, state};
 
@@ -89,6 +89,11 @@ impl ClientSession {
             self.runner.session.end().await;
             drop(self);
         })
+    }
+
+    /// Completes the addresses of the connection, of which [`SessionOptions`] has only the client's host.
+    pub fn set_endpoints(&mut self, endpoints: Endpoints) {
+        self.runner.session.endpoints = endpoints;
     }
 
     /// The process ID and the secret for [`SqlEngine::cancel`].

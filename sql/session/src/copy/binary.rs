@@ -69,7 +69,8 @@ impl CopyIn {
             }
             self.line += 1;
         }
-        if is_last && !self.is_over {
+        // The trailer is optional after a complete row.
+        if is_last && !self.is_over && (self.line == 0 || !rest.is_empty()) {
             return Err(self.place(malformed("unexpected EOF in COPY data")));
         }
         if rest.len() > ROW_BYTES_MAX {

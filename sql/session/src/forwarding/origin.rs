@@ -55,7 +55,7 @@ fn calls_routine(expr: &Expr) -> bool {
 impl Prepared {
     /// Whether statements of its kind are ever forwarded.
     pub fn may_be_forwarded(&self) -> bool {
-        self.source.is_some()
+        self.source.as_ref().is_some_and(|text| text.len() <= REQUEST_BYTES_MAX)
             && self.statement.as_ref().is_some_and(|statement| {
                 matches!(statement, Statement::Call(_) | Statement::Do { .. })
                     || matches!(
@@ -71,6 +71,7 @@ impl Session {
     pub fn can_forward(&self) -> bool {
         self.open.is_none()
             && !self.is_failed
+            && !self.seeded.is_seeded()
             && self.temporary.is_empty()
             && self.cursors.is_empty()
             && self.settings.known().as_of.is_none()

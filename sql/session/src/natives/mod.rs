@@ -19,6 +19,7 @@ const FEATURES: &[&[Native]] = &[
     super::advisor::NATIVES,
     super::continuous::NATIVES,
     super::hypertables::NATIVES,
+    super::information::NATIVES,
     super::jobs::NATIVES,
     super::large_objects::NATIVES,
 ];
@@ -52,6 +53,8 @@ pub(super) enum Returns {
     SetOf(Type),
     /// A set of `Value::Record` with two or more columns.
     Table(&'static [(&'static str, Type)]),
+    /// One `Value::Record` of these output parameters.
+    Outputs(&'static [(&'static str, Type)]),
     /// Nothing: it is run by `CALL`.
     Procedure,
 }
@@ -68,7 +71,7 @@ impl Native {
     fn declaration(&self, id: ObjectId) -> Routine {
         let (returns, columns) = match self.returns {
             Returns::Value(ty) | Returns::SetOf(ty) => (ty, &[][..]),
-            Returns::Table(columns) => (Type::Record, columns),
+            Returns::Table(columns) | Returns::Outputs(columns) => (Type::Record, columns),
             Returns::Procedure => (Type::Void, &[][..]),
         };
         let parameter = |name: &str, ty: Type, mode, default: Option<&str>| Parameter {
@@ -78,7 +81,8 @@ impl Native {
             default: default.map(str::to_owned),
         };
         let inputs = self.inputs.iter().map(|input| parameter(input.name, input.ty, Mode::In, input.default));
-        let outputs = columns.iter().map(|(name, ty)| parameter(name, *ty, Mode::Table, None));
+        let mode = if matches!(self.returns, Returns::Table(_)) { Mode::Table } else { Mode::Out };
+        let outputs = columns.iter().map(|(name, ty)| parameter(name, *ty, mode, None));
         Routine {
             id,
             schema: PG_CATALOG,

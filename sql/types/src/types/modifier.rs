@@ -102,3 +102,56 @@ impl Modifier {
         if matches!(ty, Type::Array(_)) { format!("{name}[]") } else { name }
     }
 }
+
+/// The attributes of a base type, as `information_schema` shows them. Each is None where it does not apply.
+impl Modifier {
+    /// The maximum length in characters or bits.
+    pub fn character_length(self, ty: Type) -> Option<i64> {
+        match ty {
+            Type::Varchar | Type::Char => self.characters().map(|length| length as i64),
+            Type::Bit | Type::Varbit => (self.0 >= 0).then_some(self.0.into()),
+            _ => None,
+        }
+    }
+
+    /// The maximum length in bytes.
+    pub fn octet_length(self, ty: Type) -> Option<i64> {
+        matches!(ty, Type::Text | Type::Varchar | Type::Char)
+            .then(|| self.character_length(ty).map_or(1 << 30, |length| (length * 4).min(1 << 30)))
+    }
+
+    /// The number of digits in [`Self::numeric_radix`].
+    pub fn numeric_precision(self, ty: Type) -> Option<i64> {
+        match ty {
+            Type::Float4 => Some(24),
+            Type::Float8 => Some(53),
+            Type::Numeric => Some(self.precision_and_scale()?.0.into()),
+            _ => ty.is_integer().then(|| i64::from(ty.size()) * 8),
+        }
+    }
+
+    /// The base of the precision and the scale.
+    pub fn numeric_radix(self, ty: Type) -> Option<i64> {
+        if ty == Type::Numeric { Some(10) } else { self.numeric_precision(ty).map(|_| 2) }
+    }
+
+    /// The number of fractional digits of an exact number.
+    pub fn numeric_scale(self, ty: Type) -> Option<i64> {
+        if ty == Type::Numeric {
+            Some(self.precision_and_scale()?.1.into())
+        } else {
+            ty.is_integer().then_some(0)
+        }
+    }
+
+    /// The number of fractional digits of the seconds.
+    pub fn datetime_precision(self, ty: Type) -> Option<i64> {
+        let digits = if ty == Type::Date { 0 } else { (self.0 & 0xffff).min(6) };
+        matches!(ty.category(), 'D' | 'T').then_some(digits.into())
+    }
+
+    /// The fields of an interval, such as `YEAR TO MONTH`.
+    pub fn interval_fields(self, ty: Type) -> Option<String> {
+        self.describe(ty).strip_prefix("interval ").filter(|_| ty == Type::Interval).map(str::to_uppercase)
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::role_id;
 use crate::functions::names::number_of;
+use crate::functions::system_row::SystemRow;
 use crate::functions::{Environment, text_at};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectId, PUBLIC, PUBLIC_ROLE};
@@ -103,6 +104,23 @@ impl<'a> Inquiry<'a> {
         Ok(held.map_or(Value::Null, |_| Value::Bool(holds)))
     }
 
+    /// For an object that the superusers own, and whose privileges cannot be changed. `column` has its name.
+    fn on_built_in(
+        &self,
+        [kind, table, column]: [&str; 3],
+        all: Privileges,
+        public: Privileges,
+    ) -> Result<Value> {
+        let name = self.object.as_text();
+        let exists =
+            !SystemRow::with(table, name.map_or("oid", |_| column), self.object, self.environment).is_empty();
+        if let Some(name) = name.filter(|_| !exists) {
+            return Err(SqlError::new(state::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist")));
+        }
+        let held = if self.rights.owns_everything { (all, all) } else { (public, Privileges::NONE) };
+        self.answer(exists.then_some(held), all)
+    }
+
     fn on_object(&self, ty: Type, kind: AclKind) -> Result<Value> {
         self.answer(self.held(self.id(ty)?, kind), kind.privileges())
     }
@@ -169,6 +187,35 @@ pub(super) fn on_database(args: &[Value], environment: &Environment) -> Result<V
     let held =
         key.map(|key| inquiry.rights.by_access(&catalog.database_access(key).access, AclKind::Database));
     inquiry.answer(held, AclKind::Database.privileges())
+}
+
+pub(super) fn on_language(args: &[Value], environment: &Environment) -> Result<Value> {
+    let class = ["language", "pg_language", "lanname"];
+    Inquiry::new(args, 2, environment)?.on_built_in(class, Privileges::USAGE, Privileges::USAGE)
+}
+
+pub(super) fn on_tablespace(args: &[Value], environment: &Environment) -> Result<Value> {
+    let class = ["tablespace", "pg_tablespace", "spcname"];
+    Inquiry::new(args, 2, environment)?.on_built_in(class, Privileges::CREATE, Privileges::NONE)
+}
+
+pub(super) fn on_server(args: &[Value], environment: &Environment) -> Result<Value> {
+    let class = ["server", "pg_foreign_server", "srvname"];
+    Inquiry::new(args, 2, environment)?.on_built_in(class, Privileges::USAGE, Privileges::NONE)
+}
+
+pub(super) fn on_wrapper(args: &[Value], environment: &Environment) -> Result<Value> {
+    let class = ["foreign-data wrapper", "pg_foreign_data_wrapper", "fdwname"];
+    Inquiry::new(args, 2, environment)?.on_built_in(class, Privileges::USAGE, Privileges::NONE)
+}
+
+/// Privileges on parameters cannot be granted, so only superusers have them.
+pub(super) fn on_parameter(args: &[Value], environment: &Environment) -> Result<Value> {
+    let Inquiry { rights, keywords, .. } = Inquiry::new(args, 2, environment)?;
+    match keywords.iter().find(|(keyword, _)| keyword != "SET" && keyword != "ALTER SYSTEM") {
+        Some((keyword, _)) => Err(unrecognized(keyword)),
+        None => Ok(Value::Bool(rights.owns_everything)),
+    }
 }
 
 pub(super) fn has_role(args: &[Value], environment: &Environment) -> Result<Value> {

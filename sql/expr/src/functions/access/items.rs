@@ -138,13 +138,33 @@ pub(super) fn make_item(args: &[Value], environment: &Environment) -> Result<Val
     Ok(item_text(&item, &environment.directory()))
 }
 
+fn read_item(value: &Value, environment: &Environment) -> Result<AclItem> {
+    let text = value.as_text().unwrap_or_default();
+    parse_item(text, &environment.directory()).ok_or_else(|| {
+        SqlError::new(state::INVALID_TEXT_REPRESENTATION, format!("invalid aclitem: \"{text}\""))
+    })
+}
+
+/// `aclitem[] @> aclitem`.
+pub(crate) fn contains_item(args: &[Value], environment: &Environment) -> Result<Value> {
+    let (Value::Array(items), wanted) = (&args[0], read_item(&args[1], environment)?) else {
+        return Ok(Value::Null);
+    };
+    let mut is_found = false;
+    for item in &items.elements {
+        let item = read_item(item, environment)?;
+        is_found |= (item.grantee, item.grantor) == (wanted.grantee, wanted.grantor)
+            && item.privileges.contains(wanted.privileges)
+            && item.grantable.contains(wanted.grantable);
+    }
+    Ok(Value::Bool(is_found))
+}
+
 fn explode(args: &[Value], environment: &Environment) -> Result<Rows> {
     let mut all = Vec::new();
     let Value::Array(items) = &args[0] else { return rows(all.into_iter()) };
-    for text in items.elements.iter().map(|item| item.as_text().unwrap_or_default()) {
-        let invalid =
-            || SqlError::new(state::INVALID_TEXT_REPRESENTATION, format!("invalid aclitem: \"{text}\""));
-        let item = parse_item(text, &environment.directory()).ok_or_else(invalid)?;
+    for item in &items.elements {
+        let item = read_item(item, environment)?;
         for (one, keyword, _) in
             Privileges::EACH.into_iter().filter(|(one, ..)| item.privileges.contains(*one))
         {

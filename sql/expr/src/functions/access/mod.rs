@@ -4,7 +4,7 @@ mod inquiry;
 mod items;
 mod large_objects;
 
-pub(super) use items::ROWS;
+pub(super) use items::{ROWS, contains_item};
 pub use items::{acl_items, acl_value, column_acl_value, shown_acl};
 pub use large_objects::{LARGE_OBJECT_ACL, LARGE_OBJECT_OWNER};
 
@@ -80,6 +80,9 @@ pub(super) const FUNCTIONS: &[Function] = with_inquiries! {
         f("makeaclitem", &[Oid, Oid, Text, Bool], Aclitem, items::make_item),
         f("row_security_active", &[Text], Bool, inquiry::is_row_security_active),
         f("row_security_active", &[Oid], Bool, inquiry::is_row_security_active),
+        f("has_parameter_privilege", &[Text, Text], Bool, inquiry::on_parameter),
+        f("has_parameter_privilege", &[Text, Text, Text], Bool, inquiry::on_parameter),
+        f("has_parameter_privilege", &[Oid, Text, Text], Bool, inquiry::on_parameter),
         f("pg_get_userbyid", &[Oid], Name, |args, environment| {
             Ok(Value::text(role_name(int_at(args, 0), environment)))
         }),
@@ -101,5 +104,9 @@ pub(super) const FUNCTIONS: &[Function] = with_inquiries! {
     "has_type_privilege" [Text] inquiry::on_type;
     "has_schema_privilege" [Text] inquiry::on_schema;
     "has_database_privilege" [Text] inquiry::on_database;
+    "has_language_privilege" [Text] inquiry::on_language;
+    "has_tablespace_privilege" [Text] inquiry::on_tablespace;
+    "has_server_privilege" [Text] inquiry::on_server;
+    "has_foreign_data_wrapper_privilege" [Text] inquiry::on_wrapper;
     "pg_has_role" [Text] inquiry::has_role;
 };

@@ -3,7 +3,6 @@
 pub mod classes;
 mod comments;
 mod constraints;
-mod describe;
 mod indexes;
 mod partitions;
 mod statistics;
@@ -15,7 +14,7 @@ pub use indexes::{as_index_key, index_definition, is_unique};
 
 use super::environment::Layout;
 use super::names::{find_index, number_of, object};
-use super::system::{nothing, optional};
+use super::system::optional;
 use super::triggers::trigger_definition;
 use super::{Environment, Function, f, int_at, text_at};
 use trandb_sql_catalog::catalog::Object;
@@ -97,13 +96,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("obj_description", &[Oid], Text, comments::description),
     f("col_description", &[Oid, Int4], Text, comments::description),
     f("shobj_description", &[Oid, Name], Text, comments::shared_description),
-    f("pg_describe_object", &[Oid, Oid, Int4], Text, describe::describe),
     f("pg_get_partition_constraintdef", &[Oid], Text, partitions::constraint),
     f("pg_get_statisticsobjdef", &[Oid], Text, statistics::definition),
     f("pg_get_statisticsobjdef_columns", &[Oid], Text, statistics::keys),
     f("pg_get_statisticsobjdef_expressions", &[Oid], Array(&Text), statistics::expressions),
     f("pg_statistics_obj_is_visible", &[Oid], Bool, statistics::is_visible),
-    // Of objects that cannot be created.
-    f("pg_get_ruledef", &[Oid], Text, nothing),
-    f("pg_get_ruledef", &[Oid, Bool], Text, nothing),
 ];

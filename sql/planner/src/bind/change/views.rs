@@ -311,6 +311,7 @@ pub fn check_updatable(view: &View, environment: &Environment) -> Result<()> {
 pub struct Updatability {
     /// It allows `INSERT` and `UPDATE`.
     pub can_update: bool,
+    pub can_delete: bool,
     pub columns: Vec<bool>,
 }
 
@@ -325,5 +326,10 @@ pub fn updatability(view: &View, environment: &Environment) -> Updatability {
     let columns: Vec<bool> = (0..view.columns.len())
         .map(|column| target.as_ref().is_ok_and(|target| reaches_table(target, column)))
         .collect();
-    Updatability { can_update: columns.contains(&true), columns }
+    let mut last = target.as_ref().ok();
+    while let Some(base) = last.and_then(|target| target.base.as_ref()) {
+        last = Some(&base.target);
+    }
+    let can_delete = last.is_some_and(|target| target.kind != TargetKind::View);
+    Updatability { can_update: columns.contains(&true), can_delete, columns }
 }
