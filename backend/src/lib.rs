@@ -30,6 +30,6 @@ pub use trace::request_span;
 pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
     Endpoint, FaultInjection, KeyValue, MemoryReservation, NODE_USES, Notifications, OpReply, Place,
-    REQUEST_COPIES, RemoteSql, Resources, SignInMethod, SqlIdentity, wait_for_memory,
+    REQUEST_COPIES, RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
 };
 pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

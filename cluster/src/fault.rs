@@ -102,6 +102,8 @@ pub enum Planted {
     RenewalOverwritesInvalidation,
     /// The log of SQL catalog changes lists new records, but not changed ones.
     CatalogLogOmitsChanges,
+    /// A replication slot advances beyond the position that its consumer has confirmed.
+    SlotSkipsUnconfirmed,
     /// An entry is applied without loading its evicted keys, which then count as absent.
     ApplyWithoutLoad,
     /// A merge discards tombstones, and keeps the versions that they hide.
@@ -223,6 +225,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("schema-conflicts-ignored", Planted::SchemaConflictsIgnored),
     ("renewal-overwrites-invalidation", Planted::RenewalOverwritesInvalidation),
     ("catalog-log-omits-changes", Planted::CatalogLogOmitsChanges),
+    ("slot-skips-unconfirmed", Planted::SlotSkipsUnconfirmed),
     ("apply-without-load", Planted::ApplyWithoutLoad),
     ("merge-drops-tombstones", Planted::MergeDropsTombstones),
     ("ingested-blocks-lost", Planted::IngestedBlocksLost),

@@ -42,7 +42,7 @@ pub(super) const FEED_PAGE_BYTES: usize = 2 << 20;
 const LARGE_WINDOW_BYTES: usize = 16 << 20;
 
 /// Partitions that one feed reads concurrently.
-const PARTITIONS_AT_ONCE: usize = 8;
+pub(super) const PARTITIONS_AT_ONCE: usize = 8;
 
 /// The result of one read of a feed.
 pub(super) struct Step {
@@ -308,8 +308,8 @@ impl Database {
                 let bytes = if permit.is_some() { LARGE_WINDOW_BYTES } else { FEED_PAGE_BYTES };
                 let window = Mutex::new(Window::new(from.clone(), upto, bytes));
 
-                let fills =
-                    stream::iter(partitions).map(|partition| self.fill(&window, partition, &range, context));
+                let fills = stream::iter(partitions)
+                    .map(|partition| self.fill(&window, partition, &range, &|_| true, context));
                 fills.buffer_unordered(PARTITIONS_AT_ONCE).try_collect::<()>().await?;
                 SortedWindow {
                     range,
@@ -324,11 +324,12 @@ impl Database {
     }
 
     /// Offers a partition's versions to a window. The scan narrows as the window fills.
-    async fn fill(
+    pub(super) async fn fill(
         &self,
         window: &Mutex<Window>,
         partition: PartitionId,
         (first, end): &(EncodedKey, EncodedKey),
+        is_wanted: &(dyn Fn(&KeyVersion) -> bool + Sync),
         context: &RequestContext,
     ) -> Result<(), Error> {
         let from = lock(window).start().clone();
@@ -342,7 +343,7 @@ impl Database {
             };
             let page = self.history_page(partition, &scan, context).await?;
             let mut window = lock(window);
-            page.versions.into_iter().for_each(|version| window.insert(version));
+            page.versions.into_iter().filter(is_wanted).for_each(|version| window.insert(version));
             next = page.next;
         }
         Ok(())

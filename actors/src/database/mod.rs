@@ -40,6 +40,7 @@ mod row_changes;
 mod scan;
 mod scram;
 mod sessions;
+mod slot_feed;
 mod standby_change;
 mod standby_version;
 mod switchover;

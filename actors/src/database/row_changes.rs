@@ -12,7 +12,7 @@ use trandb_cluster::feed::{FeedChange, FeedPosition};
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::keyspace::SQL_LARGE_VALUES;
 use trandb_cluster::wire::{KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp};
+use trandb_cluster::{EncodedKey, Error, Timestamp};
 
 /// Previous versions that are read at once.
 const LOOKUPS_MAX: usize = 64;
@@ -110,26 +110,11 @@ impl Database {
     /// The rows that the first of these versions have replaced, at least one. A feed's history includes them, because it begins at its cursor.
     async fn previous_rows(
         &self,
-        mut versions: &[KeyVersion],
+        versions: &[KeyVersion],
         context: &RequestContext,
     ) -> Result<Vec<Option<Bytes>>, Error> {
-        let get = |version: &KeyVersion| KeyOp::Get {
-            key: version.key.clone(),
-            at: Some(Timestamp(version.timestamp.0 - 1)),
-        };
-        loop {
-            let gets: Vec<KeyOp> = versions.iter().map(get).collect();
-            let rows =
-                self.execute_settled(gets, context).await.into_iter().map(|reply| match reply.result? {
-                    KeyResult::Value(found) => Ok(found.map(|found| found.value)),
-                    other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
-                });
-            match rows.collect::<Result<Vec<_>, Error>>() {
-                Err(error) if error.code == ErrorCode::TooLarge && versions.len() > 1 => {
-                    versions = &versions[..1]
-                }
-                rows => return rows,
-            }
-        }
+        let before = |version: &KeyVersion| (version.key.clone(), Timestamp(version.timestamp.0 - 1));
+        let keys: Vec<_> = versions.iter().map(before).collect();
+        self.past_values(&keys, context).await
     }
 }

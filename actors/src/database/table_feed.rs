@@ -107,7 +107,7 @@ impl Database {
     }
 
     /// Also records how long the catalog at `since` has remained current.
-    async fn next_schema_change(
+    pub(super) async fn next_schema_change(
         &self,
         since: Timestamp,
         upto: Timestamp,

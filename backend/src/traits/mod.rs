@@ -13,6 +13,7 @@ mod key_value;
 mod notifications;
 mod remote_sql;
 mod resources;
+mod slot_feeds;
 
 pub use administration::Administration;
 pub use audit::Audit;
@@ -25,6 +26,7 @@ pub use key_value::{ChangedKeys, KeyValue, OpReply};
 pub use notifications::Notifications;
 pub use remote_sql::RemoteSql;
 pub use resources::{MemoryReservation, NODE_USES, REQUEST_COPIES, Resources, wait_for_memory};
+pub use slot_feeds::{SlotFeeds, VersionPage};
 
 use std::sync::Arc;
 
@@ -72,4 +74,9 @@ pub trait SqlIdentity {
     /// The same database under the internal identity of SQL, which checks privileges itself. A request then needs only a valid user,
     /// counts against that user's limits, and may change the keyspaces of SQL. None if this database has no such identity.
     fn for_sql(&self) -> Option<Arc<dyn Backend>>;
+
+    /// Replication slots. None unless this is the result of [`Self::for_sql`].
+    fn slot_feeds(&self) -> Option<&dyn SlotFeeds> {
+        None
+    }
 }

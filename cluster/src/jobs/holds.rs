@@ -1,7 +1,7 @@
 //! The rules for ending a history hold before its owner moves it. Each needs a condition that lasts, because a lost hold costs a new chain
 //! of backups or a new copy of a standby.
 
-use super::{Hold, JobState, JobView, Progress};
+use super::{Hold, JobState, JobView, Progress, slot_of_hold};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -72,6 +72,7 @@ impl LostHold {
     pub fn message(&self, name: &str) -> String {
         let remedy = match is_standby_hold(name) {
             true => "if the standby has stopped, run `trandb standby resync` there",
+            false if slot_of_hold(name).is_some() => "drop the replication slot, and copy its tables again",
             false => "the next backup may start a new chain; run `trandb backup create`",
         };
         format!("the history hold {}: {remedy}", self.reason.description())

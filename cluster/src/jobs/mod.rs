@@ -1,11 +1,12 @@
 //! Jobs: long operations that the system group stores, so that another node continues them after a failure.
 //!
 //! A node *claims* a job, which starts a new attempt. Commands of earlier attempts are refused from then on.
-//! A *history hold* keeps versions, dropped keyspaces and the metadata journal for a backup or a standby. Every hold expires.
+//! A *history hold* keeps versions, dropped keyspaces and the metadata journal for a backup, a standby or a slot. Every hold expires.
 
 mod checkpoint;
 mod holds;
 mod request;
+mod slots;
 mod spec;
 mod standby;
 
@@ -13,6 +14,8 @@ pub use checkpoint::{BackupCheckpoint, Checkpoint, RestoreCheckpoint, ScanCursor
 pub use holds::{HoldExpiry, LossReason, LostHold, Shortage};
 pub(crate) use holds::{is_job_hold, is_standby_hold};
 pub use request::{BackupView, JobRequest, JobResponse, JobView};
+pub use slots::{SLOT_LEASE_MS, SLOTS_MAX, Slot, SlotCommand, SlotOwner, SlotProgress, SlotRefusal, Slots};
+pub(crate) use slots::{slot_hold, slot_of_hold};
 pub use spec::{
     COMPRESSION_LEVELS, Destination, HOLD_MS_DEFAULT, JobOptions, JobSpec, Primary, Recurrence, RestorePoint,
     RestoreScope, S3Credentials, Schedule,
@@ -161,6 +164,9 @@ pub struct Jobs {
     /// Promotions and switchovers, from cluster version 8 on.
     #[serde(skip_serializing_if = "Roles::is_empty")]
     pub roles: Roles,
+    /// Logical replication slots, from cluster version 11 on.
+    #[serde(skip_serializing_if = "Slots::is_empty")]
+    pub slots: Slots,
 }
 
 impl Jobs {
@@ -257,6 +263,8 @@ pub enum JobCommand {
     SubmitWith(u128, Box<JobSpec>, NodeId, JobOptions),
     /// A step of the promotion or switchover with this token. Needs cluster version 8.
     Role(u128, RoleCommand),
+    /// A session changes the replication slot with this name. Needs cluster version 11.
+    Slot(String, SlotOwner, SlotCommand),
 }
 
 /// One attempt of one job.

@@ -43,6 +43,7 @@ impl SystemState {
                 self.jobs.lost_holds.retain(|lost, _| name.as_ref() != Some(lost));
                 Ok(())
             }
+            JobCommand::Slot(name, owner, command) => self.change_slot(epoch, &name, owner, command),
             JobCommand::Tick => Ok(()),
             JobCommand::Role(token, command) => self.change_role(epoch, token, command),
             JobCommand::ChangeStandby(primary, resync) => self.change_standby(epoch, *primary, resync),

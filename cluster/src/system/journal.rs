@@ -187,6 +187,7 @@ impl SystemState {
     }
 
     pub(super) fn lose_hold(&mut self, name: String, reason: LossReason) {
+        self.invalidate_slot(&name, reason);
         let jobs = &mut self.jobs;
         let Some(hold) = jobs.holds.remove(&name).filter(|_| !is_job_hold(&name)) else { return };
         if jobs.lost_holds.len() >= LOST_HOLDS_MAX {

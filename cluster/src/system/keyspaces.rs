@@ -389,6 +389,9 @@ impl SystemState {
         if may_be_reused(name) && self.version() >= ClusterVersion::V2 {
             self.dropped_names.insert(name, self.timestamp_window);
         }
+        if !self.jobs.slots.by_name.is_empty() {
+            self.jobs.slots.dropped_keyspaces.insert(id, name.to_owned());
+        }
         self.record(MetadataChange::Keyspace(id, None));
         self.epoch = epoch;
         Some(id)
@@ -400,6 +403,7 @@ impl SystemState {
             return;
         }
         if self.dropped_keyspaces.remove(&keyspace) {
+            self.jobs.slots.dropped_keyspaces.remove(&keyspace);
             self.leave_group(keyspace);
             let partitions = self.partitions.len();
             self.partitions.retain(|_, info| info.territory.keyspace != Some(keyspace));

@@ -10,6 +10,7 @@ mod jobs;
 mod journal;
 mod keyspaces;
 mod layout;
+mod slots;
 mod standby;
 mod switchover;
 mod timelines;

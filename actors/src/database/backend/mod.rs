@@ -14,10 +14,14 @@ mod resources;
 
 use crate::database::Database;
 use std::sync::Arc;
-use trandb_backend::{Backend, SqlIdentity};
+use trandb_backend::{Backend, SlotFeeds, SqlIdentity};
 
 impl SqlIdentity for Database {
     fn for_sql(&self) -> Option<Arc<dyn Backend>> {
         Some(Arc::new(Self { is_sql: true, ..self.clone() }))
+    }
+
+    fn slot_feeds(&self) -> Option<&dyn SlotFeeds> {
+        if self.is_sql { Some(self) } else { None }
     }
 }

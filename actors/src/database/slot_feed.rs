@@ -1,0 +1,261 @@
+//! The feed of a replication slot: the rows of many tables in one commit order, including those of dropped keyspaces.
+
+use super::feed::PARTITIONS_AT_ONCE;
+use super::history::{PAGE_BYTES, history_is_gone};
+use super::{Database, RequestContext};
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, try_join_all};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::time::timeout_at;
+use trandb_backend::{SlotFeeds, VersionPage};
+use trandb_cluster::feed::{FeedPosition, Window};
+use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
+use trandb_cluster::jobs::{JobCommand, SlotCommand, SlotOwner};
+use trandb_cluster::keyspace::{SQL_CATALOG, SQL_LARGE_VALUES};
+use trandb_cluster::settings::FEEDS;
+use trandb_cluster::system::SystemState;
+use trandb_cluster::wire::{KeyOp, KeyResult};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Timestamp};
+
+/// The size of a page in commit order. A larger transaction is read in key order.
+const WINDOW_BYTES: usize = 4 << 20;
+
+/// Keys of dropped keyspaces that are read at once, each by a history scan.
+const SCANS_AT_ONCE: usize = 16;
+
+type KeyRange = (EncodedKey, EncodedKey);
+
+fn rows_of(table: KeyspaceId) -> KeyRange {
+    (EncodedKey::from_parts(table, b""), EncodedKey::from_parts(table, SQL_LARGE_VALUES))
+}
+
+fn dropped_among(tables: &BTreeSet<KeyspaceId>, state: &SystemState) -> BTreeSet<KeyspaceId> {
+    tables.iter().copied().filter(|id| !state.keyspaces.contains_value(*id)).collect()
+}
+
+impl Database {
+    fn held_partitions(&self, (start, end): &KeyRange) -> Result<Vec<PartitionId>, Error> {
+        let routes = self.routes.borrow();
+        if routes.table.is_forgotten(start.keyspace()) {
+            return Err(history_is_gone());
+        }
+        Ok(routes.table.map().partitions_in(start, end))
+    }
+
+    /// One scan for the live tables of each partition. A dropped table gets its own, because only such a scan fails after a purge.
+    fn table_scans(
+        &self,
+        tables: &BTreeSet<KeyspaceId>,
+        dropped: &BTreeSet<KeyspaceId>,
+    ) -> Result<Vec<(PartitionId, KeyRange)>, Error> {
+        let mut scans = BTreeMap::new();
+        for &table in tables {
+            let range = rows_of(table);
+            for partition in self.held_partitions(&range)? {
+                scans.entry((partition, dropped.get(&table))).or_insert_with(|| range.clone()).1 =
+                    range.1.clone();
+            }
+        }
+        Ok(scans.into_iter().map(|((partition, _), range)| (partition, range)).collect())
+    }
+
+    async fn read_row_versions(
+        &self,
+        tables: BTreeSet<KeyspaceId>,
+        (since, upto): (Timestamp, Timestamp),
+        context: &RequestContext,
+    ) -> Result<VersionPage<FeedPosition>, Error> {
+        let pass = timeout_at(context.deadline, self.context.feeds.passes.acquire()).await;
+        let _pass = pass.map_err(|_| Error::overloaded("too many change feeds are being read"))?;
+
+        let dropped = dropped_among(&tables, &self.context.system());
+        let window = Mutex::new(Window::new(FeedPosition::after(since), upto, WINDOW_BYTES));
+        let is_row = |version: &KeyVersion| {
+            tables.contains(&version.key.keyspace()) && !version.key.user_key().starts_with(SQL_LARGE_VALUES)
+        };
+        for scans in self.table_scans(&tables, &dropped)?.chunks(PARTITIONS_AT_ONCE) {
+            let fills: Vec<_> = scans
+                .iter()
+                .map(|(partition, range)| self.fill(&window, *partition, range, &is_row, context))
+                .collect();
+            try_join_all(fills).await?;
+        }
+        if dropped != dropped_among(&tables, &*self.current_state(context).await?) {
+            return Err(Error::unavailable("a table was dropped while its changes were read"));
+        }
+
+        let mut window = window.into_inner().unwrap_or_else(PoisonError::into_inner);
+        Ok((window.take_page(WINDOW_BYTES), window.start().clone()))
+    }
+
+    async fn read_versions_at(
+        &self,
+        range: KeyRange,
+        (since, upto): (Option<Timestamp>, Timestamp),
+        context: &RequestContext,
+    ) -> Result<VersionPage<Option<EncodedKey>>, Error> {
+        let partitions = self.held_partitions(&range)?;
+        let start = ScanPosition::at(range.0.clone());
+        let mut scan = HistoryScan { start, end: range.1, since, upto, bytes_max: PAGE_BYTES };
+        loop {
+            let mut page = HistoryPage::default();
+            for partitions in partitions.chunks(PARTITIONS_AT_ONCE) {
+                let reads: Vec<_> =
+                    partitions.iter().map(|id| self.history_page(*id, &scan, context)).collect();
+                let mut pages = try_join_all(reads).await?;
+                pages.push(page);
+                page = HistoryPage::merge(pages, &scan);
+            }
+
+            let next = match (page.next, page.versions.last()) {
+                (None, _) => None,
+                (Some(next), Some(last)) => Some(next.key.max(last.key.successor())),
+                (Some(next), None) if next.key > range.0 => Some(next.key),
+                // The page has ended among the versions of its first key.
+                (Some(next), None) => {
+                    scan.start = next;
+                    continue;
+                }
+            };
+            return Ok((page.versions, next));
+        }
+    }
+
+    /// The values of the first keys at their timestamps, at least one.
+    pub(super) async fn past_values(
+        &self,
+        mut keys: &[(EncodedKey, Timestamp)],
+        context: &RequestContext,
+    ) -> Result<Vec<Option<Bytes>>, Error> {
+        loop {
+            let gets: Vec<KeyOp> =
+                keys.iter().map(|(key, at)| KeyOp::Get { key: key.clone(), at: Some(*at) }).collect();
+            let values =
+                self.execute_settled(gets, context).await.into_iter().map(|reply| match reply.result? {
+                    KeyResult::Value(found) => Ok(found.map(|found| found.value)),
+                    other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
+                });
+            match values.collect::<Result<Vec<_>, Error>>() {
+                Err(error) if error.code == ErrorCode::TooLarge && keys.len() > 1 => keys = &keys[..1],
+                values => return values,
+            }
+        }
+    }
+
+    /// The same by history scans, which a dropped keyspace still answers.
+    async fn held_values(
+        &self,
+        keys: &[(EncodedKey, Timestamp)],
+        context: &RequestContext,
+    ) -> Result<Vec<Option<Bytes>>, Error> {
+        let reads: Vec<_> = keys
+            .iter()
+            .take(SCANS_AT_ONCE)
+            .map(|(key, at)| self.read_versions_at((key.clone(), key.successor()), (None, *at), context))
+            .collect();
+        let pages = try_join_all(reads).await?;
+        Ok(pages.into_iter().map(|(mut versions, _)| versions.pop()?.value).collect())
+    }
+}
+
+impl SlotFeeds for Database {
+    fn change_slot(
+        &self,
+        (name, owner, command): (String, SlotOwner, SlotCommand),
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<Arc<SystemState>, Error>> {
+        Box::pin(async move { self.change_jobs(JobCommand::Slot(name, owner, command), &context).await })
+    }
+
+    fn slot_state(&self, context: RequestContext) -> BoxFuture<'_, Result<Arc<SystemState>, Error>> {
+        Box::pin(async move { self.change_jobs(JobCommand::Tick, &context).await })
+    }
+
+    fn check_position(&self, at: Timestamp, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move { self.check_cursor(at, &context).await })
+    }
+
+    fn held_keyspace<'a>(
+        &'a self,
+        name: &'a str,
+        at: Timestamp,
+        context: RequestContext,
+    ) -> BoxFuture<'a, Result<KeyspaceId, Error>> {
+        Box::pin(async move {
+            let mut state = self.context.system();
+            if state.held_keyspace(name).is_none() {
+                state = self.current_state(&context).await?;
+            }
+            let id = state.held_keyspace(name).ok_or_else(history_is_gone)?;
+
+            // An older map would send the keyspace's scans to partitions that do not have it.
+            let mut routes = self.routes.clone();
+            let is_routed =
+                async { routes.wait_for(|routes| routes.table.epoch() >= state.epoch).await.is_ok() };
+            if timeout_at(context.deadline, is_routed).await != Ok(true) {
+                return Err(Error::unavailable("the partition map is behind the system group"));
+            }
+            self.check_readable(id, at).map(|()| id)
+        })
+    }
+
+    fn schema_change_in(
+        &self,
+        (since, upto): (Timestamp, Timestamp),
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<Option<Timestamp>, Error>> {
+        Box::pin(async move {
+            self.allow_session(&context)?;
+            if !self.context.system().layout.settings.is_on(FEEDS) {
+                return Err(Error::denied(format!(
+                    "change feeds are turned off by the setting {}",
+                    FEEDS.name
+                )));
+            }
+            self.check_readable(self.keyspace(Some(SQL_CATALOG))?, since)?;
+            self.next_schema_change(since, upto, &context).await
+        })
+    }
+
+    fn row_versions<'a>(
+        &'a self,
+        tables: &'a [KeyspaceId],
+        times: (Timestamp, Timestamp),
+        context: RequestContext,
+    ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>> {
+        let tables: BTreeSet<KeyspaceId> = tables.iter().copied().collect();
+        Box::pin(async move { self.read_row_versions(tables, times, &context).await })
+    }
+
+    fn versions_at(
+        &self,
+        range: KeyRange,
+        at: Timestamp,
+        is_snapshot: bool,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<VersionPage<Option<EncodedKey>>, Error>> {
+        let since = (!is_snapshot).then(|| Timestamp(at.0 - 1));
+        Box::pin(async move { self.read_versions_at(range, (since, at), &context).await })
+    }
+
+    fn values_at<'a>(
+        &'a self,
+        keys: &'a [(EncodedKey, Timestamp)],
+        context: RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, Error>> {
+        Box::pin(async move {
+            let state = self.context.system();
+            let live =
+                keys.iter().take_while(|(key, _)| state.keyspaces.contains_value(key.keyspace())).count();
+            if live > 0 {
+                match self.past_values(&keys[..live], &context).await {
+                    // A keyspace is closed before it is dropped.
+                    Err(error) if error.code == ErrorCode::NotFound => {}
+                    values => return values,
+                }
+            }
+            self.held_values(keys, &context).await
+        })
+    }
+}

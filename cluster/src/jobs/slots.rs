@@ -1,0 +1,154 @@
+//! Logical replication slots. A slot is a position in the commit order, with a history hold that keeps all later changes readable.
+//!
+//! One session at a time owns a slot, under a lease. Once another session has taken the slot, the commands of the first are refused.
+
+use super::{Jobs, LossReason};
+use crate::ids::KeyspaceId;
+use crate::timestamp::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use trandb_collections::SharedMap;
+
+/// How long a slot stays active after its owner's last command.
+pub const SLOT_LEASE_MS: u64 = 10_000;
+
+/// Slots of a cluster. At the limit a new one is refused.
+pub const SLOTS_MAX: usize = 64;
+
+const HOLD_PREFIX: &str = "slot ";
+
+/// The session that uses a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlotOwner {
+    /// Its process ID.
+    pub pid: i32,
+    /// Random, because process IDs are reused.
+    pub token: u64,
+}
+
+/// How far the consumer of a slot is.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlotProgress {
+    /// It needs no transaction up to this timestamp.
+    pub confirmed: Timestamp,
+    /// It was sent no transaction after this timestamp and up to `confirmed`.
+    pub restart: Timestamp,
+    /// The log sequence numbers that were sent, written, flushed and applied, while the slot is streamed.
+    pub stream: Option<[u64; 4]>,
+    /// The transactions that were decoded.
+    pub transactions: u64,
+    /// Their size.
+    pub bytes: u64,
+}
+
+/// A slot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slot {
+    /// The OID of its database.
+    pub database: u32,
+    /// It is dropped when its session ends.
+    pub is_temporary: bool,
+    /// Its owner, and the end of the lease.
+    pub lease: Option<(SlotOwner, Timestamp)>,
+    /// As last reported.
+    pub progress: SlotProgress,
+    /// Why its hold has ended, unless an administrator has released it.
+    pub loss: Option<LossReason>,
+}
+
+impl Slot {
+    /// The owner, unless its lease has expired.
+    pub fn active_owner(&self, now: Timestamp) -> Option<SlotOwner> {
+        self.lease.filter(|(_, until)| now < *until).map(|(owner, _)| owner)
+    }
+}
+
+/// The system group's state of slots. Empty before cluster version 11.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slots {
+    /// The slots of all databases.
+    pub by_name: BTreeMap<String, Slot>,
+    /// The names of the dropped keyspaces that slots may still read.
+    pub dropped_keyspaces: SharedMap<KeyspaceId, String>,
+}
+
+impl Slots {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_name.is_empty() && self.dropped_keyspaces.is_empty()
+    }
+}
+
+/// A session's change of a slot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SlotCommand {
+    /// Creates and acquires it.
+    Create {
+        /// See [`Slot::database`].
+        database: u32,
+        /// See [`Slot::is_temporary`].
+        is_temporary: bool,
+        /// The slot whose position it starts at. None starts now.
+        copy_of: Option<String>,
+    },
+    /// Makes the session its owner.
+    Acquire,
+    /// Moves its hold, and renews the hold and the lease.
+    Report(SlotProgress),
+    /// Ends the lease. A temporary slot is dropped.
+    Release,
+    /// Drops it, unless another session uses it.
+    Drop,
+}
+
+/// Why a [`SlotCommand`] is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlotRefusal {
+    /// The name is taken.
+    Exists,
+    /// There is no such slot.
+    Missing,
+    /// Another session owns it, or has owned it since.
+    Active,
+    /// Its hold has ended.
+    Lost,
+    /// See [`SLOTS_MAX`].
+    Limit,
+}
+
+impl SlotRefusal {
+    fn phrase(self) -> &'static str {
+        match self {
+            Self::Exists => "already exists",
+            Self::Missing => "does not exist",
+            Self::Active => "is active for",
+            Self::Lost => "can no longer be used:",
+            Self::Limit => "cannot be created:",
+        }
+    }
+
+    pub(crate) fn message(self, name: &str, detail: &str) -> String {
+        format!("replication slot \"{name}\" {} {detail}", self.phrase()).trim_end().to_owned()
+    }
+
+    /// Recognizes a refusal by its message.
+    pub fn of(message: &str) -> Option<Self> {
+        let (_, rest) = message.strip_prefix("replication slot ")?.rsplit_once("\" ")?;
+        let all = [Self::Exists, Self::Missing, Self::Active, Self::Lost, Self::Limit];
+        all.into_iter().find(|refusal| rest.starts_with(refusal.phrase()))
+    }
+}
+
+impl Jobs {
+    /// Whether a slot still has its history hold.
+    pub fn is_slot_held(&self, name: &str) -> bool {
+        self.holds.contains_key(&slot_hold(name))
+    }
+}
+
+pub(crate) fn slot_hold(slot: &str) -> String {
+    format!("{HOLD_PREFIX}{slot}")
+}
+
+pub(crate) fn slot_of_hold(hold: &str) -> Option<&str> {
+    hold.strip_prefix(HOLD_PREFIX)
+}
