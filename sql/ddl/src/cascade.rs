@@ -14,6 +14,7 @@ pub(super) enum Part {
     Default(u32),
     Check(ObjectId),
     ForeignKey(ObjectId),
+    Publication(ObjectId),
     Trigger(ObjectId),
     Policy(ObjectId),
     Statistics(ObjectId),
@@ -26,6 +27,7 @@ impl Part {
             Dependent::Default(id) => Self::Default(id),
             Dependent::Generated(id) => Self::Column(id),
             Dependent::Check(id) => Self::Check(id),
+            Dependent::Publication(id) => Self::Publication(id),
             Dependent::Trigger(id) => Self::Trigger(id),
             Dependent::Policy(id) => Self::Policy(id),
             Dependent::Statistics(id) => Self::Statistics(id),
@@ -64,6 +66,10 @@ impl Part {
             (Self::Statistics(id), Object::Table(table)) => {
                 format!("statistics object {}", table.statistics_object(id)?.name)
             }
+            (Self::Publication(id), Object::Table(table)) => {
+                table.publications.iter().find(|membership| membership.id == id)?;
+                format!("publication of {whole}")
+            }
             (Self::Trigger(id), _) => {
                 on("trigger", &object.triggers().iter().find(|trigger| trigger.id == id)?.name)
             }
@@ -84,6 +90,7 @@ impl Part {
             Self::Check(id) => table.checks.retain(|check| check.id != id),
             Self::ForeignKey(id) => table.foreign_keys.retain(|key| key.id != id),
             Self::Statistics(id) => table.remove_statistics_objects(|object| object.id == id),
+            Self::Publication(id) => table.publications.retain(|membership| membership.id != id),
             Self::Trigger(id) => table.triggers.retain(|trigger| trigger.id != id),
             Self::Policy(id) => table.security.policies.retain(|policy| policy.id != id),
             Self::Whole | Self::Column(_) => {}

@@ -157,6 +157,7 @@ impl Schema<'_> {
         for (id, dependent) in self.catalog.dependents(table, Some(column.id)) {
             let user = match dependent {
                 Dependent::Query if converts => "by a view or rule",
+                Dependent::Publication(_) => "by a publication",
                 Dependent::Trigger(_) => "in a trigger definition",
                 Dependent::Policy(_) => "in a policy definition",
                 _ => continue,

@@ -200,6 +200,7 @@ impl Schema<'_> {
         if self.database.has_version_11() {
             self.drop_large_objects(key);
         }
+        self.refuse_active_slots(key, &name).await?;
         let own = self.catalog.database.replace(name);
         let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
         let dropped = self.drop_together(objects, true).await;

@@ -39,6 +39,7 @@ mod overloads;
 mod partition;
 mod partition_bounds;
 mod partition_indexes;
+mod publication;
 mod references;
 mod renames;
 mod rewrite;

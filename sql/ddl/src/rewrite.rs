@@ -82,6 +82,7 @@ impl Schema<'_> {
         new: &[(usize, Source)],
     ) -> Result<()> {
         self.drop_automatic_indexes(table);
+        self.record_rewrite(table);
         table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
         self.replace_batches(table).await?;
         self.copy_rows(before, table, new).await?;

@@ -91,6 +91,7 @@ impl Schema<'_> {
                 Ddl::CreateTrigger(create) => self.create_trigger(create).await,
                 Ddl::RenameTrigger { table, name, to } => self.rename_trigger(table, name, to),
                 Ddl::DropTrigger { table, name, if_exists } => self.drop_trigger(table, name, *if_exists),
+                Ddl::Publication(statement) => self.publication_statement(statement).await,
                 Ddl::CreatePolicy(policy) => self.create_policy(policy).await,
                 Ddl::AlterPolicy(policy) => self.alter_policy(policy).await,
                 Ddl::RenamePolicy { table, name, to } => self.rename_policy(table, name, to),

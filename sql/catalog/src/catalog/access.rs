@@ -104,6 +104,8 @@ pub type SessionDefaults = Vec<(String, String)>;
 pub struct DatabaseAccess {
     pub access: ObjectAccess,
     pub default_acls: Vec<DefaultAcl>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub publications: Vec<super::publications::Publication>,
     /// By role. Those of [`PUBLIC_ROLE`] apply to all.
     pub settings: BTreeMap<RoleId, SessionDefaults>,
     pub extensions: BTreeMap<String, super::extensions::Installed>,
@@ -128,6 +130,8 @@ pub struct Role {
     pub creates_databases: bool,
     pub creates_roles: bool,
     pub bypasses_row_security: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replicates: bool,
     pub no_inherit: bool,
     pub no_login: bool,
     /// Microseconds since 2000.
@@ -208,13 +212,17 @@ impl AccessRecord {
         if let AccessData::Role(role) = &self.data { Some((0, role.name.clone())) } else { None }
     }
 
+    fn publication_count(&self) -> usize {
+        if let AccessData::Database(database) = &self.data { database.publications.len() } else { 0 }
+    }
+
     /// The records that must not be dropped concurrently.
     pub fn requirements(&self) -> Vec<ObjectId> {
         match &self.data {
             AccessData::Object(access) => access.roles().chain([self.subject()]).collect(),
             AccessData::Database(database) => {
                 let owners = database.subscriptions.iter().map(|subscription| subscription.owner);
-                database.access.roles().chain(owners).chain([self.subject()]).collect()
+                database.access.roles().chain(database.publications.iter().flat_map(|it| it.schemas.keys().copied().chain([it.owner]))).chain(owners).chain([self.subject()]).collect()
             }
             AccessData::LargeObjects(_) => Vec::new(),
             AccessData::Role(role) => role.member_of.iter().copied().collect(),
@@ -232,12 +240,15 @@ pub struct AccessIndex {
     pub generation: Arc<()>,
     /// By table.
     pub lockers: SharedMap<ObjectId, Lockers>,
+    /// The number of publications in all databases.
+    pub publications: usize,
 }
 
 impl AccessIndex {
     pub(super) fn put(&mut self, object: &Object) {
         self.note_change(object);
         let Object::Access(record) = object else { return };
+        self.publications += record.publication_count();
         match record.data {
             AccessData::Object(_) => {}
             AccessData::TableLocks { required, .. } => drop(self.lockers.insert(record.subject(), required)),
@@ -248,6 +259,7 @@ impl AccessIndex {
     pub(super) fn remove(&mut self, object: &Object) {
         self.note_change(object);
         let Object::Access(record) = object else { return };
+        self.publications -= record.publication_count();
         match record.data {
             AccessData::Object(_) => {}
             AccessData::TableLocks { .. } => drop(self.lockers.remove(&record.subject())),

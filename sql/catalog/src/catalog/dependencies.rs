@@ -20,6 +20,8 @@ pub enum Dependent {
     Generated(u32),
     /// This check constraint.
     Check(ObjectId),
+    /// The row filter and column list of this membership in a publication.
+    Publication(ObjectId),
     /// This trigger.
     Trigger(ObjectId),
     /// This policy.
@@ -49,6 +51,7 @@ impl Table {
             Dependent::Generated(id) => self.column(id).is_some_and(|column| column.generated.is_some()),
             Dependent::Check(id) => self.checks.iter().any(|check| check.id == id),
             Dependent::Statistics(id) => self.statistics_object(id).is_some(),
+            Dependent::Publication(id) => self.publications.iter().any(|membership| membership.id == id),
             Dependent::Trigger(id) => self.triggers.iter().any(|trigger| trigger.id == id),
             Dependent::Policy(id) => self.security.policies.iter().any(|policy| policy.id == id),
         });
@@ -81,6 +84,9 @@ impl Object {
                     all.extend(
                         std::iter::repeat(Dependent::Statistics(object.id)).zip(&mut object.expressions),
                     );
+                }
+                for membership in &mut table.publications {
+                    all.extend(membership.filter.as_mut().map(|text| (Dependent::Publication(membership.id), text)));
                 }
                 all.extend(conditions(&mut table.triggers));
                 for policy in &mut table.security.policies {

@@ -173,6 +173,7 @@ fn table_links(table: &Table) -> impl Iterator<Item = Link> {
     let parts = (table.all_indexes().map(|index| index.id))
         .chain(table.checks.iter().map(|check| check.id))
         .chain(table.statistics_objects.iter().map(|object| object.id))
+        .chain(table.publications.iter().map(|membership| membership.id))
         .chain(table.foreign_keys.iter().map(|key| key.id))
         .chain(table.security.policies.iter().map(|policy| policy.id));
     parts

@@ -27,6 +27,7 @@ mod partition_index;
 mod past;
 mod policies;
 mod privileges;
+pub mod publications;
 mod records;
 mod roles;
 pub mod routines;

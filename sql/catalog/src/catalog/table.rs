@@ -80,9 +80,15 @@ pub struct Table {
     /// The composite type of a typed table.
     #[serde(default, skip_serializing_if = "is_default")]
     pub of_type: Option<u32>,
-    /// Only shown: change feeds do not depend on it.
+    /// The columns by which subscribers identify an updated or deleted row.
     #[serde(default, skip_serializing_if = "is_default")]
     pub replica_identity: ReplicaIdentity,
+    /// The publications that name it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub publications: Vec<super::publications::Membership>,
+    /// Why its rows are in their present keyspace.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub storage_origin: super::publications::StorageOrigin,
     /// The index of `CLUSTER`. Rows are always stored in the order of their primary key.
     #[serde(default, skip_serializing_if = "is_default")]
     pub clustered_on: Option<ObjectId>,
@@ -126,6 +132,18 @@ pub enum ReplicaIdentity {
     Nothing,
     /// The columns of this index.
     Index(ObjectId),
+}
+
+impl ReplicaIdentity {
+    /// Its letter in `pg_class`.
+    pub fn letter(self) -> char {
+        match self {
+            Self::Default => 'd',
+            Self::Full => 'f',
+            Self::Nothing => 'n',
+            Self::Index(_) => 'i',
+        }
+    }
 }
 
 /// See [`Table::at_commit`].

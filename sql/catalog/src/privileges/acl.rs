@@ -60,6 +60,7 @@ impl ObjectAccess {
 impl DatabaseAccess {
     pub fn map_roles(&mut self, mut map: impl FnMut(RoleId) -> RoleId) {
         self.access.map_roles(&mut map);
+        self.publications.iter_mut().for_each(|publication| publication.owner = map(publication.owner));
         for default in &mut self.default_acls {
             default.role = map(default.role);
             map_roles(&mut default.acl, &mut map);

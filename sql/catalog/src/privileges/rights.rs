@@ -47,6 +47,8 @@ pub struct Rights {
     pub creates_roles: bool,
     pub creates_databases: bool,
     pub bypasses_row_security: bool,
+    /// May use replication slots, and so read the changes of all published tables.
+    pub replicates: bool,
     /// The roles whose privileges it has.
     inherited: BTreeSet<RoleId>,
     /// On all tables, views and sequences.
@@ -100,6 +102,7 @@ impl Rights {
             creates_roles: manages_roles || role.creates_roles,
             creates_databases: owns_everything || role.creates_databases,
             bypasses_row_security: owns_everything || role.bypasses_row_security,
+            replicates: owns_everything || role.replicates,
             inherited,
             everywhere,
             from_cluster,
@@ -116,14 +119,14 @@ impl Rights {
         self.owns_everything && self.manages_roles
     }
 
-    /// Whether it can become a superuser, or has key-value rights. `CREATEROLE` gives no control over such a role.
+    /// Whether it can become a superuser or a replication role, or has key-value rights. `CREATEROLE` gives no control over such a role.
     pub fn is_protected(&self) -> bool {
         let directory = &self.directory;
         directory.memberships(self.id, false).into_iter().filter_map(|id| directory.entry(id)).any(|entry| {
             let mut roles = directory.cluster_roles(&entry.role.name);
             roles.push(&entry.role.name);
             let has_grants = grants_of(&roles, &directory.cluster).next().is_some();
-            has_grants || entry.id == BOOTSTRAP_ROLE || entry.role.is_superuser
+            has_grants || entry.id == BOOTSTRAP_ROLE || entry.role.is_superuser || entry.role.replicates
         })
     }
 

@@ -124,6 +124,7 @@ impl Check<'_> {
             }
             Ddl::Comment { object, .. } => self.comment(object),
             // These check for themselves.
+            Ddl::Publication(_) => Ok(()),
             Ddl::CreateDatabase { .. } | Ddl::AlterDatabase { .. } => Ok(()),
             // These read no rows, and are judged by their effect: a view may turn out to be temporary, and an extension to exist.
             Ddl::CreateView(_)

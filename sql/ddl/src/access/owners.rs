@@ -45,6 +45,7 @@ impl Schema<'_> {
 
         editor.revoke_all(&roles).await?;
         editor.reassign_statistics(&roles, None);
+        self.drop_publications(|publication| roles.contains(&publication.owner))?;
         self.remove_from_policies(&roles);
         self.drop_together(owned, cascade).await?;
         for schema in schemas {
@@ -190,6 +191,7 @@ impl Editor<'_> {
             }
         }
         self.reassign_statistics(&roles, Some(owner));
+        self.reassign_publications(&roles, owner)?;
         self.owned_by(&roles).into_iter().try_for_each(|id| self.set_owner(id, owner))
     }
 
@@ -281,6 +283,9 @@ impl Editor<'_> {
                     ))
                 }
                 (AccessData::Database(database), _) => {
+                    if let Some(publication) = database.publications.iter().find(|it| it.owner == role) {
+                        return Some(format!("owner of publication {}", publication.name));
+                    }
                     let mut defaults = database.default_acls.iter();
                     if defaults.any(|default| {
                         default.role == role || default.acl.iter().any(|item| item.grantee == role)

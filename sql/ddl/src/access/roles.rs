@@ -26,9 +26,6 @@ fn check_options(options: &RoleOptions) -> Result<()> {
             format!("invalid connection limit: {limit}"),
         ));
     }
-    if options.replication == Some(true) && options.superuser != Some(true) {
-        return Err(SqlError::unsupported("a role with REPLICATION"));
-    }
     Ok(())
 }
 
@@ -58,10 +55,10 @@ impl Editor<'_> {
 
     fn authorize_options(&self, options: &RoleOptions) -> Result<()> {
         check_options(options)?;
-        let is_special = options.superuser == Some(true) || options.bypass_rls == Some(true);
+        let is_special = [options.superuser, options.replication, options.bypass_rls].contains(&Some(true));
         self.require(
             !is_special || self.rights().manages_roles,
-            "must be superuser to grant SUPERUSER or BYPASSRLS",
+            "must be superuser to grant SUPERUSER, REPLICATION or BYPASSRLS",
         )
     }
 
@@ -231,6 +228,8 @@ impl Editor<'_> {
             creates_databases: flag(options.create_db, old.creates_databases),
             creates_roles: flag(options.create_role, old.creates_roles),
             bypasses_row_security: flag(options.bypass_rls, old.bypasses_row_security),
+            // Earlier releases accept it for a superuser, and cannot store it.
+            replicates: flag(options.replication.filter(|_| self.database.has_version_11() || options.superuser != Some(true)), old.replicates),
             no_inherit: options.inherit.map_or(old.no_inherit, |inherit| !inherit),
             no_login: is_user && !options.login.unwrap_or(could_log_in),
             valid_until,

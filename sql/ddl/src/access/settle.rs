@@ -123,6 +123,8 @@ impl Editor<'_> {
                 Ok(())
             }
             (Ddl::Statistics(_), Object::Table(_)) => Ok(()),
+            // It changes only memberships, which the owner of the publication may remove.
+            (Ddl::Publication(_), _) => Ok(()),
             (Ddl::CreateTrigger(_), _) => authority.require(object.id(), Privileges::TRIGGER, before),
             (Ddl::Drop(_) | Ddl::DropFunctions { .. }, _) if rights.owns(object.schema(), before) => Ok(()),
             _ => authority.require_owner(object.id(), before),
@@ -232,6 +234,7 @@ impl Editor<'_> {
         let Ok(key) = self.current_database() else { return };
         let mut database = self.database_access(key);
         database.default_acls.retain(|default| default.schema != Some(id));
+        database.publications.iter_mut().for_each(|publication| _ = publication.schemas.remove(&id));
         database.extensions.retain(|_, extension| extension.schema != id);
         self.put_database(key, database);
     }

@@ -61,6 +61,10 @@ pub trait Transactions: Send + Sync {
     fn is_in_recovery(&self) -> bool {
         false
     }
+    /// Replication slots, if the database has a history of changes.
+    fn replication(&self) -> Option<&dyn super::replication::Replication> {
+        None
+    }
     /// Whether [`Self::ingest`] can be used.
     fn can_ingest(&self) -> bool {
         false

@@ -9,6 +9,8 @@ pub mod jobs;
 pub mod large;
 mod load;
 mod publishers;
+pub mod lsn;
+pub mod replication;
 pub mod rows;
 pub mod subscriptions;
 mod transaction;

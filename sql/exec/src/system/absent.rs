@@ -2,7 +2,7 @@
 
 use super::Definition;
 use super::pg::{TEXTS, none, table};
-use trandb_sql_types::types::Type::{Bool, Int2Vector, Int4, Name, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Regproc, Text};
 
 pub(super) const TABLES: &[Definition] = &[
     table(
@@ -51,29 +51,6 @@ pub(super) const TABLES: &[Definition] = &[
     ),
     table(3118, "pg_foreign_table", &[("ftrelid", Oid), ("ftserver", Oid), ("ftoptions", TEXTS)], none),
     table(6243, "pg_parameter_acl", &[("oid", Oid), ("parname", Text), ("paracl", TEXTS)], none),
-    table(
-        6104,
-        "pg_publication",
-        &[
-            ("oid", Oid),
-            ("pubname", Name),
-            ("pubowner", Oid),
-            ("puballtables", Bool),
-            ("pubinsert", Bool),
-            ("pubupdate", Bool),
-            ("pubdelete", Bool),
-            ("pubtruncate", Bool),
-            ("pubviaroot", Bool),
-        ],
-        none,
-    ),
-    table(6237, "pg_publication_namespace", &[("oid", Oid), ("pnpubid", Oid), ("pnnspid", Oid)], none),
-    table(
-        6106,
-        "pg_publication_rel",
-        &[("oid", Oid), ("prpubid", Oid), ("prrelid", Oid), ("prqual", Text), ("prattrs", Int2Vector)],
-        none,
-    ),
     table(
         3596,
         "pg_seclabel",

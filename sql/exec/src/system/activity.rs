@@ -77,6 +77,9 @@ pub(crate) async fn rows_of(
     if let Some(rows) = Box::pin(super::subscriptions::rows(table, environment, database)).await? {
         return Ok(rows);
     }
+    if let Some(rows) = Box::pin(super::replication_slots::rows(table, environment, database)).await? {
+        return Ok(rows);
+    }
     if let Some(rows) = Box::pin(super::jobs::rows(table, environment, database)).await? {
         return Ok(rows);
     }

@@ -11,7 +11,7 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::definitions::classes::{
-    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, RULE, SCHEMA, STATISTICS, TRIGGER, TYPE, class_of,
+    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, PUBLICATION, PUBLICATION_SCHEMA, PUBLICATION_TABLE, RULE, SCHEMA, STATISTICS, TRIGGER, TYPE, class_of,
     relation_of,
 };
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
@@ -183,6 +183,12 @@ impl Dependencies<'_> {
             self.add_recorded(own, Dependent::Statistics(object.id), &[Kind::Automatic]);
             self.add(own, (SCHEMA, object.schema, 0), Kind::Normal);
         }
+        for membership in &table.publications {
+            let from = (PUBLICATION_TABLE, membership.id, 0);
+            self.add(from, place, Kind::Automatic);
+            self.add(from, (PUBLICATION, membership.publication, 0), Kind::Automatic);
+            self.add_recorded(from, Dependent::Publication(membership.id), &[Kind::Normal]);
+        }
         for policy in &table.security.policies {
             self.add((POLICY, policy.id, 0), place, Kind::Automatic);
             self.add_recorded((POLICY, policy.id, 0), Dependent::Policy(policy.id), &[Kind::Normal]);
@@ -260,6 +266,16 @@ impl Dependencies<'_> {
         }
     }
 
+    fn published_schemas(&mut self) {
+        for publication in self.environment.catalog.publications() {
+            for (&schema, &membership) in &publication.schemas {
+                for to in [(SCHEMA, schema, 0), (PUBLICATION, publication.id, 0)] {
+                    self.add((PUBLICATION_SCHEMA, membership, 0), to, Kind::Automatic);
+                }
+            }
+        }
+    }
+
     fn extensions(&mut self) {
         for object in super::graphs::undumpable(&self.environment.catalog) {
             self.add((class_of(object), object.id(), 0), (EXTENSION, PLPGSQL.id, 0), Kind::Extension);
@@ -284,6 +300,7 @@ fn dependencies(listing: Listing<'_>) -> BTreeSet<(Place, Place, Kind)> {
     let mut found =
         Dependencies { environment: listing.environment, all: BTreeSet::new(), recorded: Vec::new() };
     listing.objects().for_each(|object| found.object(object));
+    found.published_schemas();
     found.extensions();
     found.all
 }

@@ -23,7 +23,9 @@ mod partition;
 mod pg;
 mod policies;
 mod privileges;
+pub mod publications;
 mod relations;
+mod replication_slots;
 mod roles;
 mod routines;
 mod rows;
@@ -71,6 +73,8 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         privileges::TABLES,
         policies::TABLES,
         large_objects::TABLES,
+        publications::TABLES,
+        replication_slots::TABLES,
         databases::TABLES,
         pg::TABLES,
         depend::TABLES,

@@ -39,7 +39,7 @@ fn roles(environment: &Environment) -> Vec<Row> {
             flag(rights.creates_roles),
             flag(rights.creates_databases),
             flag(!role.no_login && (user.is_some() || *number == BOOTSTRAP_ROLE)),
-            flag(false),
+            flag(role.replicates || *number == BOOTSTRAP_ROLE),
             flag(role.bypasses_row_security),
             int(user.and_then(|user| user.connections).map_or(-1, i64::from)),
             Value::Null,

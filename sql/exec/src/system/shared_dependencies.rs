@@ -16,6 +16,7 @@ use trandb_sql_types::value::Row;
 const PG_AUTHID: ObjectId = 1260;
 const PG_DEFAULT_ACL: ObjectId = 826;
 const PG_POLICY: ObjectId = 3256;
+const PG_PUBLICATION: ObjectId = 6104;
 
 /// The OID of the system table that lists objects of a kind.
 fn class_of(kind: AclKind) -> ObjectId {
@@ -51,6 +52,9 @@ fn rows(environment: &Environment) -> Vec<Row> {
         all.add([0, class_of(AclKind::Database), number], &database.access);
         for subscription in &database.subscriptions {
             all.add([0, PG_SUBSCRIPTION, subscription.id], &ObjectAccess::owned_by(subscription.owner));
+        }
+        for publication in &database.publications {
+            all.add([number, PG_PUBLICATION, publication.id], &ObjectAccess::owned_by(publication.owner));
         }
         for default in database.default_acls {
             all.add(

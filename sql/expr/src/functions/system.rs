@@ -238,8 +238,18 @@ pub(super) const FUNCTIONS: &[Function] = &[
     variadic("num_nonnulls", &[ANY], Int4, |args, _| {
         Ok(Value::Int(args.iter().filter(|arg| !arg.is_null()).count() as i64))
     }),
-    f("pg_relation_is_publishable", &[Regclass], Bool, |_, _| Ok(Value::Bool(false))),
-    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| Err(SqlError::unsupported("an advisory lock"))),
+    f("pg_relation_is_publishable", &[Regclass], Bool, |args, environment| {
+        let object = environment.catalog.own_object(int_at(args, 0) as u32);
+        Ok(Value::Bool(object.and_then(|object| object.as_table()).is_some_and(|table| table.is_publishable())))
+    }),
+    f("pg_get_replica_identity_index", &[Regclass], Regclass, |args, environment| {
+        let object = environment.catalog.own_object(int_at(args, 0) as u32);
+        let index = object.and_then(|object| object.as_table()?.identity_index());
+        Ok(index.map_or(Value::Null, |index| Value::Int(index.id.into())))
+    }),
+    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| {
+        Err(SqlError::unsupported("an advisory lock"))
+    }),
     volatile(f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id()))))),
     volatile(f("gen_random_uuid", &[], Type::Uuid, super::hashes::random_uuid)),
 ];

@@ -74,6 +74,7 @@ pub enum Ddl {
         name: Ident,
         if_exists: bool,
     },
+    Publication(super::PublicationStatement),
     CreatePolicy(Policy),
     /// It sets only `roles`, `using` and `check`.
     AlterPolicy(Policy),
@@ -205,6 +206,7 @@ impl Ddl {
             Self::CreateTrigger(_) => "CREATE TRIGGER",
             Self::RenameTrigger { .. } => "ALTER TRIGGER",
             Self::DropTrigger { .. } => "DROP TRIGGER",
+            Self::Publication(statement) => statement.command(),
             Self::CreatePolicy(_) => "CREATE POLICY",
             Self::AlterPolicy(_) | Self::RenamePolicy { .. } => "ALTER POLICY",
             Self::DropPolicy { .. } => "DROP POLICY",

@@ -17,6 +17,7 @@ mod graph_table;
 mod name;
 mod operator;
 mod partition;
+mod publication;
 mod query;
 mod session;
 mod setting;
@@ -172,6 +173,8 @@ impl<'a> Lowering<'a> {
             | DROP_DATABASE => self.drop(node)?,
             CREATE_SUBSCRIPTION | ALTER_SUBSCRIPTION | DROP_SUBSCRIPTION => return self.subscription(node),
             COMMENT_ON if node.has(OBJECT_SUBSCRIPTION) => return self.subscription(node),
+            CREATE_PUBLICATION | ALTER_PUBLICATION | DROP_PUBLICATION => Ddl::Publication(self.publication(node)?),
+            COMMENT_ON if node.has(OBJECT_PUBLICATION) => Ddl::Publication(self.publication(node)?),
             TRUNCATE => self.truncate(node)?,
             COMMENT_ON if node.has(OBJECT_LARGE_OBJECT) => return self.access(node).map(Statement::Access),
             COMMENT_ON => self.comment(node)?,

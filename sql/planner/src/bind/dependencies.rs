@@ -40,7 +40,7 @@ pub fn map_definitions(
             (Dependent::Query | Dependent::Policy(_), _) => Stored::Query,
             (Dependent::Default(id), _) => Stored::Default(type_of(id)),
             (Dependent::Generated(id), Some(table)) => Stored::Generated(table, type_of(id)),
-            (Dependent::Check(_) | Dependent::Statistics(_), Some(table)) => Stored::OfRow(table),
+            (Dependent::Check(_) | Dependent::Publication(_) | Dependent::Statistics(_), Some(table)) => Stored::OfRow(table),
             (Dependent::Trigger(_), Some(table)) => Stored::Trigger(table),
             (_, None) => Stored::Default(Type::Bool),
         };
@@ -83,6 +83,10 @@ pub fn derive_dependencies(object: &Object, environment: &Environment) -> Vec<De
         all.extend(found.map(|(object, column)| Dependency { dependent, object, column }));
         None
     });
+    for membership in object.as_table().into_iter().flat_map(|table| &table.publications) {
+        let (dependent, object) = (Dependent::Publication(membership.id), object.id());
+        all.extend(membership.columns.iter().map(|id| Dependency { dependent, object, column: Some(*id) }));
+    }
     for trigger in object.triggers() {
         let objects = [trigger.function].into_iter().chain(trigger.referenced).filter(|id| *id >= FIRST_ID);
         let found =

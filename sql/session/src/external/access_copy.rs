@@ -49,6 +49,7 @@ impl<'a> AccessCopy<'a> {
         let owners = owners.chain(catalog.statistics_objects().map(|(_, object)| object.owner));
         let public = catalog.stored_access(key).map(|access| access.owner);
         let owners = owners.chain(public).chain([catalog.database_access(key).access.owner]);
+        let owners = owners.chain(catalog.publications().iter().map(|publication| publication.owner));
         let owners = owners.map(|id| source.current_id(id)).collect();
         Self { catalog, source, target, owners, mapped: BTreeMap::new(), records: BTreeMap::new() }
     }
@@ -167,6 +168,14 @@ impl<'a> AccessCopy<'a> {
         });
         database.map_roles(|role| self.role(role, copy));
 
+        for publication in &mut database.publications {
+            copy.map(&mut publication.id);
+            for (mut schema, mut membership) in std::mem::take(&mut publication.schemas) {
+                copy.map_schema(&mut schema);
+                copy.map(&mut membership);
+                publication.schemas.insert(schema, membership);
+            }
+        }
         for default in &mut database.default_acls {
             copy.map(&mut default.id);
             default.schema.iter_mut().for_each(|schema| copy.map_schema(schema));

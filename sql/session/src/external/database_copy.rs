@@ -194,7 +194,7 @@ impl DatabaseCopy {
     fn map_dependencies(&mut self, dependencies: Option<&mut Vec<Dependency>>) {
         for Dependency { dependent, object, .. } in dependencies.into_iter().flatten() {
             self.map(object);
-            if let Dependent::Check(id)
+            if let Dependent::Check(id) | Dependent::Publication(id)
             | Dependent::Trigger(id)
             | Dependent::Policy(id)
             | Dependent::Statistics(id) = dependent
@@ -272,6 +272,10 @@ impl DatabaseCopy {
         related.chain(policies).chain(&mut table.disabled_foreign_keys).for_each(|id| self.map(id));
         if let ReplicaIdentity::Index(id) = &mut table.replica_identity {
             self.map(id);
+        }
+        for membership in &mut table.publications {
+            self.map(&mut membership.id);
+            self.map(&mut membership.publication);
         }
         self.map_triggers(&mut table.triggers);
         self.map(&mut table.id);

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
+use trandb_sql_catalog::catalog::publications::Operation;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Partitions, Table};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::row_key;
@@ -105,6 +106,12 @@ pub(super) struct Member {
 impl Member {
     pub(super) fn table(&self) -> &Arc<Table> {
         &self.layout.table
+    }
+
+    /// Fails if the table publishes this operation, and lacks a replica identity for it.
+    #[inline]
+    pub(super) fn require_replica_identity(&self, operation: Operation, catalog: &Catalog) -> Result<()> {
+        if catalog.access.publications == 0 { Ok(()) } else { catalog.require_replica_identity(self.table(), operation) }
     }
 
     /// The foreign keys that refer to its rows.

@@ -7,8 +7,9 @@ use super::{insert, merge, references, unique};
 use crate::exec::{Exec, Outer};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::TriggerEvent;
+use trandb_sql_catalog::catalog::publications::Operation;
 use trandb_sql_catalog::store::LockMode;
-use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, has_overlap};
+use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, TargetKind, has_overlap};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, weight};
 
@@ -72,6 +73,12 @@ pub fn run_copy_batch<'f>(
 /// Changes the rows, between the statement triggers.
 async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     let change = part.change;
+    // As in PostgreSQL, the statement fails even if it matches no row.
+    for (event, operation) in [(TriggerEvent::Update, Operation::Update), (TriggerEvent::Delete, Operation::Delete)] {
+        if change.target == TargetKind::Table && change.performs(event) {
+            part.writer.members.root.require_replica_identity(operation, &exec.environment.catalog)?;
+        }
+    }
     let events: Vec<_> = match change.table.triggers.is_empty() {
         true => Vec::new(),
         false => EVENTS.into_iter().filter(|event| change.performs(*event)).collect(),

@@ -6,6 +6,7 @@ use super::{exclusion, large, movement, references, unique, write};
 use crate::exec::key_set::row_key_in;
 use crate::exec::{Exec, WRITE_OBSERVERS, table_access};
 use std::sync::Arc;
+use trandb_sql_catalog::catalog::publications::Operation;
 use trandb_sql_catalog::catalog::{Table, TriggerEvent};
 use trandb_sql_catalog::store::{Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key};
@@ -175,6 +176,7 @@ impl<'a> Writer<'a> {
             write::check(table, rules, &row, exec).await?;
             self.require_unchanged(old, "updated", exec).await?;
 
+            member.require_replica_identity(Operation::Update, &exec.environment.catalog)?;
             write::update(table, &old.row, &row, exec).await?;
             exec.count_rewrite();
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);
@@ -239,6 +241,7 @@ impl<'a> Writer<'a> {
         let goes_on = self.before_change(old, None, exec).await?;
         if goes_on && !self.is_view() {
             self.require_unchanged(old, "deleted", exec).await?;
+            old.member.require_replica_identity(Operation::Delete, &exec.environment.catalog)?;
             write::delete(old.member.table(), &old.row, exec).await?;
             exec.count_rewrite();
             touch(old.member.table(), &old.row.values, exec);

@@ -14,6 +14,9 @@ pub const RULE: u32 = 2618;
 pub const TRIGGER: u32 = 2620;
 pub const EXTENSION: u32 = 3079;
 pub const POLICY: u32 = 3256;
+pub const PUBLICATION: u32 = 6104;
+pub const PUBLICATION_TABLE: u32 = 6106;
+pub const PUBLICATION_SCHEMA: u32 = 6237;
 pub const STATISTICS: u32 = 3381;
 
 /// Returns the system table that lists an object.
