@@ -3,7 +3,7 @@
 use super::wire::{Wire, violation};
 use futures_util::future::BoxFuture;
 use pgwire::messages::PgWireFrontendMessage as Message;
-use pgwire::messages::copy::{CopyDone, CopyInResponse, CopyOutResponse};
+use pgwire::messages::copy::{CopyBothResponse, CopyDone, CopyInResponse, CopyOutResponse};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::EmptyQueryResponse;
 use trandb_sql::bind::Field;
@@ -80,6 +80,10 @@ impl Client for Wire {
 
     fn end_copy_out(&mut self) {
         self.output.push(&CopyDone::new());
+    }
+
+    fn begin_copy_both(&mut self) {
+        self.output.push(&CopyBothResponse::new(0, 0, Vec::new()));
     }
 
     fn begin_copy_in(&mut self, types: &[Type], is_binary: bool) {

@@ -38,6 +38,7 @@ impl Session {
         let Some(open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
         let changes_schema = open.changes_schema();
+        let dropped_databases = if changes_schema { open.dropped_databases() } else { Vec::new() };
         let Open {
             mut store,
             is_implicit,
@@ -97,6 +98,12 @@ impl Session {
             Box::pin(join(expired, self.drop_keyspaces(keyspaces.dropped))).await;
         } else {
             self.drop_keyspaces(keyspaces.dropped).await;
+        }
+        if !dropped_databases.is_empty()
+            && let Err(error) = Box::pin(self.drop_slots_of(&dropped_databases)).await
+        {
+            self.notices
+                .push(("WARNING", format!("the database's replication slots were not dropped: {error}")));
         }
         // It is committed, whoever hears of it.
         if let Err(error) = self.get(wanted).await {

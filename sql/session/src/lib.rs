@@ -24,6 +24,7 @@ mod copy;
 mod cursors;
 mod data;
 mod databases;
+pub mod decoding;
 mod define;
 mod earlier_users;
 mod ending;
@@ -193,6 +194,7 @@ pub struct Session {
     given: Given,
     locks: Locks,
     temporary: Temporary,
+    temporary_slots: decoding::TemporarySlots,
     hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
     prepared: BTreeMap<String, Arc<Prepared>>,
     statement_cache: statement_cache::StatementCache,
@@ -237,6 +239,7 @@ impl Session {
             given: Given::default(),
             locks: Locks::default(),
             temporary: Temporary::default(),
+            temporary_slots: BTreeMap::new(),
             hypothetical: Default::default(),
             prepared: BTreeMap::new(),
             statement_cache: Default::default(),
@@ -285,6 +288,7 @@ impl Session {
         self.settings.differ_from_defaults()
             || self.seeded.is_seeded()
             || !self.temporary.is_empty()
+            || !self.temporary_slots.is_empty()
             || !self.cursors.is_empty()
             || !self.hypothetical.all().is_empty()
             || self.locks.are_held()
@@ -300,6 +304,7 @@ impl Session {
         Box::pin(async move {
             self.roll_back().await;
             self.locks.release_all().await;
+            self.temporary_slots.clear();
         })
     }
 
@@ -311,6 +316,11 @@ impl Session {
                 KvTransaction::keep_alive(&mut *open.store).await;
             }
         })
+    }
+
+    /// The node's time, in microseconds since 2000.
+    pub fn clock_time(&self) -> i64 {
+        self.shared.database.now()
     }
 
     /// Bytes of rows that a statement may gather.

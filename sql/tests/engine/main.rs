@@ -16,6 +16,7 @@ mod pgoutput;
 mod plans;
 mod qualified_names;
 mod released;
+mod replication_commands;
 mod schema_changes;
 mod scripts;
 mod sessions;

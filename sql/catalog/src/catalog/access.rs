@@ -222,7 +222,18 @@ impl AccessRecord {
             AccessData::Object(access) => access.roles().chain([self.subject()]).collect(),
             AccessData::Database(database) => {
                 let owners = database.subscriptions.iter().map(|subscription| subscription.owner);
-                database.access.roles().chain(database.publications.iter().flat_map(|it| it.schemas.keys().copied().chain([it.owner]))).chain(owners).chain([self.subject()]).collect()
+                database
+                    .access
+                    .roles()
+                    .chain(
+                        database
+                            .publications
+                            .iter()
+                            .flat_map(|it| it.schemas.keys().copied().chain([it.owner])),
+                    )
+                    .chain(owners)
+                    .chain([self.subject()])
+                    .collect()
             }
             AccessData::LargeObjects(_) => Vec::new(),
             AccessData::Role(role) => role.member_of.iter().copied().collect(),

@@ -86,7 +86,9 @@ impl Object {
                     );
                 }
                 for membership in &mut table.publications {
-                    all.extend(membership.filter.as_mut().map(|text| (Dependent::Publication(membership.id), text)));
+                    all.extend(
+                        membership.filter.as_mut().map(|text| (Dependent::Publication(membership.id), text)),
+                    );
                 }
                 all.extend(conditions(&mut table.triggers));
                 for policy in &mut table.security.policies {

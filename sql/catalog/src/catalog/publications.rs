@@ -3,7 +3,10 @@
 //! A publication is stored in the record of its database, and each table stores its own memberships. So a row filter or a column list
 //! follows the table's changes like a check constraint.
 
-use super::{AccessData, AccessRecord, Catalog, Column, Index, Object, ObjectId, ReplicaIdentity, RoleId, TEMPORARY, Table};
+use super::{
+    AccessData, AccessRecord, Catalog, Column, Index, Object, ObjectId, ReplicaIdentity, RoleId, TEMPORARY,
+    Table,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -104,7 +107,11 @@ impl Table {
 
     /// The columns of that index. None of them if it has no such index.
     pub fn identity_columns(&self) -> Vec<&Column> {
-        self.identity_index().into_iter().flat_map(|index| &index.columns).filter_map(|part| self.column(part.column)).collect()
+        self.identity_index()
+            .into_iter()
+            .flat_map(|index| &index.columns)
+            .filter_map(|part| self.column(part.column))
+            .collect()
     }
 }
 
@@ -115,7 +122,9 @@ pub fn missing_publication(name: &str) -> SqlError {
 /// Compression deletes rows from their table's keyspace, so a subscriber would lose them.
 pub fn refuse_compression(table: &Table) -> Result<()> {
     match table.compression() {
-        Some(_) => Err(SqlError::unsupported(format!("publishing the compressed hypertable \"{}\"", table.name))),
+        Some(_) => {
+            Err(SqlError::unsupported(format!("publishing the compressed hypertable \"{}\"", table.name)))
+        }
         None => Ok(()),
     }
 }
@@ -137,14 +146,20 @@ impl Catalog {
     }
 
     /// None unless the publication includes the table, or a table of which it is a partition.
-    pub fn publishing<'a>(&'a self, publication: &'a Publication, table: &'a Arc<Table>) -> Option<Publishing<'a>> {
+    pub fn publishing<'a>(
+        &'a self,
+        publication: &'a Publication,
+        table: &'a Arc<Table>,
+    ) -> Option<Publishing<'a>> {
         if !table.is_publishable() || table.is_partitioned() && !publication.via_root {
             return None;
         }
-        let is_implied = |table: &Table| publication.all_tables || publication.schemas.contains_key(&table.schema);
+        let is_implied =
+            |table: &Table| publication.all_tables || publication.schemas.contains_key(&table.schema);
         let ancestors = if table.is_partition() { self.ancestors(table) } else { Vec::new() };
         let mut lineage = ancestors.into_iter().rev().chain([table]);
-        let topmost = lineage.find(|table| is_implied(table) || table.membership(publication.id).is_some())?;
+        let topmost =
+            lineage.find(|table| is_implied(table) || table.membership(publication.id).is_some())?;
 
         let as_table = if publication.via_root { topmost } else { table };
         let membership = as_table.membership(publication.id).filter(|_| !is_implied(as_table));
@@ -153,32 +168,47 @@ impl Catalog {
 
     /// The tables under whose names a publication sends changes.
     pub fn published_tables<'a>(&'a self, publication: &'a Publication) -> Vec<Publishing<'a>> {
-        let own = |table: &'a Arc<Table>| self.publishing(publication, table).filter(|found| found.as_table.id == table.id);
+        let own = |table: &'a Arc<Table>| {
+            self.publishing(publication, table).filter(|found| found.as_table.id == table.id)
+        };
         self.permanent_tables().filter_map(own).collect()
     }
 
     /// Fails if a table publishes an update or a delete, and subscribers could not identify its row.
     pub fn require_replica_identity(&self, table: &Arc<Table>, operation: Operation) -> Result<()> {
         let publications = self.publications().iter().filter(|known| known.operations.contains(&operation));
-        for Publishing { as_table, membership, .. } in publications.filter_map(|known| self.publishing(known, table)) {
+        for Publishing { as_table, membership, .. } in
+            publications.filter_map(|known| self.publishing(known, table))
+        {
             let verb = if operation == Operation::Update { "update" } else { "delete from" };
             let refusal = || format!("cannot {verb} table \"{}\"", table.name);
             let is_full = table.replica_identity == ReplicaIdentity::Full;
 
             if let Some(Membership { columns, filter_columns, .. }) = membership {
-                let in_ancestor = |column: &Column| as_table.column_named(&column.name).map(|column| column.id);
-                let identity: BTreeSet<u32> = table.identity_columns().into_iter().filter_map(in_ancestor).collect();
+                let in_ancestor =
+                    |column: &Column| as_table.column_named(&column.name).map(|column| column.id);
+                let identity: BTreeSet<u32> =
+                    table.identity_columns().into_iter().filter_map(in_ancestor).collect();
                 let error = || SqlError::new(state::INVALID_COLUMN_REFERENCE, refusal());
                 if !is_full && filter_columns.iter().any(|id| !identity.contains(id)) {
-                    return Err(error().detail("A publication's row filter reads a column outside of the replica identity."));
+                    return Err(error().detail(
+                        "A publication's row filter reads a column outside of the replica identity.",
+                    ));
                 }
                 if !columns.is_empty() && (is_full || !identity.is_subset(columns)) {
-                    return Err(error().detail("A publication's column list does not cover the replica identity."));
+                    return Err(
+                        error().detail("A publication's column list does not cover the replica identity.")
+                    );
                 }
             }
             if !is_full && table.identity_index().is_none() {
-                let message = format!("{} because it does not have a replica identity and publishes {}s", refusal(), operation.name());
-                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Add a primary key, or set REPLICA IDENTITY with ALTER TABLE."));
+                let message = format!(
+                    "{} because it does not have a replica identity and publishes {}s",
+                    refusal(),
+                    operation.name()
+                );
+                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                    .hint("Add a primary key, or set REPLICA IDENTITY with ALTER TABLE."));
             }
         }
         Ok(())

@@ -103,7 +103,8 @@ fn declared_types(object: &Object) -> Vec<u32> {
 type Detector = fn(&Object, &Catalog) -> Option<String>;
 
 /// The features of cluster version 11.
-const VERSION_11: &[Detector] = &[super::publications::version_11_feature, 
+const VERSION_11: &[Detector] = &[
+    super::publications::version_11_feature,
     super::subscriptions::version_11_feature,
     super::constraints::version_11_feature,
     super::statistics_objects::version_11_feature,

@@ -229,7 +229,12 @@ impl Editor<'_> {
             creates_roles: flag(options.create_role, old.creates_roles),
             bypasses_row_security: flag(options.bypass_rls, old.bypasses_row_security),
             // Earlier releases accept it for a superuser, and cannot store it.
-            replicates: flag(options.replication.filter(|_| self.database.has_version_11() || options.superuser != Some(true)), old.replicates),
+            replicates: flag(
+                options
+                    .replication
+                    .filter(|_| self.database.has_version_11() || options.superuser != Some(true)),
+                old.replicates,
+            ),
             no_inherit: options.inherit.map_or(old.no_inherit, |inherit| !inherit),
             no_login: is_user && !options.login.unwrap_or(could_log_in),
             valid_until,

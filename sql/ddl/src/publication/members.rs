@@ -22,7 +22,10 @@ fn not_publishable(name: &str) -> SqlError {
 }
 
 fn already_member<T>(kind: &str, name: &str, publication: &Publication) -> Result<T> {
-    fail(state::DUPLICATE_OBJECT, format!("{kind} \"{name}\" is already member of publication \"{}\"", publication.name))
+    fail(
+        state::DUPLICATE_OBJECT,
+        format!("{kind} \"{name}\" is already member of publication \"{}\"", publication.name),
+    )
 }
 
 fn column_list(table: &Table, names: &[Ident]) -> Result<BTreeSet<u32>> {
@@ -30,10 +33,16 @@ fn column_list(table: &Table, names: &[Ident]) -> Result<BTreeSet<u32>> {
     for Ident { name, .. } in names {
         let column = &table.columns[place_of(table, name)?];
         if column.generated.is_some() {
-            return fail(state::INVALID_COLUMN_REFERENCE, format!("cannot use generated column \"{name}\" in publication column list"));
+            return fail(
+                state::INVALID_COLUMN_REFERENCE,
+                format!("cannot use generated column \"{name}\" in publication column list"),
+            );
         }
         if !numbers.insert(column.id) {
-            return fail(state::DUPLICATE_OBJECT, format!("duplicate column \"{name}\" in publication column list"));
+            return fail(
+                state::DUPLICATE_OBJECT,
+                format!("duplicate column \"{name}\" in publication column list"),
+            );
         }
     }
     Ok(numbers)
@@ -41,7 +50,10 @@ fn column_list(table: &Table, names: &[Ident]) -> Result<BTreeSet<u32>> {
 
 impl Schema<'_> {
     /// The tables that a statement names, and their inheritance children. Partitions are members through their ancestors.
-    fn listed_tables<'w>(&self, list: &'w [PublicationTable]) -> Result<Vec<(Arc<Table>, &'w PublicationTable)>> {
+    fn listed_tables<'w>(
+        &self,
+        list: &'w [PublicationTable],
+    ) -> Result<Vec<(Arc<Table>, &'w PublicationTable)>> {
         let mut found = BTreeMap::new();
         for written in list {
             let name = self.catalog.object_name(&written.name)?;
@@ -49,12 +61,19 @@ impl Schema<'_> {
             let Relation::Table(named) = self.catalog.relation(&name, &self.environment.path)? else {
                 return Err(not_publishable(&name.name));
             };
-            let family = if written.only || named.is_partitioned() { vec![&named] } else { self.catalog.descendants(named.id) };
+            let family = if written.only || named.is_partitioned() {
+                vec![&named]
+            } else {
+                self.catalog.descendants(named.id)
+            };
             for table in family {
                 if let Some((_, earlier)) = found.insert(table.id, (table.clone(), written))
                     && (is_restricted(earlier) || is_restricted(written))
                 {
-                    let message = format!("conflicting or redundant column lists or row filters for table \"{}\"", table.name);
+                    let message = format!(
+                        "conflicting or redundant column lists or row filters for table \"{}\"",
+                        table.name
+                    );
                     return fail(state::DUPLICATE_OBJECT, message);
                 }
             }
@@ -65,9 +84,14 @@ impl Schema<'_> {
     fn listed_schemas(&self, list: &[Option<Ident>]) -> Result<BTreeSet<ObjectId>> {
         let resolve = |name: &Option<Ident>| match name {
             Some(Ident { name, .. }) => self.catalog.schema(name).ok_or_else(|| missing_schema(name)),
-            None => self.environment.path.iter().find_map(|name| self.catalog.schema(name)).ok_or_else(|| {
-                SqlError::new(state::INVALID_SCHEMA_NAME, "no schema has been selected for CURRENT_SCHEMA")
-            }),
+            None => {
+                self.environment.path.iter().find_map(|name| self.catalog.schema(name)).ok_or_else(|| {
+                    SqlError::new(
+                        state::INVALID_SCHEMA_NAME,
+                        "no schema has been selected for CURRENT_SCHEMA",
+                    )
+                })
+            }
         };
         list.iter().map(resolve).collect()
     }
@@ -77,7 +101,8 @@ impl Schema<'_> {
         let text = Stored::OfRow(table).define(&condition.without_parens().to_string(), self.environment)?;
         let text = without_qualifier(&text, table, self.environment);
         let bound = of_row(table, &text, Some((Type::Bool, Modifier::NONE)), self.environment)?;
-        let has_user_type = bound.any(&mut |part| part.ty.is_user_defined() || part.modifier.domain().is_some());
+        let has_user_type =
+            bound.any(&mut |part| part.ty.is_user_defined() || part.modifier.domain().is_some());
         if has_user_type || bound.needs_database() || !bound.is_immutable() {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, "invalid publication WHERE expression")
                 .detail("A row filter can use only built-in types and built-in immutable functions."));
@@ -85,12 +110,19 @@ impl Schema<'_> {
         Ok(text)
     }
 
-    pub(super) async fn add_members(&mut self, publication: &mut Publication, objects: &PublicationObjects) -> Result<()> {
+    pub(super) async fn add_members(
+        &mut self,
+        publication: &mut Publication,
+        objects: &PublicationObjects,
+    ) -> Result<()> {
         for schema in self.listed_schemas(&objects.schemas)? {
             let (name, editor) = (self.catalog.schema_name(schema), self.editor());
             editor.require(editor.rights().owns_everything, "must be superuser to publish a schema")?;
             if schema < FIRST_ID && schema != PUBLIC {
-                return fail(state::INVALID_PARAMETER_VALUE, format!("cannot add schema \"{name}\" to publication"));
+                return fail(
+                    state::INVALID_PARAMETER_VALUE,
+                    format!("cannot add schema \"{name}\" to publication"),
+                );
             }
             if publication.schemas.insert(schema, self.next_id().await?).is_some() {
                 return already_member("schema", &name, publication);
@@ -111,7 +143,10 @@ impl Schema<'_> {
                 id,
                 publication: publication.id,
                 columns: column_list(&table, &written.columns)?,
-                filter_columns: filter.iter().flat_map(|text| columns_in(text, &table, self.environment)).collect(),
+                filter_columns: filter
+                    .iter()
+                    .flat_map(|text| columns_in(text, &table, self.environment))
+                    .collect(),
                 filter,
             };
             self.edit_table(table.id, |table| table.publications.push(membership))?;
@@ -119,27 +154,42 @@ impl Schema<'_> {
         Ok(())
     }
 
-    pub(super) fn remove_members(&mut self, publication: &mut Publication, objects: &PublicationObjects) -> Result<()> {
+    pub(super) fn remove_members(
+        &mut self,
+        publication: &mut Publication,
+        objects: &PublicationObjects,
+    ) -> Result<()> {
         if objects.tables.iter().any(is_restricted) {
-            return fail(state::SYNTAX_ERROR, "ALTER PUBLICATION ... DROP takes no column list or row filter");
+            return fail(
+                state::SYNTAX_ERROR,
+                "ALTER PUBLICATION ... DROP takes no column list or row filter",
+            );
         }
         for (table, _) in self.listed_tables(&objects.tables)? {
             if table.membership(publication.id).is_none() {
-                return fail(state::UNDEFINED_OBJECT, format!("relation \"{}\" is not part of the publication", table.name));
+                return fail(
+                    state::UNDEFINED_OBJECT,
+                    format!("relation \"{}\" is not part of the publication", table.name),
+                );
             }
             self.remove_membership(table.id, publication.id)?;
         }
         for schema in self.listed_schemas(&objects.schemas)? {
             if publication.schemas.remove(&schema).is_none() {
                 let name = self.catalog.schema_name(schema);
-                return fail(state::UNDEFINED_OBJECT, format!("schema \"{name}\" is not part of the publication"));
+                return fail(
+                    state::UNDEFINED_OBJECT,
+                    format!("schema \"{name}\" is not part of the publication"),
+                );
             }
         }
         Ok(())
     }
 
     fn remove_membership(&mut self, table: ObjectId, publication: ObjectId) -> Result<()> {
-        self.edit_table(table, |table| table.publications.retain(|membership| membership.publication != publication))
+        self.edit_table(table, |table| {
+            table.publications.retain(|membership| membership.publication != publication)
+        })
     }
 
     pub(super) fn remove_all_tables(&mut self, publication: ObjectId) -> Result<()> {
@@ -156,11 +206,17 @@ impl Schema<'_> {
             }
             let Some(Membership { columns, filter, .. }) = table.membership(publication.id) else { continue };
             if !columns.is_empty() && !publication.schemas.is_empty() {
-                let message = format!("table \"{}\" cannot have a column list in a publication with a schema", table.name);
+                let message = format!(
+                    "table \"{}\" cannot have a column list in a publication with a schema",
+                    table.name
+                );
                 return fail(state::INVALID_PARAMETER_VALUE, message);
             }
             if table.is_partitioned() && !publication.via_root && (filter.is_some() || !columns.is_empty()) {
-                let message = format!("a column list or row filter of partitioned table \"{}\" needs publish_via_partition_root", table.name);
+                let message = format!(
+                    "a column list or row filter of partitioned table \"{}\" needs publish_via_partition_root",
+                    table.name
+                );
                 return fail(state::INVALID_PARAMETER_VALUE, message);
             }
         }

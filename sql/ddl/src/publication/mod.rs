@@ -17,22 +17,34 @@ fn set_options(publication: &mut Publication, options: &[NamedOption]) -> Result
     let mut seen = BTreeSet::new();
     for option in options {
         match (option.name.as_str(), &option.value, option.is_on()) {
-            (name, ..) if !seen.insert(name) => return fail(state::SYNTAX_ERROR, "conflicting or redundant options"),
+            (name, ..) if !seen.insert(name) => {
+                return fail(state::SYNTAX_ERROR, "conflicting or redundant options");
+            }
             ("publish", Some(list), _) if list.trim().is_empty() => publication.operations.clear(),
-            ("publish", Some(list), _) => publication.operations = list.split(',').map(operation_named).collect::<Result<_>>()?,
+            ("publish", Some(list), _) => {
+                publication.operations = list.split(',').map(operation_named).collect::<Result<_>>()?
+            }
             ("publish_via_partition_root", _, Some(is_on)) => publication.via_root = is_on,
             (name @ ("publish" | "publish_via_partition_root"), ..) => {
-                return fail(state::SYNTAX_ERROR, format!("invalid value for publication parameter \"{name}\""));
+                return fail(
+                    state::SYNTAX_ERROR,
+                    format!("invalid value for publication parameter \"{name}\""),
+                );
             }
-            (name, ..) => return fail(state::SYNTAX_ERROR, format!("unrecognized publication parameter: \"{name}\"")),
+            (name, ..) => {
+                return fail(state::SYNTAX_ERROR, format!("unrecognized publication parameter: \"{name}\""));
+            }
         }
     }
     Ok(())
 }
 
 fn operation_named(name: &str) -> Result<Operation> {
-    let found = Operation::ALL.into_iter().find(|operation| operation.name().eq_ignore_ascii_case(name.trim()));
-    found.ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, format!("unrecognized \"publish\" value: \"{}\"", name.trim())))
+    let found =
+        Operation::ALL.into_iter().find(|operation| operation.name().eq_ignore_ascii_case(name.trim()));
+    found.ok_or_else(|| {
+        SqlError::new(state::SYNTAX_ERROR, format!("unrecognized \"publish\" value: \"{}\"", name.trim()))
+    })
 }
 
 impl Schema<'_> {
@@ -53,7 +65,9 @@ impl Schema<'_> {
                 let mut ids = Vec::new();
                 for name in names {
                     match self.owned_publication(&name.name) {
-                        Err(error) if error.state() == state::UNDEFINED_OBJECT => self.skip_if(*if_exists, error)?,
+                        Err(error) if error.state() == state::UNDEFINED_OBJECT => {
+                            self.skip_if(*if_exists, error)?
+                        }
                         found => ids.push(found?.id),
                     }
                 }
@@ -69,7 +83,10 @@ impl Schema<'_> {
         self.environment.authority.require_on_database(Privileges::CREATE, &self.catalog)?;
         self.require_free_publication_name(name)?;
         let mut editor = self.editor();
-        editor.require(!all_tables || editor.rights().owns_everything, "must be superuser to publish all tables")?;
+        editor.require(
+            !all_tables || editor.rights().owns_everything,
+            "must be superuser to publish all tables",
+        )?;
         Ok(Publication {
             id: editor.next_id().await?,
             name: name.to_owned(),
@@ -91,13 +108,22 @@ impl Schema<'_> {
         let editor = self.editor();
         let found = editor.publications().into_iter().find(|known| known.name == name);
         let publication = found.ok_or_else(|| missing_publication(name))?;
-        editor.require(editor.rights().inherits(publication.owner), &format!("must be owner of publication {name}"))?;
+        editor.require(
+            editor.rights().inherits(publication.owner),
+            &format!("must be owner of publication {name}"),
+        )?;
         Ok(publication)
     }
 
-    async fn alter_publication(&mut self, publication: &mut Publication, action: &AlterPublication) -> Result<()> {
+    async fn alter_publication(
+        &mut self,
+        publication: &mut Publication,
+        action: &AlterPublication,
+    ) -> Result<()> {
         match action {
-            AlterPublication::Add(_) | AlterPublication::Set(_) | AlterPublication::Drop(_) if publication.all_tables => {
+            AlterPublication::Add(_) | AlterPublication::Set(_) | AlterPublication::Drop(_)
+                if publication.all_tables =>
+            {
                 let message = format!("publication \"{}\" is defined as FOR ALL TABLES", publication.name);
                 return fail(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
             }
@@ -118,7 +144,9 @@ impl Schema<'_> {
                 self.require_free_publication_name(&name.name)?;
                 publication.name.clone_from(&name.name);
             }
-            AlterPublication::Comment(text) => publication.comment = text.clone().filter(|text| !text.is_empty()),
+            AlterPublication::Comment(text) => {
+                publication.comment = text.clone().filter(|text| !text.is_empty())
+            }
         }
         Ok(())
     }

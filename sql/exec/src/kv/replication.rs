@@ -81,7 +81,12 @@ pub trait Replication: Send + Sync {
     /// The slots of all databases, by name.
     fn slots(&self) -> BoxFuture<'_, Result<Vec<Slot>>>;
     /// Gives a session an existing slot, or a new one.
-    fn acquire_slot<'a>(&'a self, name: &'a str, pid: i32, new: Option<NewSlot>) -> BoxFuture<'a, Result<Arc<dyn OwnedSlot>>>;
+    fn acquire_slot<'a>(
+        &'a self,
+        name: &'a str,
+        pid: i32,
+        new: Option<NewSlot>,
+    ) -> BoxFuture<'a, Result<Arc<dyn OwnedSlot>>>;
     /// Fails with `55006` if the slot is active.
     fn drop_slot<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>>;
 
@@ -97,9 +102,20 @@ pub trait Replication: Send + Sync {
     fn next_schema_change(&self, since: u64, upto: u64) -> BoxFuture<'_, Result<Option<u64>>>;
     /// The first writes of rows in that interval, in commit order, and the position up to which they are complete. There is none if
     /// the first transaction exceeds a page.
-    fn row_versions<'a>(&'a self, tables: &'a [u32], since: u64, upto: u64) -> BoxFuture<'a, Result<Versions<u64>>>;
+    fn row_versions<'a>(
+        &'a self,
+        tables: &'a [u32],
+        since: u64,
+        upto: u64,
+    ) -> BoxFuture<'a, Result<Versions<u64>>>;
     /// The first keys of a range that were written at a position, or with `is_snapshot` that existed then.
-    fn versions_at(&self, keyspace: u32, keys: Range<Bytes>, at: u64, is_snapshot: bool) -> BoxFuture<'_, Result<Versions<Bytes>>>;
+    fn versions_at(
+        &self,
+        keyspace: u32,
+        keys: Range<Bytes>,
+        at: u64,
+        is_snapshot: bool,
+    ) -> BoxFuture<'_, Result<Versions<Bytes>>>;
     /// The values of the first keys, at least one.
     fn values_at<'a>(&'a self, keys: &'a [KeyAt]) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>>;
 }

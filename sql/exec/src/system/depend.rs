@@ -11,8 +11,8 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::definitions::classes::{
-    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, PUBLICATION, PUBLICATION_SCHEMA, PUBLICATION_TABLE, RULE, SCHEMA, STATISTICS, TRIGGER, TYPE, class_of,
-    relation_of,
+    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, PUBLICATION, PUBLICATION_SCHEMA, PUBLICATION_TABLE, RULE,
+    SCHEMA, STATISTICS, TRIGGER, TYPE, class_of, relation_of,
 };
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};

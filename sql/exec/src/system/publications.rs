@@ -11,7 +11,11 @@ const NAMES: Type = Type::Array(&Name);
 
 /// A column list as an `int2vector`, or NULL.
 pub fn column_list(membership: &Membership) -> Value {
-    if membership.columns.is_empty() { Value::Null } else { vector(membership.columns.iter().map(|id| i64::from(*id))) }
+    if membership.columns.is_empty() {
+        Value::Null
+    } else {
+        vector(membership.columns.iter().map(|id| i64::from(*id)))
+    }
 }
 
 /// As in PostgreSQL 15, they include generated columns, which are not sent.

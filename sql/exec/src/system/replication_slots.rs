@@ -11,7 +11,9 @@ use trandb_sql_catalog::store::Activity;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::DATABASE;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{self, Bool, Inet, Int4, Int8, Interval, Name, Oid, PgLsn, Text, Timestamptz, Xid};
+use trandb_sql_types::types::Type::{
+    self, Bool, Inet, Int4, Int8, Interval, Name, Oid, PgLsn, Text, Timestamptz, Xid,
+};
 use trandb_sql_types::value::scalars::Lsn;
 use trandb_sql_types::value::{Row, Value, from_text};
 
@@ -19,20 +21,84 @@ const SLOTS: u32 = 14_261;
 const SENDERS: u32 = 14_231;
 const STATISTICS: u32 = 14_266;
 
-const SENDER_COLUMNS: &[(&str, Type)] = &[("pid", Int4), ("usesysid", Oid), ("usename", Name), ("application_name", Text), ("client_addr", Inet), ("client_hostname", Text), ("client_port", Int4), ("backend_start", Timestamptz), ("backend_xmin", Xid), ("state", Text), ("sent_lsn", PgLsn), ("write_lsn", PgLsn), ("flush_lsn", PgLsn), ("replay_lsn", PgLsn), ("write_lag", Interval), ("flush_lag", Interval), ("replay_lag", Interval), ("sync_priority", Int4), ("sync_state", Text), ("reply_time", Timestamptz)];
+const SENDER_COLUMNS: &[(&str, Type)] = &[
+    ("pid", Int4),
+    ("usesysid", Oid),
+    ("usename", Name),
+    ("application_name", Text),
+    ("client_addr", Inet),
+    ("client_hostname", Text),
+    ("client_port", Int4),
+    ("backend_start", Timestamptz),
+    ("backend_xmin", Xid),
+    ("state", Text),
+    ("sent_lsn", PgLsn),
+    ("write_lsn", PgLsn),
+    ("flush_lsn", PgLsn),
+    ("replay_lsn", PgLsn),
+    ("write_lag", Interval),
+    ("flush_lag", Interval),
+    ("replay_lag", Interval),
+    ("sync_priority", Int4),
+    ("sync_state", Text),
+    ("reply_time", Timestamptz),
+];
 
 pub(super) const TABLES: &[Definition] = &[
-    table(SLOTS, "pg_replication_slots", &[("slot_name", Name), ("plugin", Name), ("slot_type", Text), ("datoid", Oid), ("database", Name), ("temporary", Bool), ("active", Bool), ("active_pid", Int4), ("xmin", Xid), ("catalog_xmin", Xid), ("restart_lsn", PgLsn), ("confirmed_flush_lsn", PgLsn), ("wal_status", Text), ("safe_wal_size", Int8), ("two_phase", Bool)], none),
+    table(
+        SLOTS,
+        "pg_replication_slots",
+        &[
+            ("slot_name", Name),
+            ("plugin", Name),
+            ("slot_type", Text),
+            ("datoid", Oid),
+            ("database", Name),
+            ("temporary", Bool),
+            ("active", Bool),
+            ("active_pid", Int4),
+            ("xmin", Xid),
+            ("catalog_xmin", Xid),
+            ("restart_lsn", PgLsn),
+            ("confirmed_flush_lsn", PgLsn),
+            ("wal_status", Text),
+            ("safe_wal_size", Int8),
+            ("two_phase", Bool),
+        ],
+        none,
+    ),
     table(SENDERS, "pg_stat_replication", SENDER_COLUMNS, none),
-    table(STATISTICS, "pg_stat_replication_slots", &[("slot_name", Text), ("spill_txns", Int8), ("spill_count", Int8), ("spill_bytes", Int8), ("stream_txns", Int8), ("stream_count", Int8), ("stream_bytes", Int8), ("total_txns", Int8), ("total_bytes", Int8), ("stats_reset", Timestamptz)], none),
+    table(
+        STATISTICS,
+        "pg_stat_replication_slots",
+        &[
+            ("slot_name", Text),
+            ("spill_txns", Int8),
+            ("spill_count", Int8),
+            ("spill_bytes", Int8),
+            ("stream_txns", Int8),
+            ("stream_count", Int8),
+            ("stream_bytes", Int8),
+            ("total_txns", Int8),
+            ("total_bytes", Int8),
+            ("stats_reset", Timestamptz),
+        ],
+        none,
+    ),
 ];
 
 /// A sender that is further behind is shown as catching up.
 const STREAMING_LAG_MICROS_MAX: i64 = 10_000_000;
 
 /// None for any other system table.
-pub(super) async fn rows(table: &SystemTable, environment: &Environment, database: &dyn Database) -> Result<Option<Vec<Row>>> {
-    let Some(replication) = database.replication().filter(|_| matches!(table.id, SLOTS | SENDERS | STATISTICS)) else {
+pub(super) async fn rows(
+    table: &SystemTable,
+    environment: &Environment,
+    database: &dyn Database,
+) -> Result<Option<Vec<Row>>> {
+    let Some(replication) =
+        database.replication().filter(|_| matches!(table.id, SLOTS | SENDERS | STATISTICS))
+    else {
         return Ok(None);
     };
     let slots = replication.slots().await?;
@@ -80,7 +146,12 @@ fn statistics_row(slot: &Slot) -> Row {
 }
 
 /// `lag` returns the age of an LSN in microseconds. A position that the client has not reported is zero.
-fn sender_row(session: &Activity, positions: [u64; 4], lag: &dyn Fn(u64) -> i64, environment: &Environment) -> Result<Row> {
+fn sender_row(
+    session: &Activity,
+    positions: [u64; 4],
+    lag: &dyn Fn(u64) -> i64,
+    environment: &Environment,
+) -> Result<Row> {
     let role = environment.directory().named(&session.user).ok().map(|entry| entry.id);
     let mut row = vec![session.pid.cell(), role.cell(), text(&session.user), text(&session.application)];
     if environment.authority.rights(&environment.catalog).inherits(READ_ALL_STATS) {

@@ -240,16 +240,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     f("pg_relation_is_publishable", &[Regclass], Bool, |args, environment| {
         let object = environment.catalog.own_object(int_at(args, 0) as u32);
-        Ok(Value::Bool(object.and_then(|object| object.as_table()).is_some_and(|table| table.is_publishable())))
+        Ok(Value::Bool(
+            object.and_then(|object| object.as_table()).is_some_and(|table| table.is_publishable()),
+        ))
     }),
     f("pg_get_replica_identity_index", &[Regclass], Regclass, |args, environment| {
         let object = environment.catalog.own_object(int_at(args, 0) as u32);
         let index = object.and_then(|object| object.as_table()?.identity_index());
         Ok(index.map_or(Value::Null, |index| Value::Int(index.id.into())))
     }),
-    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| {
-        Err(SqlError::unsupported("an advisory lock"))
-    }),
+    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| Err(SqlError::unsupported("an advisory lock"))),
     volatile(f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id()))))),
     volatile(f("gen_random_uuid", &[], Type::Uuid, super::hashes::random_uuid)),
 ];

@@ -173,7 +173,9 @@ impl<'a> Lowering<'a> {
             | DROP_DATABASE => self.drop(node)?,
             CREATE_SUBSCRIPTION | ALTER_SUBSCRIPTION | DROP_SUBSCRIPTION => return self.subscription(node),
             COMMENT_ON if node.has(OBJECT_SUBSCRIPTION) => return self.subscription(node),
-            CREATE_PUBLICATION | ALTER_PUBLICATION | DROP_PUBLICATION => Ddl::Publication(self.publication(node)?),
+            CREATE_PUBLICATION | ALTER_PUBLICATION | DROP_PUBLICATION => {
+                Ddl::Publication(self.publication(node)?)
+            }
             COMMENT_ON if node.has(OBJECT_PUBLICATION) => Ddl::Publication(self.publication(node)?),
             TRUNCATE => self.truncate(node)?,
             COMMENT_ON if node.has(OBJECT_LARGE_OBJECT) => return self.access(node).map(Statement::Access),

@@ -13,18 +13,28 @@ impl Lowering<'_> {
             CREATE_PUBLICATION => {
                 let all = node.child(FOR_ALL_PUBLICATION_OBJECTS);
                 if let Some(all) = all.filter(|all| words(*all) != "for all tables") {
-                    return Err(ParseError::unsupported("a publication with ALL SEQUENCES or EXCEPT", all.offset()));
+                    return Err(ParseError::unsupported(
+                        "a publication with ALL SEQUENCES or EXCEPT",
+                        all.offset(),
+                    ));
                 }
                 PublicationStatement::Create {
                     name: self.ident(node.first()?)?,
                     all_tables: all.is_some(),
-                    objects: self.optional(node, FOR_PUBLICATION_OBJECTS, Self::publication_objects)?.unwrap_or_default(),
-                    options: self.optional(node, WITH_PARAMS, |this, with| this.options(with.single()?))?.unwrap_or_default(),
+                    objects: self
+                        .optional(node, FOR_PUBLICATION_OBJECTS, Self::publication_objects)?
+                        .unwrap_or_default(),
+                    options: self
+                        .optional(node, WITH_PARAMS, |this, with| this.options(with.single()?))?
+                        .unwrap_or_default(),
                 }
             }
             ALTER_PUBLICATION => {
                 let [name, action] = node.exactly()?;
-                PublicationStatement::Alter { name: self.ident(name)?, action: self.publication_action(action)? }
+                PublicationStatement::Alter {
+                    name: self.ident(name)?,
+                    action: self.publication_action(action)?,
+                }
             }
             COMMENT_ON => PublicationStatement::Alter {
                 name: self.inner_ident(node.first()?)?,
@@ -64,7 +74,10 @@ impl Lowering<'_> {
                     columns: self.optional(node, COLUMN_REF_LIST, Self::idents)?.unwrap_or_default(),
                     filter: filter.map(|clause| self.inner_expr(clause)).transpose()?,
                 }),
-                Some(_) if filter.is_none() && ![COLUMN_REF_LIST, ONLY_KW, STAR].into_iter().any(|part| node.has(part)) => {
+                Some(_)
+                    if filter.is_none()
+                        && ![COLUMN_REF_LIST, ONLY_KW, STAR].into_iter().any(|part| node.has(part)) =>
+                {
                     let name = name.map(|name| self.name(name)).transpose()?;
                     if name.as_ref().is_some_and(|name| name.qualifier().is_some()) {
                         return Err(ParseError::syntax("invalid schema name", node.offset()));

@@ -40,7 +40,9 @@ pub fn map_definitions(
             (Dependent::Query | Dependent::Policy(_), _) => Stored::Query,
             (Dependent::Default(id), _) => Stored::Default(type_of(id)),
             (Dependent::Generated(id), Some(table)) => Stored::Generated(table, type_of(id)),
-            (Dependent::Check(_) | Dependent::Publication(_) | Dependent::Statistics(_), Some(table)) => Stored::OfRow(table),
+            (Dependent::Check(_) | Dependent::Publication(_) | Dependent::Statistics(_), Some(table)) => {
+                Stored::OfRow(table)
+            }
             (Dependent::Trigger(_), Some(table)) => Stored::Trigger(table),
             (_, None) => Stored::Default(Type::Bool),
         };

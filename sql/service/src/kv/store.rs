@@ -298,6 +298,10 @@ impl Transactions for Source {
         self.backend.rules_for(None).0.check_writable().is_err()
     }
 
+    fn replication(&self) -> Option<&dyn trandb_sql::kv::replication::Replication> {
+        Some(self)
+    }
+
     fn can_ingest(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V3
     }

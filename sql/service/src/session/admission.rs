@@ -46,6 +46,23 @@ pub struct SessionOptions {
     pub parameters: BTreeMap<String, String>,
 }
 
+impl SessionOptions {
+    /// Whether the session accepts replication commands beside SQL.
+    pub(super) fn is_replication(&self) -> Result<bool> {
+        match self.parameters.get("replication") {
+            None => Ok(false),
+            Some(value) if matches!(from_text(value, Type::Bool), Ok(Value::Bool(false))) => Ok(false),
+            Some(_) if self.profile.is_pooled() => {
+                Err(SqlError::unsupported("replication outside the PostgreSQL protocol"))
+            }
+            Some(value) if value == "database" => Ok(true),
+            Some(_) => {
+                Err(SqlError::unsupported("physical replication").hint("Connect with replication=database."))
+            }
+        }
+    }
+}
+
 /// The kind of a session's client.
 pub enum Profile {
     /// It has authenticated for this session, and can use all statements.
@@ -113,6 +130,9 @@ pub(super) async fn admit(engine: &SqlEngine, options: &SessionOptions) -> Resul
         return Err(error);
     }
     session.admit().await?;
+    if options.is_replication()? {
+        session.require_replication_role().await?;
+    }
     apply_settings(&mut session, &options.parameters)?;
     Ok((session, pid, place))
 }
@@ -141,9 +161,7 @@ fn apply_settings(session: &mut Session, parameters: &BTreeMap<String, String>) 
     }
     for (name, value) in parameters {
         match name.as_str() {
-            "user" | "database" | "options" => {}
-            "replication" if matches!(from_text(value, Type::Bool), Ok(Value::Bool(false))) => {}
-            "replication" => return Err(SqlError::unsupported("the replication protocol")),
+            "user" | "database" | "options" | "replication" => {}
             name if name.starts_with(PROTOCOL_EXTENSION) => {}
             name => session.set(name, value)?,
         }

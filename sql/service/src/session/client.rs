@@ -178,6 +178,9 @@ pub trait Client: Send {
     /// It has no more rows.
     fn end_copy_out(&mut self) {}
 
+    /// A replication stream starts. It uses the methods of both directions of `COPY`.
+    fn begin_copy_both(&mut self) {}
+
     /// `COPY FROM STDIN` starts, with columns of these types.
     fn begin_copy_in(&mut self, _types: &[Type], _is_binary: bool) {}
 

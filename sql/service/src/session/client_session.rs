@@ -32,6 +32,7 @@ pub struct ClientSession {
     runner: Runner,
     scope: Scope,
     is_skipping: bool,
+    is_replication: bool,
     /// When the next keep-alive is due during [`Self::wait_listening`].
     keep_alive_at: Option<Instant>,
     cancel_key: (i32, i32),
@@ -70,6 +71,7 @@ impl ClientSession {
             let (backend, user) =
                 (engine.backend().clone(), User { signed: options.user, from: options.from });
             Ok(Self {
+                is_replication: options.is_replication()?,
                 portals: Portals::default(),
                 scope: Scope { zone: session.zone.clone(), watch: Arc::new(Limits::of(&backend)) },
                 runner: Runner::new(session, registered, backend, user, options.profile, options.trace),
@@ -132,7 +134,10 @@ impl ClientSession {
             if self.begin_step()? {
                 self.close_statement("");
                 self.close_portal("");
-                let result = self.runner.run_script(client, text).await;
+                let result = match self.is_replication {
+                    true => Box::pin(self.runner.run_replication_script(client, text)).await,
+                    false => self.runner.run_script(client, text).await,
+                };
                 self.end_step(client, result).await?;
             }
             self.end_batch(client).await;

@@ -25,6 +25,7 @@ mod results;
 mod runner;
 mod task;
 mod timer;
+mod walsender;
 
 pub use admission::{PROTOCOL_EXTENSION, Profile, STARTUP_TIMEOUT, SessionOptions, startup_timed_out};
 pub use client::{Abort, Client, CopyInput, End, RowFormat, report_text};

@@ -10,6 +10,7 @@ use super::metrics::Meters;
 use super::notifications::Notifications;
 use super::results::{RowStream, Streaming, send};
 use super::timer::Timer;
+use super::walsender;
 use crate::forwarding::Forwarder;
 use crate::kv::sessions::Registered;
 use crate::kv::store::User;
@@ -24,6 +25,7 @@ use tracing::Instrument;
 use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
 use trandb_runtime::telemetry::{WaitMeter, metered};
+use trandb_sql::session::decoding::{Command, Reply};
 use trandb_sql::session::{Answer, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
@@ -104,6 +106,32 @@ impl Runner {
             self.run_in_script(client, &prepared, is_alone).await?;
         }
         Ok(())
+    }
+
+    /// The same on a replication connection, where the text may also be one replication command.
+    pub(super) async fn run_replication_script(
+        &mut self,
+        client: &mut dyn Client,
+        text: &str,
+    ) -> Result<(), Abort> {
+        let Some(command) = Command::parse(text)? else { return self.run_script(client, text).await };
+        let is_cancelled = self.session.is_cancelled.clone();
+        is_cancelled.store(false, Ordering::Relaxed);
+        let shown = self.session.prepare_statement(None, Vec::new()).await?.of_text(text);
+        self.registered.update(&self.session, Some(&shown));
+
+        let mut running = self.session.run_replication_command(&command);
+        let reply = loop {
+            match timeout(CONNECTION_CHECK, &mut running).await {
+                Ok(reply) => break reply?,
+                Err(_) => _ = is_cancelled.fetch_or(client.has_disconnected(), Ordering::Relaxed),
+            }
+        };
+        drop(running);
+        match reply {
+            Reply::Done(answer) => send(client, *answer).await,
+            Reply::Stream(slot, decoder) => walsender::stream(client, &self.session, &*slot, decoder).await,
+        }
     }
 
     async fn run_in_script(

@@ -194,7 +194,8 @@ impl DatabaseCopy {
     fn map_dependencies(&mut self, dependencies: Option<&mut Vec<Dependency>>) {
         for Dependency { dependent, object, .. } in dependencies.into_iter().flatten() {
             self.map(object);
-            if let Dependent::Check(id) | Dependent::Publication(id)
+            if let Dependent::Check(id)
+            | Dependent::Publication(id)
             | Dependent::Trigger(id)
             | Dependent::Policy(id)
             | Dependent::Statistics(id) = dependent

@@ -18,6 +18,7 @@ use trandb_sql_types::value::Value;
 const FEATURES: &[&[Native]] = &[
     super::advisor::NATIVES,
     super::continuous::NATIVES,
+    super::decoding::NATIVES,
     super::hypertables::NATIVES,
     super::information::NATIVES,
     super::jobs::NATIVES,
@@ -34,15 +35,21 @@ pub(super) struct Input {
     name: &'static str,
     ty: Type,
     default: Option<&'static str>,
+    mode: Mode,
 }
 
 pub(super) const fn required(name: &'static str, ty: Type) -> Input {
-    Input { name, ty, default: None }
+    Input { name, ty, default: None, mode: Mode::In }
 }
 
 /// `default` is a SQL expression.
 pub(super) const fn optional(name: &'static str, ty: Type, default: &'static str) -> Input {
-    Input { name, ty, default: Some(default) }
+    Input { name, ty, default: Some(default), mode: Mode::In }
+}
+
+/// Any number of further arguments, as an array of type `ty`.
+pub(super) const fn variadic(name: &'static str, ty: Type) -> Input {
+    Input { name, ty, default: Some("'{}'"), mode: Mode::Variadic }
 }
 
 /// The result of a routine.
@@ -80,7 +87,8 @@ impl Native {
             mode,
             default: default.map(str::to_owned),
         };
-        let inputs = self.inputs.iter().map(|input| parameter(input.name, input.ty, Mode::In, input.default));
+        let inputs =
+            self.inputs.iter().map(|input| parameter(input.name, input.ty, input.mode, input.default));
         let mode = if matches!(self.returns, Returns::Table(_)) { Mode::Table } else { Mode::Out };
         let outputs = columns.iter().map(|(name, ty)| parameter(name, *ty, mode, None));
         Routine {

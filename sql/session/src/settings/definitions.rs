@@ -60,6 +60,7 @@ const SETTINGS: &[Definition] = &[
     ("check_function_bodies", "on", Switch),
     ("client_encoding", "UTF8", Special),
     ("client_min_messages", "notice", OneOf(&MESSAGE_LEVELS)),
+    ("data_directory_mode", "0700", Fixed),
     ("DateStyle", "ISO, MDY", Special),
     ("default_table_access_method", "heap", Fixed),
     ("default_tablespace", "", Fixed),
@@ -87,6 +88,8 @@ const SETTINGS: &[Definition] = &[
     ("max_identifier_length", "63", Fixed),
     ("max_index_keys", "32", Fixed),
     ("max_prepared_transactions", "0", Fixed),
+    ("max_replication_slots", "64", Fixed),
+    ("max_wal_senders", "64", Fixed),
     ("password_encryption", "scram-sha-256", Fixed),
     ("pg_trgm.similarity_threshold", "0.3", Real(1.0)),
     ("pg_trgm.strict_word_similarity_threshold", "0.5", Real(1.0)),
@@ -112,6 +115,8 @@ const SETTINGS: &[Definition] = &[
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("transaction_read_only", "off", Switch),
     ("transform_null_equals", "off", Fixed),
+    ("wal_level", "logical", Fixed),
+    ("wal_sender_timeout", "1min", Fixed),
 ];
 
 /// These tune PostgreSQL's planner and storage. They change no result, and have no effect here.

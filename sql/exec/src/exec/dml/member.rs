@@ -111,7 +111,11 @@ impl Member {
     /// Fails if the table publishes this operation, and lacks a replica identity for it.
     #[inline]
     pub(super) fn require_replica_identity(&self, operation: Operation, catalog: &Catalog) -> Result<()> {
-        if catalog.access.publications == 0 { Ok(()) } else { catalog.require_replica_identity(self.table(), operation) }
+        if catalog.access.publications == 0 {
+            Ok(())
+        } else {
+            catalog.require_replica_identity(self.table(), operation)
+        }
     }
 
     /// The foreign keys that refer to its rows.

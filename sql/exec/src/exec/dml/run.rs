@@ -74,7 +74,9 @@ pub fn run_copy_batch<'f>(
 async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     let change = part.change;
     // As in PostgreSQL, the statement fails even if it matches no row.
-    for (event, operation) in [(TriggerEvent::Update, Operation::Update), (TriggerEvent::Delete, Operation::Delete)] {
+    for (event, operation) in
+        [(TriggerEvent::Update, Operation::Update), (TriggerEvent::Delete, Operation::Delete)]
+    {
         if change.target == TargetKind::Table && change.performs(event) {
             part.writer.members.root.require_replica_identity(operation, &exec.environment.catalog)?;
         }

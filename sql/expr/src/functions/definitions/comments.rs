@@ -1,7 +1,8 @@
 //! Finds the comments on objects.
 
 use super::classes::{
-    CLASS, CONSTRAINT, DATABASE, EXTENSION, POLICY, PUBLICATION, ROLE, SCHEMA, STATISTICS, TRIGGER, class_of, relation_of,
+    CLASS, CONSTRAINT, DATABASE, EXTENSION, POLICY, PUBLICATION, ROLE, SCHEMA, STATISTICS, TRIGGER, class_of,
+    relation_of,
 };
 use super::constraints::Constraint;
 use crate::functions::names::own_id;
@@ -66,7 +67,12 @@ pub fn comments<'a>(objects: impl Iterator<Item = &'a Object>, catalog: &Catalog
     let subscriptions = catalog.subscriptions().iter();
     all.extend(subscriptions.filter_map(|own| Some(comment(PG_SUBSCRIPTION, own.id, own.comment.as_ref()?))));
 
-    all.extend(catalog.publications().iter().filter_map(|it| Some(comment(PUBLICATION, it.id, it.comment.as_ref()?))));
+    all.extend(
+        catalog
+            .publications()
+            .iter()
+            .filter_map(|it| Some(comment(PUBLICATION, it.id, it.comment.as_ref()?))),
+    );
 
     // `pg_dump` knows this default.
     let text = catalog

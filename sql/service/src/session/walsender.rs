@@ -1,0 +1,215 @@
+//! `START_REPLICATION`: streams a slot's changes, and takes the client's feedback.
+//!
+//! The decoder and the connection run concurrently, so that keepalives continue while a large transaction is read.
+
+use super::client::{Abort, Client, CopyInput, End};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::convert::Infallible;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+use trandb_sql::kv::lsn;
+use trandb_sql::kv::replication::{OwnedSlot, Progress};
+use trandb_sql::pgoutput::Frame;
+use trandb_sql::session::Session;
+use trandb_sql::session::decoding::{Decoded, Decoder, Sink};
+use trandb_sql::{Result, SqlError, state};
+
+/// The shortest and the longest time between two polls of a decoder that has caught up.
+const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+
+const KEEPALIVE_EVERY: Duration = Duration::from_millis(500);
+
+/// `wal_sender_timeout`: a client that is silent for this long is disconnected. After half of it, a reply is requested.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// The size of a batch. The decoder waits while one is queued.
+const BATCH_BYTES: usize = 64 << 10;
+
+/// The size of a status update. Those that have arrived together are concatenated.
+const STATUS_BYTES: usize = 34;
+
+/// Messages, and a position up to which all transactions are complete after them.
+type Batch = (Vec<Decoded>, Option<u64>);
+
+struct Batcher {
+    messages: Vec<Decoded>,
+    bytes: usize,
+    pause: Duration,
+    queue: mpsc::Sender<Batch>,
+}
+
+impl Batcher {
+    async fn flush(&mut self, position: Option<u64>) -> Result<()> {
+        self.bytes = 0;
+        self.queue
+            .send((std::mem::take(&mut self.messages), position))
+            .await
+            .map_err(|_| SqlError::canceled())
+    }
+
+    async fn decode(mut self, decoder: &mut Decoder, session: &Session) -> Result<Infallible> {
+        loop {
+            let has_caught_up = decoder.advance(session, None, &mut self).await?;
+            self.flush(Some(decoder.position())).await?;
+            if has_caught_up {
+                sleep(self.pause).await;
+                self.pause = (self.pause + POLL.0).min(POLL.1);
+            }
+        }
+    }
+}
+
+impl Sink for Batcher {
+    fn send(&mut self, message: Decoded) -> BoxFuture<'_, Result<()>> {
+        (self.bytes, self.pause) = (self.bytes + message.data.len(), POLL.0);
+        self.messages.push(message);
+        Box::pin(async move { if self.bytes >= BATCH_BYTES { self.flush(None).await } else { Ok(()) } })
+    }
+}
+
+struct Connection<'a> {
+    client: &'a mut dyn Client,
+    session: &'a Session,
+    progress: Progress,
+    /// All transactions up to this position have been sent.
+    sent: u64,
+    /// The position of the last one, as far as this connection knows.
+    last_commit: u64,
+    /// The LSNs that the client has written, flushed and applied.
+    reported: [u64; 3],
+    heard_at: Instant,
+}
+
+impl Connection<'_> {
+    fn push(&mut self, frame: &Frame) -> Result<()> {
+        let mut bytes = Vec::new();
+        frame.encode(&mut bytes);
+        self.client.copy_row(&bytes)
+    }
+
+    fn push_keepalive(&mut self) -> Result<()> {
+        let reply_requested = self.heard_at.elapsed() >= SILENCE_MAX / 2;
+        self.push(&Frame::Keepalive {
+            end_lsn: lsn::end(self.sent),
+            time: self.session.clock_time(),
+            reply_requested,
+        })
+    }
+
+    fn push_batch(&mut self, (messages, position): Batch) -> Result<()> {
+        let time = self.session.clock_time();
+        for message in messages {
+            self.progress.bytes += message.data.len() as u64;
+            if message.is_commit() {
+                self.progress.transactions += 1;
+                (self.sent, self.last_commit) = (message.at, message.at);
+            }
+            let lsn = message.lsn.unwrap_or(0);
+            self.push(&Frame::XLogData { start_lsn: lsn, end_lsn: lsn, time, data: message.data })?;
+        }
+        self.sent = position.unwrap_or(self.sent);
+        Ok(())
+    }
+
+    fn take_feedback(&mut self, data: &Bytes) -> Result<()> {
+        self.heard_at = Instant::now();
+        for frame in data.chunks(STATUS_BYTES) {
+            let Frame::StatusUpdate { written_lsn, flushed_lsn, applied_lsn, reply_requested, .. } =
+                Frame::decode(data.slice_ref(frame))?
+            else {
+                return Err(SqlError::new(state::PROTOCOL_VIOLATION, "expected a standby status update"));
+            };
+            self.reported = [written_lsn, flushed_lsn, applied_lsn];
+            self.progress.confirm(lsn::timestamp(flushed_lsn).min(self.sent), self.last_commit);
+            if reply_requested {
+                self.push_keepalive()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when the client ends the stream, or the queue is closed.
+    async fn serve(&mut self, slot: &dyn OwnedSlot, mut queue: mpsc::Receiver<Batch>) -> Result<(), Abort> {
+        let mut keepalive_at = Instant::now();
+        loop {
+            let [written, flushed, applied] = self.reported;
+            slot.set_progress(Progress {
+                stream: Some([lsn::end(self.sent), written, flushed, applied]),
+                ..self.progress
+            })?;
+            if self.session.is_cancelled.load(Ordering::Relaxed) {
+                return Err(SqlError::canceled().into());
+            }
+
+            // Without pending output, the wait for input is safe to cancel.
+            self.client.flush().await?;
+            tokio::select! {
+                biased;
+                input = self.client.copy_input() => match input? {
+                    CopyInput::Data(data) => self.take_feedback(&data).map_err(End::Fatal)?,
+                    CopyInput::Done => return Ok(()),
+                    CopyInput::Fail(_) => return Err(SqlError::canceled().into()),
+                },
+                () = sleep_until(keepalive_at) => {
+                    if self.heard_at.elapsed() >= SILENCE_MAX {
+                        let message = "terminating connection due to replication timeout";
+                        return Err(End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, message)).into());
+                    }
+                    keepalive_at = Instant::now() + KEEPALIVE_EVERY;
+                    self.push_keepalive()?;
+                }
+                batch = queue.recv() => match batch {
+                    Some(batch) => self.push_batch(batch)?,
+                    None => return Ok(()),
+                },
+            }
+        }
+    }
+}
+
+/// Streams until the client ends the stream, or an error occurs.
+pub(super) async fn stream(
+    client: &mut dyn Client,
+    session: &Session,
+    slot: &dyn OwnedSlot,
+    mut decoder: Box<Decoder>,
+) -> Result<(), Abort> {
+    client.begin_copy_both();
+    let (progress, sent) = (slot.slot().progress, decoder.position());
+    let last_commit = if sent > progress.confirmed { sent } else { progress.restart };
+    let mut connection = Connection {
+        client,
+        session,
+        progress,
+        sent,
+        last_commit,
+        reported: [0; 3],
+        heard_at: Instant::now(),
+    };
+
+    // A failed decoder only closes the queue, because a send must not be interrupted.
+    let (queue, batches) = mpsc::channel(1);
+    let mut decoded = Ok(());
+    let decode = async {
+        let batcher = Batcher { messages: Vec::new(), bytes: 0, pause: POLL.0, queue };
+        decoded = batcher.decode(&mut decoder, session).await.map(drop);
+        std::future::pending::<Infallible>().await
+    };
+    let served = tokio::select! {
+        biased;
+        served = connection.serve(slot, batches) => served,
+        never = decode => match never {},
+    };
+
+    let reported = slot.set_progress(Progress { stream: None, ..connection.progress });
+    let finished = session.finish_slot(slot).await;
+    served?;
+    finished.and(reported).and(decoded)?;
+    connection.client.end_copy_out();
+    connection.client.complete("COPY 0");
+    connection.client.complete("START_REPLICATION");
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! Orders the net changes of a transaction, so that a subscriber can apply them one by one without violating a unique index.
+//!
+//! Deletes come first and inserts last. An update follows those that free the unique keys which it takes. In a cycle, such as a swap, one
+//! update is split into a delete and an insert. So are the updates that could conflict in an exclusion constraint.
+
+use super::published::Image;
+use std::collections::{BTreeMap, BTreeSet};
+use trandb_sql_catalog::catalog::publications::Operation;
+use trandb_sql_catalog::row_version::RowVersion;
+use trandb_sql_types::error::Result;
+
+/// The size of the changes that are ordered in memory. A larger transaction is read twice, and uses [`Change::split`].
+const BYTES_MAX: usize = 16 << 20;
+
+/// An insert, an update, a delete, or nothing.
+#[derive(Default)]
+pub(super) struct Change {
+    pub(super) old: Option<Image>,
+    pub(super) new: Option<Image>,
+}
+
+impl Change {
+    /// Whether both are versions of one row. Otherwise a row has taken the key of another.
+    fn is_update(&self) -> bool {
+        matches!((&self.old, &self.new), (Some(old), Some(new)) if old.identity == new.identity)
+    }
+
+    /// The keyspace of an update that changes a column of an exclusion constraint.
+    fn exclusion_table(&self) -> Option<u32> {
+        let (old, new) = self.old.as_ref().zip(self.new.as_ref())?;
+        (old.excluding != new.excluding).then_some(new.table.keyspace)
+    }
+
+    /// Removes the images that are not published. An update can so become an insert or a delete.
+    fn filtered(self) -> Result<Self> {
+        let is_update = self.is_update();
+        let keep = |image: Option<Image>, operation| match image {
+            Some(image) => image
+                .is_published(if is_update { Operation::Update } else { operation })
+                .map(|is| is.then_some(image)),
+            None => Ok(None),
+        };
+        Ok(Self { old: keep(self.old, Operation::Delete)?, new: keep(self.new, Operation::Insert)? })
+    }
+
+    /// Returns its parts for the two passes over a large transaction. The first pass frees all unique keys that the second one takes.
+    pub(super) fn split(self) -> Result<[Self; 2]> {
+        let change = self.filtered()?;
+        let [old, new] =
+            [&change.old, &change.new].map(|image| image.as_ref().map(|image| &image.unique_keys));
+        if change.is_update() && old == new && change.exclusion_table().is_none() {
+            return Ok([Self::default(), change]);
+        }
+        Ok(change.halves())
+    }
+
+    fn halves(self) -> [Self; 2] {
+        [Self { old: self.old, new: None }, Self { old: None, new: self.new }]
+    }
+}
+
+/// The changes of one transaction, by stored key.
+#[derive(Default)]
+pub(super) struct Changes {
+    updates: Vec<Change>,
+    removed: Vec<Change>,
+    added: Vec<Image>,
+    bytes: usize,
+}
+
+impl Changes {
+    /// Returns false if the transaction is too large.
+    pub(super) fn add(&mut self, change: Change) -> bool {
+        let has_room = self.bytes <= BYTES_MAX;
+        self.bytes += change.old.iter().chain(&change.new).map(Image::weight).sum::<usize>();
+        if change.is_update() {
+            self.updates.push(change);
+        } else {
+            self.removed.extend(change.old.map(|old| Change { old: Some(old), new: None }));
+            self.added.extend(change.new);
+        }
+        has_room
+    }
+
+    /// Joins the two halves of each update that has changed a primary key.
+    fn paired(self) -> Vec<Change> {
+        let row_of = |image: &Image| (image.table.keyspace, image.identity);
+        let mut all = self.removed;
+        let mut unpaired: BTreeMap<_, usize> =
+            all.iter().flat_map(|change| &change.old).map(row_of).zip(0..).collect();
+        for new in self.added {
+            let was_updated = new.version != RowVersion::inserted_by(new.version.xmin().into());
+            match was_updated.then(|| unpaired.remove(&row_of(&new))).flatten() {
+                Some(nth) => all[nth].new = Some(new),
+                None => all.push(Change { old: None, new: Some(new) }),
+            }
+        }
+        all.extend(self.updates);
+        all
+    }
+
+    /// The published changes, in the order in which they are sent.
+    pub(super) fn ordered(self) -> Result<Vec<Change>> {
+        let (mut all, mut updates, mut inserts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut excluding = BTreeSet::new();
+        for change in self.paired() {
+            let change = change.filtered()?;
+            // One such update in a table is safe, because the others have been deleted before it.
+            let may_conflict = change.exclusion_table().is_some_and(|table| !excluding.insert(table));
+            match (&change.old, &change.new) {
+                _ if may_conflict => {
+                    let [delete, insert] = change.halves();
+                    all.push(delete);
+                    inserts.push(insert);
+                }
+                (Some(_), None) => all.push(change),
+                (Some(_), Some(_)) => updates.push(change),
+                (None, Some(_)) => inserts.push(change),
+                (None, None) => {}
+            }
+        }
+
+        let (order, cyclic) = sort_topologically(prerequisites(&updates));
+        all.extend(cyclic.into_iter().map(|nth| Change { old: updates[nth].old.take(), new: None }));
+        all.extend(order.into_iter().map(|nth| std::mem::take(&mut updates[nth])));
+        all.extend(inserts);
+        Ok(all)
+    }
+}
+
+/// For each update, the others that free a unique key which it takes.
+fn prerequisites(updates: &[Change]) -> Vec<Vec<usize>> {
+    let mut holders = BTreeMap::new();
+    for (nth, old) in updates.iter().flat_map(|update| &update.old).enumerate() {
+        holders.extend(old.unique_keys.iter().map(|key| (key, nth)));
+    }
+    let of_update = |(nth, new): (usize, &Image)| -> Vec<usize> {
+        new.unique_keys
+            .iter()
+            .filter_map(|key| holders.get(key).copied())
+            .filter(|other| *other != nth)
+            .collect()
+    };
+    updates.iter().flat_map(|update| &update.new).enumerate().map(of_update).collect()
+}
+
+/// Returns the nodes, each after its prerequisites, and those prerequisites that a cycle has made late.
+fn sort_topologically(mut prerequisites: Vec<Vec<usize>>) -> (Vec<usize>, Vec<usize>) {
+    let count = prerequisites.len();
+    let (mut is_seen, mut is_done) = (vec![false; count], vec![false; count]);
+    let (mut order, mut cyclic, mut path) = (Vec::new(), Vec::new(), Vec::new());
+    for first in 0..count {
+        path.extend((!is_seen[first]).then_some(first));
+        while let Some(&node) = path.last() {
+            is_seen[node] = true;
+            match prerequisites[node].pop() {
+                Some(other) if !is_seen[other] => path.push(other),
+                Some(other) => {
+                    cyclic.extend((!std::mem::replace(&mut is_done[other], true)).then_some(other))
+                }
+                None => {
+                    is_done[node] = true;
+                    order.extend(path.pop());
+                }
+            }
+        }
+    }
+    (order, cyclic)
+}

@@ -1,0 +1,254 @@
+//! A table as the publications of one consumer present it, and its rows in their published form.
+
+use crate::shown;
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::publications::{Operation, Publishing, refuse_compression};
+use trandb_sql_catalog::catalog::{Catalog, Column, Index, ObjectId, ReplicaIdentity, Table};
+use trandb_sql_catalog::index::entries;
+use trandb_sql_catalog::row_version::RowVersion;
+use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_expr::eval::{Context, eval};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::Expr;
+use trandb_sql_planner::bind::of_row;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::pgoutput::{self, Datum, Message, Relation, Tuple};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::{Value, to_binary};
+
+/// Consumers know the types with lower OIDs.
+const FIRST_ANNOUNCED_TYPE: u32 = 10_000;
+
+/// The published tables of one version of the catalog, by keyspace.
+pub(super) type PublishedTables = BTreeMap<u32, Arc<PublishedTable>>;
+
+#[derive(Clone)]
+pub(super) struct PublishedTable {
+    /// The table that stores the rows. `relation` describes it, or an ancestor.
+    pub(super) table: Arc<Table>,
+    pub(super) keyspace: u32,
+    pub(super) relation: Arc<Relation>,
+    /// The description for updates and deletes. If no key identifies the old row, it has the identity `FULL`.
+    pub(super) keyed_relation: Arc<Relation>,
+    pub(super) types: Vec<Message>,
+    /// The position in `table` of each published column.
+    pub(super) places: Vec<usize>,
+    /// The operations and the row filter of each publication.
+    filters: Vec<(BTreeSet<Operation>, Option<Expr>)>,
+    /// The numbers of the columns that filters, unique indexes and exclusion constraints read.
+    examined: BTreeSet<u32>,
+    environment: Arc<Environment>,
+    is_binary: bool,
+}
+
+/// One version of a row.
+pub(super) struct Image {
+    pub(super) table: Arc<PublishedTable>,
+    /// An old row may have only its replica identity.
+    pub(super) tuple: Tuple,
+    pub(super) version: RowVersion,
+    /// See [`RowVersion::identity`].
+    pub(super) identity: u32,
+    /// Its key in each unique index.
+    pub(super) unique_keys: Vec<(ObjectId, Bytes)>,
+    /// Its values in exclusion constraints.
+    pub(super) excluding: Vec<Value>,
+    /// By [`Operation`]: whether it is published. A filter's error counts only for an operation that occurs.
+    matches: [Result<bool>; 3],
+}
+
+impl Image {
+    pub(super) fn is_published(&self, operation: Operation) -> Result<bool> {
+        self.matches[operation as usize].clone()
+    }
+
+    /// Its approximate size in memory.
+    pub(super) fn weight(&self) -> usize {
+        let data = self.tuple.iter().map(|datum| match datum {
+            Datum::Text(bytes) | Datum::Binary(bytes) => bytes.len(),
+            Datum::Null | Datum::Unchanged => 0,
+        });
+        let parts = data
+            .chain(self.unique_keys.iter().map(|(_, key)| key.len()))
+            .chain(self.excluding.iter().map(Value::weight));
+        2 * size_of::<Self>() + parts.map(|bytes| bytes + size_of::<Datum>()).sum::<usize>()
+    }
+}
+
+fn unique_indexes(table: &Table) -> impl Iterator<Item = &Index> {
+    table.indexes.iter().filter(|index| index.is_unique)
+}
+
+fn exclusion_columns(table: &Table) -> impl Iterator<Item = u32> {
+    table.indexes.iter().filter(|index| index.is_exclusion()).flat_map(Index::needs)
+}
+
+fn describe(table: &Table, columns: &[&Column], catalog: &Catalog) -> Relation {
+    let (identity, is_full) = (table.identity_columns(), table.replica_identity == ReplicaIdentity::Full);
+    let column = |column: &&Column| pgoutput::Column {
+        key: is_full || identity.iter().any(|key| key.id == column.id),
+        name: column.name.clone(),
+        type_oid: column.declared_type_id(),
+        type_modifier: column.modifier().typmod(),
+    };
+    Relation {
+        oid: table.id,
+        schema: catalog.schema_name(table.schema),
+        name: table.name.clone(),
+        replica_identity: table.replica_identity.letter() as u8,
+        columns: columns.iter().map(column).collect(),
+    }
+}
+
+/// A domain is announced with the name of its base type.
+fn announce_type(column: &Column, catalog: &Catalog) -> Option<Message> {
+    let oid = Some(column.declared_type_id()).filter(|oid| *oid >= FIRST_ANNOUNCED_TYPE)?;
+    let ty = column.ty().element().unwrap_or(column.ty());
+    let schema =
+        ty.identity().map(|own| own.schema).or(ty.extension().map(|name| catalog.extension_schema(name)));
+    let schema = schema.map(|schema| catalog.schema_name(schema)).unwrap_or_default();
+    Some(Message::Type { oid, schema, name: column.ty().catalog_name() })
+}
+
+impl PublishedTable {
+    /// `all` has an entry for each publication that includes the table, at least one.
+    pub(super) fn new(
+        (table, keyspace): (&Arc<Table>, u32),
+        all: &[Publishing<'_>],
+        environment: &Arc<Environment>,
+        is_binary: bool,
+    ) -> Result<Self> {
+        refuse_compression(table)?;
+        let catalog = &environment.catalog;
+        let topmost =
+            all.iter().min_by_key(|one| catalog.ancestors(one.as_table).len()).expect("it is published");
+        let (as_table, columns) = (topmost.as_table, topmost.columns());
+        let own_places = as_table.places_in(table);
+        let own_place =
+            |place: usize| own_places[place].expect("a partition has the columns of its ancestors");
+
+        let mut filters = Vec::new();
+        let mut examined: BTreeSet<u32> =
+            unique_indexes(table).flat_map(Index::needs).chain(exclusion_columns(table)).collect();
+        for one in all {
+            let mut operations = one.publication.operations.clone();
+            let mut filter = None;
+            if one.as_table.id != as_table.id {
+                // The filters of the topmost ancestor take precedence.
+                let decisive = all.iter().filter(|other| other.as_table.id == as_table.id);
+                decisive
+                    .flat_map(|other| &other.publication.operations)
+                    .for_each(|known| _ = operations.remove(known));
+            } else if one.columns() != columns {
+                let message = format!(
+                    "table \"{}\" has different column lists in different publications",
+                    as_table.name
+                );
+                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+            } else if let Some(text) = one.membership.and_then(|membership| membership.filter.as_ref()) {
+                let bound = of_row(as_table, text, Some((Type::Bool, Modifier::NONE)), environment)?
+                    .moved(&own_place);
+                bound.columns(0, &mut |place| _ = examined.insert(table.columns[place].id));
+                filter = Some(bound);
+            }
+            filters.push((operations, filter));
+        }
+
+        let relation = Arc::new(describe(as_table, &columns, catalog));
+        let identity = as_table.identity_columns();
+        let published = Self {
+            table: table.clone(),
+            keyspace,
+            keyed_relation: relation.clone(),
+            relation,
+            types: columns.iter().filter_map(|column| announce_type(column, catalog)).collect(),
+            places: columns.iter().filter_map(|column| as_table.place(column.id)).map(own_place).collect(),
+            filters,
+            examined,
+            environment: environment.clone(),
+            is_binary,
+        };
+        let has_key = !identity.is_empty() && identity.iter().all(|key| columns.contains(key));
+        Ok(if has_key { published } else { published.with_full_identity() })
+    }
+
+    /// The same, with whole old rows.
+    pub(super) fn with_full_identity(&self) -> Self {
+        let mut relation = Relation { replica_identity: b'f', ..Relation::clone(&self.relation) };
+        relation.columns.iter_mut().for_each(|column| column.key = true);
+        Self { keyed_relation: Arc::new(relation), ..self.clone() }
+    }
+
+    pub(super) fn publishes(&self, operation: Operation) -> bool {
+        self.filters.iter().any(|(operations, _)| operations.contains(&operation))
+    }
+
+    /// The positions of the published columns, or of those that identify an old row.
+    pub(super) fn sent_places(&self, is_whole: bool) -> impl Iterator<Item = Option<usize>> {
+        let columns = self.places.iter().zip(&self.keyed_relation.columns);
+        columns.map(move |(place, column)| (is_whole || column.key).then_some(*place))
+    }
+
+    /// Whether [`Self::image`] reads the column of this number.
+    pub(super) fn reads(&self, column: u32, is_whole: bool) -> bool {
+        self.examined.contains(&column)
+            || self.sent_places(is_whole).flatten().any(|place| self.table.columns[place].id == column)
+    }
+
+    pub(super) fn image(self: &Arc<Self>, row: &StoredRow, is_whole: bool) -> Result<Image> {
+        let table = &*self.table;
+        let mut unique_keys = vec![(table.id, row.key.clone())];
+        for index in unique_indexes(table) {
+            let unique =
+                entries(table, index, &row.values, &row.key).into_iter().filter(|entry| entry.is_unique());
+            unique_keys.extend(unique.map(|entry| (index.id, entry.key)));
+        }
+
+        let datum = |place: usize| self.datum(&row.values[place], table.columns[place].ty());
+        Ok(Image {
+            table: self.clone(),
+            tuple: self
+                .sent_places(is_whole)
+                .map(|place| place.map_or(Ok(Datum::Null), datum))
+                .collect::<Result<_>>()?,
+            version: row.version,
+            identity: row.version.identity(&row.key),
+            unique_keys,
+            excluding: exclusion_columns(table)
+                .filter_map(|id| Some(row.values[table.place(id)?].clone()))
+                .collect(),
+            matches: [Operation::Insert, Operation::Update, Operation::Delete]
+                .map(|it| self.matches(it, &row.values)),
+        })
+    }
+
+    fn datum(&self, value: &Value, ty: Type) -> Result<Datum> {
+        if value.is_null() {
+            return Ok(Datum::Null);
+        }
+        if self.is_binary {
+            let mut bytes = Vec::new();
+            match to_binary(value, ty, &mut bytes) {
+                Err(error) if error.state() == state::FEATURE_NOT_SUPPORTED => {}
+                result => return result.map(|()| Datum::Binary(bytes.into())),
+            }
+        }
+        Ok(Datum::Text(shown(value, ty, Some(&self.environment)).into()))
+    }
+
+    fn matches(&self, operation: Operation, row: &[Value]) -> Result<bool> {
+        let context =
+            Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment: &self.environment };
+        for (_, filter) in self.filters.iter().filter(|(operations, _)| operations.contains(&operation)) {
+            if filter
+                .as_ref()
+                .map_or(Ok(true), |filter| eval(filter, row, context).map(|value| value.is_true()))?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

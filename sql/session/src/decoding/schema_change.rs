@@ -1,0 +1,128 @@
+//! Finds the changes of a transaction that has also changed the catalog.
+//!
+//! `TRUNCATE`, rewrites and bulk loads give a table a new keyspace, whose rows can be older than the commit. A rewrite keeps the
+//! [versions](RowVersion) of its rows, so these tell which rows the same transaction has changed.
+
+use super::history::Scan;
+use super::published::{PublishedTable, PublishedTables};
+use super::sources::{Source, VersionReader};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Catalog;
+use trandb_sql_catalog::catalog::publications::Operation;
+use trandb_sql_catalog::row_version::RowVersion;
+use trandb_sql_exec::kv::replication::Replication;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Value;
+
+#[derive(Default)]
+pub(super) struct Transaction {
+    pub(super) truncated: Vec<Arc<PublishedTable>>,
+    pub(super) sources: Vec<Source>,
+}
+
+impl Transaction {
+    /// `catalog` and `before` precede the transaction.
+    pub(super) async fn of_schema_change(
+        catalog: &Catalog,
+        [before, after]: [&PublishedTables; 2],
+        at: u64,
+        history: &dyn Replication,
+    ) -> Result<Self> {
+        let keyspaces: Vec<u32> = after.keys().copied().collect();
+        let (versions, end) = history.row_versions(&keyspaces, at - 1, at).await?;
+        let written: BTreeSet<u32> = versions.into_iter().map(|(key, _)| key.keyspace).collect();
+        let earlier: BTreeMap<_, _> =
+            before.values().map(|published| (published.table.id, published)).collect();
+
+        let mut found = Self::default();
+        for new in after.values() {
+            let old = earlier.get(&new.table.id).copied();
+            match catalog.table(new.table.id) {
+                None => found.sources.push(Source::Loaded(new.clone(), None)),
+                Some(table) if table.rows.keyspace == new.table.rows.keyspace => {
+                    if end.is_none() || written.contains(&new.keyspace) {
+                        let [_, new] = with_common_identity([old.unwrap_or(new), new]);
+                        found.sources.push(Source::Written(new));
+                    }
+                }
+                Some(table) if table.storage_origin.truncations != new.table.storage_origin.truncations => {
+                    // As in PostgreSQL, truncating a partition that is published through its root sends nothing.
+                    if new.publishes(Operation::Truncate) && new.relation.oid == table.id {
+                        found.truncated.push(new.clone());
+                    }
+                    found.sources.push(Source::Loaded(new.clone(), None));
+                }
+                Some(_) => match (old, new.table.storage_origin.rewritten_by) {
+                    (Some(old), _) => found.sources.extend(changes_in_rewrite(old, new, at, history).await?),
+                    // A table that becomes published, as by `ATTACH PARTITION`, does not send its earlier rows.
+                    (None, Some(xmin)) => found.sources.push(Source::Loaded(new.clone(), Some(xmin))),
+                    (None, None) => {}
+                },
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// A new replica identity need not identify the old rows, so the transaction that sets it sends them whole.
+fn with_common_identity(tables: [&Arc<PublishedTable>; 2]) -> [Arc<PublishedTable>; 2] {
+    let is_same = tables[0].sent_places(false).flatten().eq(tables[1].sent_places(false).flatten());
+    tables.map(|table| if is_same { table.clone() } else { Arc::new(table.with_full_identity()) })
+}
+
+/// The number of some rows, and a checksum of their versions that does not depend on their order.
+#[derive(Default, Clone, Copy, PartialEq)]
+struct Digest {
+    rows: u64,
+    sum: u64,
+}
+
+impl Digest {
+    fn add(&mut self, version: RowVersion) {
+        let mut hasher = DefaultHasher::new();
+        hasher.write_i64(Value::from(version).as_int().unwrap_or(0));
+        *self = Self { rows: self.rows + 1, sum: self.sum.wrapping_add(hasher.finish()) };
+    }
+}
+
+/// The digests of all rows of a table, and of those that its last rewrite has only copied.
+async fn digests(published: &PublishedTable, at: u64, history: &dyn Replication) -> Result<[Digest; 2]> {
+    let (mut rows, versions) = (Scan::of_rows(published.keyspace, at, true), VersionReader::new(published)?);
+    let [mut all, mut copied] = [Digest::default(); 2];
+    while let Some((_, row)) = rows.next(history).await? {
+        let version = versions.read(row.as_ref())?.unwrap_or_default();
+        all.add(version);
+        if published.table.storage_origin.rewritten_by != Some(version.xmin()) {
+            copied.add(version);
+        }
+    }
+    Ok([all, copied])
+}
+
+async fn changes_in_rewrite(
+    old: &Arc<PublishedTable>,
+    new: &Arc<PublishedTable>,
+    at: u64,
+    history: &dyn Replication,
+) -> Result<Vec<Source>> {
+    let [before, _] = digests(old, at - 1, history).await?;
+    if before.rows == 0 {
+        return Ok(vec![Source::Loaded(new.clone(), None)]);
+    }
+    let [after, copied] = digests(new, at, history).await?;
+    let [old_key, new_key] =
+        [&old.table, &new.table].map(|table| (&table.rows.columns, table.parts(&table.rows)));
+
+    Ok(if before == after {
+        Vec::new()
+    } else if before != copied && old_key == new_key {
+        vec![Source::Rewritten(with_common_identity([old, new]))]
+    } else if before != copied && old.publishes(Operation::Delete) && new.publishes(Operation::Insert) {
+        // No key relates the old rows to the new ones, so all are replaced.
+        vec![Source::Discarded(old.clone()), Source::Loaded(new.clone(), None)]
+    } else {
+        vec![Source::Loaded(new.clone(), new.table.storage_origin.rewritten_by)]
+    })
+}
