@@ -91,6 +91,9 @@ pub(crate) enum Command {
     Online(Online),
     Import(import::Args),
     Export(export::Args),
+    /// Move a database from PostgreSQL.
+    #[command(subcommand)]
+    Postgres(Box<crate::pg_import::Command>),
     /// Back up the cluster to a directory or a bucket, and manage backups.
     #[command(subcommand)]
     Backup(Box<backup::Command>),

@@ -26,6 +26,7 @@ mod local;
 pub mod network;
 mod node_args;
 mod output;
+mod pg_import;
 mod place;
 mod placement;
 mod playground;
@@ -90,6 +91,7 @@ fn run(cli: Cli, version: &'static str) -> Result<ExitCode, Failure> {
     match command {
         Command::Repl(args) => repl::run(&cli.global, args),
         Command::Sql(args) => sql::run(&cli.global, args),
+        Command::Postgres(command) => pg_import::run(*command, &cli.global),
         Command::Bench(args) => bench::run(&cli.global, args),
         Command::Import(args) => import::run(&cli.global, &args),
         Command::Export(args) => export::run(&cli.global, &args),

@@ -26,13 +26,13 @@ const ANYBODY: &str = "trandb";
 
 /// The certificates for encrypted connections; none if connections are not encrypted.
 #[derive(Clone)]
-pub(super) struct Tls(Option<ClientTls>);
+pub(crate) struct Tls(pub(crate) Option<ClientTls>);
 
 /// One connection's part of it.
-pub(super) struct Opening(Option<ClientTls>, String);
+pub(crate) struct Opening(Option<ClientTls>, String);
 
 /// An encrypted connection.
-pub(super) struct Encrypted(trandb_tls::TlsStream);
+pub(crate) struct Encrypted(trandb_tls::TlsStream);
 
 impl MakeTlsConnect<Socket> for Tls {
     type Stream = Encrypted;
@@ -86,7 +86,7 @@ impl AsyncWrite for Encrypted {
 }
 
 /// What PostgreSQL's clients show of an error.
-pub(super) fn failure(error: &postgres::Error) -> Failure {
+pub(crate) fn failure(error: &postgres::Error) -> Failure {
     let Some(error) = error.as_db_error() else {
         return Failure::new(UNAVAILABLE, why(error));
     };
@@ -139,7 +139,7 @@ fn choose_node(global: &Global) -> Result<&str, Failure> {
 }
 
 /// Opens a connection as the user of the command line.
-pub(super) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Result<(Client, Tls), Failure> {
+pub(crate) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Result<(Client, Tls), Failure> {
     let split = |addr| split(addr).ok_or_else(|| Failure::new(USAGE, format!("{addr} has no valid port")));
     let (host, port) = match pg {
         Some(addr) => {

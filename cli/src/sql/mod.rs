@@ -4,7 +4,7 @@
 
 pub(super) mod connect;
 mod prompt;
-mod script;
+pub(super) mod script;
 mod session;
 
 use super::args::Global;

@@ -12,12 +12,12 @@ const WORDS_MAX: usize = 16;
 
 /// One statement, without its semicolon and the comments before it; or a line that begins with a backslash.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Statement {
-    pub(super) text: String,
+pub(crate) struct Statement {
+    pub(crate) text: String,
     /// Where it begins, from 1.
-    pub(super) line: u64,
+    pub(crate) line: u64,
     /// Its first keywords, names and commas outside of parentheses; in upper case unless quoted.
-    pub(super) words: Vec<String>,
+    pub(crate) words: Vec<String>,
 }
 
 /// Follows the keywords of a routine's `BEGIN ATOMIC … END`.
@@ -49,7 +49,7 @@ fn defines_routine(words: &[String]) -> bool {
 }
 
 /// See the module.
-pub(super) struct Script<R> {
+pub(crate) struct Script<R> {
     input: R,
     /// The current line, from 1.
     line: u64,
@@ -57,16 +57,16 @@ pub(super) struct Script<R> {
 }
 
 impl<R: BufRead> Script<R> {
-    pub(super) fn new(input: R) -> Self {
+    pub(crate) fn new(input: R) -> Self {
         Self { input, line: 1, text: Vec::new() }
     }
 
-    pub(super) fn line(&self) -> u64 {
+    pub(crate) fn line(&self) -> u64 {
         self.line
     }
 
     /// The next statement; none at the end.
-    pub(super) fn next(&mut self) -> io::Result<Option<Statement>> {
+    pub(crate) fn next(&mut self) -> io::Result<Option<Statement>> {
         let (mut line, mut words, mut depth) = (None, Vec::new(), 0_usize);
         let mut body = AtomicBody::default();
         loop {
@@ -125,13 +125,13 @@ impl<R: BufRead> Script<R> {
     }
 
     /// Whether only white space is left.
-    pub(super) fn is_at_end(&mut self) -> io::Result<bool> {
+    pub(crate) fn is_at_end(&mut self) -> io::Result<bool> {
         while self.take_if(|byte| byte.is_ascii_whitespace())?.is_some() {}
         Ok(self.input.fill_buf()?.is_empty())
     }
 
     /// Passes on the rows that follow a `COPY ... FROM STDIN`: from the next line up to a line `\.`.
-    pub(super) fn copy_rows(&mut self, out: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn copy_rows(&mut self, out: &mut dyn Write) -> io::Result<()> {
         self.text.clear();
         self.rest_of_line()?;
         if !(self.text.trim_ascii().is_empty() || self.text.trim_ascii().starts_with(b"--")) {

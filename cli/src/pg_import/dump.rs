@@ -1,0 +1,88 @@
+//! The schema of the source, as statements of `pg_dump` for the staging database.
+
+use super::connection::{Connection, Result};
+use super::migration::{Migration, names_import_object};
+use super::source::finish;
+use crate::failure::{FAILED, Failure};
+use crate::sql::script::Script;
+
+const WITHOUT_OWNERS: &str = " without owners";
+
+#[derive(Default)]
+pub(super) struct Dump {
+    /// Whether it sets owners and privileges.
+    pub(super) has_owners: bool,
+    pub(super) create_database: String,
+    /// Includes the primary keys, because adding one later rewrites its table.
+    pub(super) before_rows: Vec<String>,
+    pub(super) after_rows: Vec<String>,
+    /// The database's owner, privileges and settings. These come last, so that they do not affect the import's sessions.
+    pub(super) properties: Vec<String>,
+}
+
+impl Dump {
+    pub(super) fn read(migration: &Migration<'_>, source: &mut Connection, has_owners: bool) -> Result<Self> {
+        let options: &[&str] = if has_owners { &[] } else { &["--no-owner", "--no-privileges"] };
+        let original = format!(" DATABASE {} ", source.value("SELECT quote_ident(current_database())")?);
+        let staging = format!(" DATABASE {} ", migration.name);
+        let common = ["--encoding=UTF8", "--no-blobs", "--no-subscriptions", "--no-tablespaces", "--lock-wait-timeout=60000"];
+
+        let mut dump = Self { has_owners, ..Self::default() };
+        for (section, is_early) in [(&["--section=pre-data", "--create"][..], true), (&["--section=post-data"][..], false)] {
+            let text = finish(migration.source.spawn("pg_dump", "", &[&common[..], section, options].concat())?, source)?;
+            let mut script = Script::new(&text[..]);
+            while let Some(statement) = script.next()? {
+                let (words, text) = (statement.words.join(" "), statement.text);
+                // The session has its own settings. Comments and function bodies are the user's text, whatever they mention.
+                let head = text.split(['\'', '\n']).next().unwrap_or_default();
+                if ["\\", "SET ", "SELECT pg_catalog.set_config("].iter().any(|start| text.starts_with(start))
+                    || names_import_object(head)
+                {
+                    continue;
+                }
+
+                let is_on_database = ["ALTER DATABASE ", " ON DATABASE ", " IN DATABASE "].iter().any(|part| words.contains(part));
+                if words.starts_with("CREATE DATABASE ") {
+                    dump.create_database = text.replacen(&original, &staging, 1);
+                } else if is_on_database && text.contains(&original) {
+                    dump.properties.push(text.replacen(&original, &staging, 1));
+                } else if is_early || words.starts_with("ALTER TABLE ") && words.contains(" PRIMARY KEY") {
+                    dump.before_rows.push(text);
+                } else {
+                    dump.after_rows.push(text);
+                }
+            }
+        }
+        if !dump.create_database.contains(&staging) {
+            return Err(Failure::new(FAILED, "the output of pg_dump does not create the database"));
+        }
+        Ok(dump)
+    }
+
+    /// The statements that follow `CREATE DATABASE`.
+    pub(super) fn statements(&self) -> impl Iterator<Item = &String> {
+        self.before_rows.iter().chain(&self.after_rows).chain(&self.properties)
+    }
+
+    pub(super) fn remove(&mut self, statement: &str) {
+        for list in [&mut self.before_rows, &mut self.after_rows, &mut self.properties] {
+            list.retain(|own| own != statement);
+        }
+    }
+
+    /// Changes with the definition, owner or privileges of any object in the database.
+    pub(super) fn fingerprint(&self) -> String {
+        let text = self.before_rows.join("\0") + &self.after_rows.join("\0");
+        let suffix = if self.has_owners { "" } else { WITHOUT_OWNERS };
+        format!("schema {:032x}{suffix}", xxhash_rust::xxh3::xxh3_128(text.as_bytes()))
+    }
+
+    pub(super) fn had_owners(fingerprint: &str) -> bool {
+        !fingerprint.ends_with(WITHOUT_OWNERS)
+    }
+}
+
+/// The beginning of a statement, on one line.
+pub(super) fn summary(statement: &str) -> String {
+    crate::output::escaped(&statement.split_whitespace().take(40).collect::<Vec<_>>().join(" "), 120)
+}

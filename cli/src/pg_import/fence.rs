@@ -1,0 +1,51 @@
+//! Makes the tables of the source refuse writes, with a statement trigger on each.
+//!
+//! Creating a trigger waits for the table's writers, also for prepared transactions. Unlike a read-only default, the trigger applies to
+//! open sessions, and no session can override it. Reads continue, and so does a subscription that replicates back from TranDB.
+//! Each table has a transaction of its own, so that the fence cannot deadlock with the application.
+
+use super::connection::{Connection, Result};
+use super::tables::RELATIONS;
+
+fn define(name: &str, body: &str) -> String {
+    format!("CREATE OR REPLACE FUNCTION {name}.refuse() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {body} RETURN NULL; END$$")
+}
+
+pub(super) fn exists(name: &str, source: &mut Connection) -> Result<bool> {
+    source.exists(&format!("pg_namespace WHERE nspname = '{name}'"))
+}
+
+/// Returns a WAL position that follows every write to the tables.
+pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
+    // A subscription fires statement triggers only for TRUNCATE.
+    let refusal = "IF (SELECT backend_type FROM pg_catalog.pg_stat_activity WHERE pid = pg_catalog.pg_backend_pid()) ~ '^logical replication'
+        THEN RETURN NULL; END IF; RAISE read_only_sql_transaction USING MESSAGE = 'this database has moved to TranDB';";
+    source.execute(&format!("SET synchronous_commit = off; CREATE SCHEMA IF NOT EXISTS {name}; {}", define(name, refusal)))?;
+
+    let unfenced = format!(
+        "SELECT c.oid::regclass FROM {RELATIONS} AND relkind IN ('r', 'p')
+         AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{name}')"
+    );
+    for table in source.column(&unfenced)? {
+        source.execute(&format!(
+            "CREATE TRIGGER {name} BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON {table} EXECUTE FUNCTION {name}.refuse();
+             ALTER TABLE ONLY {table} ENABLE ALWAYS TRIGGER {name}"
+        ))?;
+    }
+
+    // This commit also flushes the triggers, and the application's asynchronous commits.
+    source.execute(&format!("SET synchronous_commit = on; COMMENT ON SCHEMA {name} IS 'Refuses writes after a cutover to TranDB'"))?;
+    source.value("SELECT pg_current_wal_flush_lsn()")
+}
+
+/// Admits writes again, without waiting for any table's lock.
+pub(super) fn lift(name: &str, source: &mut Connection) -> Result {
+    if exists(name, source)? { source.execute(&define(name, "")) } else { Ok(()) }
+}
+
+pub(super) fn remove(name: &str, source: &mut Connection) -> Result {
+    for table in source.column(&format!("SELECT tgrelid::regclass FROM pg_trigger WHERE tgname = '{name}'"))? {
+        source.execute(&format!("SET LOCAL lock_timeout = '2s'; DROP TRIGGER {name} ON {table}"))?;
+    }
+    source.execute(&format!("DROP SCHEMA IF EXISTS {name} CASCADE"))
+}

@@ -1,0 +1,53 @@
+//! Lists the relations of the source.
+
+use super::connection::{Connection, Result, identifier};
+use std::collections::BTreeSet;
+
+/// The user's relations `c` in their schemas `n`, without temporary ones and those of extensions.
+pub(super) const RELATIONS: &str = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+    WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')";
+
+/// A table or a sequence. All names are quoted.
+pub(super) struct Table {
+    pub(super) name: String,
+    /// The name for messages.
+    pub(super) label: String,
+    pub(super) columns: String,
+    /// The columns that are not generated.
+    pub(super) stored_columns: String,
+    /// False for an unlogged table.
+    pub(super) is_replicated: bool,
+    pub(super) is_in_target: bool,
+}
+
+/// Lists the relations with this `relkind`.
+pub(super) fn list(kind: char, source: &mut Connection, target: &mut Connection) -> Result<Vec<Table>> {
+    let names = "SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace";
+    let in_target: BTreeSet<[String; 2]> = target.rows::<2>(names)?.into_iter().collect();
+
+    let columns = r#"SELECT string_agg('"' || replace(attname, '"', '""') || '"', ', ' ORDER BY attnum) FROM pg_attribute
+        WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped"#;
+    let rows = source.rows::<6>(&format!(
+        "SELECT nspname, relname, c.oid::regclass, ({columns}), ({columns} AND attgenerated = ''), relpersistence
+         FROM {RELATIONS} AND relkind = '{kind}' ORDER BY 1, 2"
+    ))?;
+    let tables = rows.into_iter().map(|[schema, name, label, columns, stored_columns, persistence]| Table {
+        name: format!("{}.{}", identifier(&schema), identifier(&name)),
+        label: crate::output::escaped(&label, usize::MAX),
+        columns,
+        stored_columns,
+        is_replicated: persistence == "p",
+        is_in_target: in_target.contains(&[schema, name]),
+    });
+    Ok(tables.collect())
+}
+
+/// The same without those that `--skip-unsupported` has left out.
+pub(super) fn imported(kind: char, source: &mut Connection, target: &mut Connection) -> Result<Vec<Table>> {
+    let mut tables = list(kind, source, target)?;
+    for table in tables.extract_if(.., |table| !table.is_in_target) {
+        eprintln!("trandb: warning: {} is not imported", table.label);
+    }
+    Ok(tables)
+}
