@@ -33,20 +33,35 @@ impl Problem {
 
 /// Checks the privileges and settings of the source, and the objects that the dump omits.
 pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Problem>> {
-    let relations = |condition: &str| format!("SELECT c.oid::regclass FROM {RELATIONS} AND {condition} ORDER BY nspname, relname");
+    let relations = |condition: &str| {
+        format!("SELECT c.oid::regclass FROM {RELATIONS} AND {condition} ORDER BY nspname, relname")
+    };
     let mut checks = vec![
-        (relations("relkind IN ('r', 'S') AND NOT has_table_privilege(c.oid, 'SELECT')"), "the user cannot read it", false),
-        (relations("relkind = 'r' AND row_security_active(c.oid)"), "row-level security hides rows: the user needs BYPASSRLS", false),
+        (
+            relations("relkind IN ('r', 'S') AND NOT has_table_privilege(c.oid, 'SELECT')"),
+            "the user cannot read it",
+            false,
+        ),
+        (
+            relations("relkind = 'r' AND row_security_active(c.oid)"),
+            "row-level security hides rows: the user needs BYPASSRLS",
+            false,
+        ),
         (
             "SELECT 'subscription ' || subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
-             WHERE datname = current_database()".to_owned(),
+             WHERE datname = current_database()"
+                .to_owned(),
             "subscriptions are not imported, and a cutover cannot stop their writes",
             !follows,
         ),
     ];
     if follows {
         checks.extend([
-            ("SELECT 'wal_level' WHERE current_setting('wal_level') <> 'logical'".to_owned(), "it must be logical", false),
+            (
+                "SELECT 'wal_level' WHERE current_setting('wal_level') <> 'logical'".to_owned(),
+                "it must be logical",
+                false,
+            ),
             (
                 relations("relkind IN ('r', 'p') AND NOT pg_has_role(relowner, 'USAGE')"),
                 "only its owner can publish it",
@@ -64,7 +79,8 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
             ),
         ]);
     }
-    let configuration = "SELECT format('SELECT %L FROM (SELECT FROM %s %s) t LIMIT 1', id::regclass, id::regclass, condition)
+    let configuration =
+        "SELECT format('SELECT %L FROM (SELECT FROM %s %s) t LIMIT 1', id::regclass, id::regclass, condition)
         FROM pg_extension, unnest(extconfig, extcondition) AS t(id, condition)";
     for query in source.column(configuration)? {
         checks.push((query, "rows that were added to an extension's table are not imported", true));
@@ -72,19 +88,30 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
 
     let mut problems = Vec::new();
     for (query, reason, is_skippable) in checks {
-        problems.extend(source.column(&query)?.iter().map(|object| Problem::new(object, reason, is_skippable)));
+        problems
+            .extend(source.column(&query)?.iter().map(|object| Problem::new(object, reason, is_skippable)));
     }
     Ok(problems)
 }
 
 /// Creates the staging database, and leaves it empty.
-pub(super) fn of_target(migration: &Migration<'_>, roles: &Roles, dump: &Dump, follows: bool) -> Result<Vec<Problem>> {
+pub(super) fn of_target(
+    migration: &Migration<'_>,
+    roles: &Roles,
+    dump: &Dump,
+    follows: bool,
+) -> Result<Vec<Problem>> {
     let exists = "a role of that name exists in TranDB: create the member and grant it yourself, if it is the same role";
-    let mut problems: Vec<Problem> = roles.withheld.iter().map(|grant| Problem::new(grant, exists, true)).collect();
+    let mut problems: Vec<Problem> =
+        roles.withheld.iter().map(|grant| Problem::new(grant, exists, true)).collect();
 
     let mut cluster = migration.cluster()?;
     if follows && cluster.value("SHOW is_superuser")? != "on" {
-        problems.push(Problem::new("--follow", "only a superuser of TranDB can create a subscription", false));
+        problems.push(Problem::new(
+            "--follow",
+            "only a superuser of TranDB can create a subscription",
+            false,
+        ));
     }
     if let Err(failure) = cluster.execute(&dump.create_database) {
         problems.push(Problem::refused(&dump.create_database, failure, false)?);

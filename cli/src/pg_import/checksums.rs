@@ -79,7 +79,12 @@ impl Comparison {
         let mut rows = Rows::new(&["table", "postgres_rows", "trandb_rows", "checksum"]);
         for (name, original, copy) in &self.0 {
             let verdict = copy.map_or("missing", |copy| if copy == *original { "equal" } else { "differs" });
-            rows.push(vec![name.as_str().into(), original.rows.into(), copy.map(|copy| copy.rows).into(), verdict.into()]);
+            rows.push(vec![
+                name.as_str().into(),
+                original.rows.into(),
+                copy.map(|copy| copy.rows).into(),
+                verdict.into(),
+            ]);
         }
         let printed = rows.print(format, &mut std::io::stdout().lock());
         if self.agrees() { Ok(printed?) } else { Err(Failure::new(FAILED, "the checksums differ")) }

@@ -63,7 +63,9 @@ impl Connection {
     pub(super) fn rows<const COLUMNS: usize>(&mut self, sql: &str) -> Result<Vec<[String; COLUMNS]>> {
         let messages = self.client.simple_query(sql).map_err(|error| self.server.failure(&error))?;
         let rows = messages.iter().filter_map(|message| match message {
-            SimpleQueryMessage::Row(row) => Some(std::array::from_fn(|at| row.get(at).unwrap_or_default().to_owned())),
+            SimpleQueryMessage::Row(row) => {
+                Some(std::array::from_fn(|at| row.get(at).unwrap_or_default().to_owned()))
+            }
             _ => None,
         });
         Ok(rows.collect())

@@ -24,20 +24,31 @@ pub(super) fn rows(table: &Table, source: &mut Connection, target: &mut Connecti
         (rows, bytes) = (rows + 1, bytes + row.len() as u64);
         writer.write_all(row).map_err(|error| server.io_failure(&error))
     });
-    copied.and_then(|()| writer.finish().map_err(|error| server.failure(&error))).map_err(|mut failure| {
-        failure.message = format!("cannot copy {label}: {}", failure.message);
-        failure
-    })?;
+    copied.and_then(|()| writer.finish().map_err(|error| server.failure(&error))).map_err(
+        |mut failure| {
+            failure.message = format!("cannot copy {label}: {}", failure.message);
+            failure
+        },
+    )?;
     meter.say(&format!("copied {label}: {}", meter.rate(rows)));
     Ok(())
 }
 
 pub(super) fn sequences(sequences: &[Table], source: &mut Connection, target: &mut Connection) -> Result {
     for batch in sequences.chunks(SEQUENCES_PER_REQUEST) {
-        let reads: Vec<String> = batch.iter().map(|sequence| format!("SELECT last_value, is_called FROM {}", sequence.name)).collect();
-        let calls = batch.iter().zip(source.rows::<2>(&reads.join(";"))?).map(|(sequence, [value, is_called])| {
-            format!("setval({}, {}::bigint, {})", literal(&sequence.name), literal(&value), is_called == "t")
-        });
+        let reads: Vec<String> = batch
+            .iter()
+            .map(|sequence| format!("SELECT last_value, is_called FROM {}", sequence.name))
+            .collect();
+        let calls =
+            batch.iter().zip(source.rows::<2>(&reads.join(";"))?).map(|(sequence, [value, is_called])| {
+                format!(
+                    "setval({}, {}::bigint, {})",
+                    literal(&sequence.name),
+                    literal(&value),
+                    is_called == "t"
+                )
+            });
         target.execute(&format!("SELECT {}", calls.collect::<Vec<_>>().join(", ")))?;
     }
     Ok(())

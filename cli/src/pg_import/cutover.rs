@@ -58,16 +58,25 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
             fence::lift(&migration.name, &mut source)
         });
         return Err(match lifted {
-            Ok(()) => explain(failure, "no cutover took place: PostgreSQL accepts writes, and TranDB follows it"),
+            Ok(()) => {
+                explain(failure, "no cutover took place: PostgreSQL accepts writes, and TranDB follows it")
+            }
             Err(cause) => explain(failure, &format!("PostgreSQL may still refuse writes: {}", cause.message)),
         });
     }
-    retry(|| follow::unsubscribe(&migration))
-        .map_err(|failure| explain(failure, "PostgreSQL refuses writes, and the outcome is unknown: repeat the cutover"))?;
-    eprintln!("trandb: applications can use TranDB now; writes were paused for {:.1} s", paused.elapsed().as_secs_f64());
+    retry(|| follow::unsubscribe(&migration)).map_err(|failure| {
+        explain(failure, "PostgreSQL refuses writes, and the outcome is unknown: repeat the cutover")
+    })?;
+    eprintln!(
+        "trandb: applications can use TranDB now; writes were paused for {:.1} s",
+        paused.elapsed().as_secs_f64()
+    );
 
     cutover.finish(&migration).map_err(|failure| {
-        explain(failure, "the cutover took place; `trandb postgres abort` would let PostgreSQL accept writes again")
+        explain(
+            failure,
+            "the cutover took place; `trandb postgres abort` would let PostgreSQL accept writes again",
+        )
     })
 }
 
@@ -86,7 +95,10 @@ fn require_following(migration: &Migration<'_>) -> Result {
         follow::unpublish(name, &mut source)?;
         return Err(Failure::new(FAILED, "the cutover has already taken place"));
     }
-    Err(Failure::new(FAILED, format!("no database {database} follows this source: run `trandb postgres import --follow` first")))
+    Err(Failure::new(
+        FAILED,
+        format!("no database {database} follows this source: run `trandb postgres import --follow` first"),
+    ))
 }
 
 impl<'a> Cutover<'a> {
@@ -95,11 +107,16 @@ impl<'a> Cutover<'a> {
         require_following(migration)?;
         let mut target = migration.target()?;
 
-        let imported = source.value(&format!("SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = '{name}'"))?;
+        let imported = source.value(&format!(
+            "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = '{name}'"
+        ))?;
         let dump = Dump::read(migration, &mut source, Dump::had_owners(&imported))?;
         if dump.fingerprint() != imported && !args.allow_schema_changes {
             let advice = "make the same changes in TranDB and use --allow-schema-changes, or import again";
-            return Err(Failure::new(FAILED, format!("the schema in PostgreSQL has changed since the import: {advice}")));
+            return Err(Failure::new(
+                FAILED,
+                format!("the schema in PostgreSQL has changed since the import: {advice}"),
+            ));
         }
 
         // A table that was created later is not replicated either, and is copied like an unlogged one.
@@ -134,7 +151,10 @@ impl<'a> Cutover<'a> {
 
         source.begin_snapshot()?;
         for table in self.tables.iter().filter(|table| !table.is_replicated) {
-            target.execute(&format!("BEGIN; SET LOCAL session_replication_role = replica; DELETE FROM ONLY {}", table.name))?;
+            target.execute(&format!(
+                "BEGIN; SET LOCAL session_replication_role = replica; DELETE FROM ONLY {}",
+                table.name
+            ))?;
             copy::rows(table, source, target)?;
             target.execute("COMMIT")?;
         }
@@ -151,7 +171,12 @@ impl<'a> Cutover<'a> {
         self.target.execute("COMMIT")?;
 
         // The dump has the materialized views in the order of their dependencies.
-        for view in self.dump.after_rows.iter().filter_map(|statement| statement.strip_prefix("REFRESH MATERIALIZED VIEW ")) {
+        for view in self
+            .dump
+            .after_rows
+            .iter()
+            .filter_map(|statement| statement.strip_prefix("REFRESH MATERIALIZED VIEW "))
+        {
             if self.target.exists(&format!("pg_class WHERE oid = to_regclass({})", literal(view)))? {
                 retry(|| migration.target()?.execute(&format!("REFRESH MATERIALIZED VIEW {view}")))?;
             }
@@ -167,11 +192,15 @@ pub(super) fn abort(migration: &Migration<'_>) -> Result {
         || migration.has_database(name)?
         || follow::subscriber(name, &mut migration.cluster()?)?.is_some();
     if !is_known {
-        return Err(Failure::new(FAILED, format!("there is no import from this source into {}", migration.database)));
+        return Err(Failure::new(
+            FAILED,
+            format!("there is no import from this source into {}", migration.database),
+        ));
     }
 
     fence::lift(name, &mut source)?;
-    fence::remove(name, &mut source).map_err(|failure| explain(failure, "PostgreSQL accepts writes; repeat the command"))?;
+    fence::remove(name, &mut source)
+        .map_err(|failure| explain(failure, "PostgreSQL accepts writes; repeat the command"))?;
     import::discard(migration, &mut source)?;
     eprintln!("trandb: aborted; PostgreSQL accepts writes");
     if migration.has_database(&migration.database)? {

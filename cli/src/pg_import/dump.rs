@@ -25,11 +25,22 @@ impl Dump {
         let options: &[&str] = if has_owners { &[] } else { &["--no-owner", "--no-privileges"] };
         let original = format!(" DATABASE {} ", source.value("SELECT quote_ident(current_database())")?);
         let staging = format!(" DATABASE {} ", migration.name);
-        let common = ["--encoding=UTF8", "--no-blobs", "--no-subscriptions", "--no-tablespaces", "--lock-wait-timeout=60000"];
+        let common = [
+            "--encoding=UTF8",
+            "--no-blobs",
+            "--no-subscriptions",
+            "--no-tablespaces",
+            "--lock-wait-timeout=60000",
+        ];
 
         let mut dump = Self { has_owners, ..Self::default() };
-        for (section, is_early) in [(&["--section=pre-data", "--create"][..], true), (&["--section=post-data"][..], false)] {
-            let text = finish(migration.source.spawn("pg_dump", "", &[&common[..], section, options].concat())?, source)?;
+        for (section, is_early) in
+            [(&["--section=pre-data", "--create"][..], true), (&["--section=post-data"][..], false)]
+        {
+            let text = finish(
+                migration.source.spawn("pg_dump", "", &[&common[..], section, options].concat())?,
+                source,
+            )?;
             let mut script = Script::new(&text[..]);
             while let Some(statement) = script.next()? {
                 let (words, text) = (statement.words.join(" "), statement.text);
@@ -41,7 +52,9 @@ impl Dump {
                     continue;
                 }
 
-                let is_on_database = ["ALTER DATABASE ", " ON DATABASE ", " IN DATABASE "].iter().any(|part| words.contains(part));
+                let is_on_database = ["ALTER DATABASE ", " ON DATABASE ", " IN DATABASE "]
+                    .iter()
+                    .any(|part| words.contains(part));
                 if words.starts_with("CREATE DATABASE ") {
                     dump.create_database = text.replacen(&original, &staging, 1);
                 } else if is_on_database && text.contains(&original) {

@@ -8,7 +8,9 @@ use super::connection::{Connection, Result};
 use super::tables::RELATIONS;
 
 fn define(name: &str, body: &str) -> String {
-    format!("CREATE OR REPLACE FUNCTION {name}.refuse() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {body} RETURN NULL; END$$")
+    format!(
+        "CREATE OR REPLACE FUNCTION {name}.refuse() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {body} RETURN NULL; END$$"
+    )
 }
 
 pub(super) fn exists(name: &str, source: &mut Connection) -> Result<bool> {
@@ -20,7 +22,10 @@ pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
     // A subscription fires statement triggers only for TRUNCATE.
     let refusal = "IF (SELECT backend_type FROM pg_catalog.pg_stat_activity WHERE pid = pg_catalog.pg_backend_pid()) ~ '^logical replication'
         THEN RETURN NULL; END IF; RAISE read_only_sql_transaction USING MESSAGE = 'this database has moved to TranDB';";
-    source.execute(&format!("SET synchronous_commit = off; CREATE SCHEMA IF NOT EXISTS {name}; {}", define(name, refusal)))?;
+    source.execute(&format!(
+        "SET synchronous_commit = off; CREATE SCHEMA IF NOT EXISTS {name}; {}",
+        define(name, refusal)
+    ))?;
 
     let unfenced = format!(
         "SELECT c.oid::regclass FROM {RELATIONS} AND relkind IN ('r', 'p')
@@ -34,7 +39,9 @@ pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
     }
 
     // This commit also flushes the triggers, and the application's asynchronous commits.
-    source.execute(&format!("SET synchronous_commit = on; COMMENT ON SCHEMA {name} IS 'Refuses writes after a cutover to TranDB'"))?;
+    source.execute(&format!(
+        "SET synchronous_commit = on; COMMENT ON SCHEMA {name} IS 'Refuses writes after a cutover to TranDB'"
+    ))?;
     source.value("SELECT pg_current_wal_flush_lsn()")
 }
 
@@ -44,7 +51,9 @@ pub(super) fn lift(name: &str, source: &mut Connection) -> Result {
 }
 
 pub(super) fn remove(name: &str, source: &mut Connection) -> Result {
-    for table in source.column(&format!("SELECT tgrelid::regclass FROM pg_trigger WHERE tgname = '{name}'"))? {
+    for table in
+        source.column(&format!("SELECT tgrelid::regclass FROM pg_trigger WHERE tgname = '{name}'"))?
+    {
         source.execute(&format!("SET LOCAL lock_timeout = '2s'; DROP TRIGGER {name} ON {table}"))?;
     }
     source.execute(&format!("DROP SCHEMA IF EXISTS {name} CASCADE"))

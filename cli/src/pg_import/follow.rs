@@ -15,24 +15,40 @@ const POLL: Duration = Duration::from_millis(20);
 const DISCONNECT_MAX: Duration = Duration::from_secs(30);
 
 /// Publishes the tables, creates the slot, and begins a transaction in `source` that sees exactly the commits before the slot's start.
-pub(super) fn publish(migration: &Migration<'_>, tables: &[Table], comment: &str, source: &mut Connection) -> Result {
+pub(super) fn publish(
+    migration: &Migration<'_>,
+    tables: &[Table],
+    comment: &str,
+    source: &mut Connection,
+) -> Result {
     let name = &migration.name;
-    source.execute(&format!("CREATE PUBLICATION {name}; COMMENT ON PUBLICATION {name} IS {}", literal(comment)))?;
+    source.execute(&format!(
+        "CREATE PUBLICATION {name}; COMMENT ON PUBLICATION {name} IS {}",
+        literal(comment)
+    ))?;
     for table in tables.iter().filter(|table| table.is_replicated) {
         source.execute(&format!("ALTER PUBLICATION {name} ADD TABLE ONLY {}", table.name))?;
     }
 
     // Only a replication connection exports a slot's snapshot, and the `postgres` crate cannot open one.
     eprintln!("trandb: creating the slot {name}, which waits for open transactions in PostgreSQL");
-    let mut psql = migration.source.spawn("psql", "replication=database", &["-XqtA", "--set=ON_ERROR_STOP=1"])?;
-    let command = format!("SET lock_timeout = '10min'; CREATE_REPLICATION_SLOT {name} LOGICAL pgoutput EXPORT_SNAPSHOT;\n");
+    let mut psql =
+        migration.source.spawn("psql", "replication=database", &["-XqtA", "--set=ON_ERROR_STOP=1"])?;
+    let command = format!(
+        "SET lock_timeout = '10min'; CREATE_REPLICATION_SLOT {name} LOGICAL pgoutput EXPORT_SNAPSHOT;\n"
+    );
     let mut row = String::new();
-    let exchanged = psql.stdin.as_mut().expect("is piped").write_all(command.as_bytes()).and_then(|()| {
-        BufReader::new(psql.stdout.as_mut().expect("is piped")).read_line(&mut row)
-    });
+    let exchanged = psql
+        .stdin
+        .as_mut()
+        .expect("is piped")
+        .write_all(command.as_bytes())
+        .and_then(|()| BufReader::new(psql.stdout.as_mut().expect("is piped")).read_line(&mut row));
     let imported = match (exchanged, row.split('|').nth(2)) {
-        (Ok(_), Some(snapshot)) => source
-            .execute(&format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT {}", literal(snapshot))),
+        (Ok(_), Some(snapshot)) => source.execute(&format!(
+            "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT {}",
+            literal(snapshot)
+        )),
         _ => Err(Failure::new(FAILED, "psql did not return the slot's snapshot")),
     };
     finish(psql, source).and(imported)
@@ -64,7 +80,9 @@ pub(super) fn subscribe(migration: &Migration<'_>, target: &mut Connection) -> R
 
 /// The database that has the subscription.
 pub(super) fn subscriber(name: &str, cluster: &mut Connection) -> Result<Option<String>> {
-    let query = format!("SELECT datname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE subname = '{name}'");
+    let query = format!(
+        "SELECT datname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE subname = '{name}'"
+    );
     Ok(cluster.column(&query)?.pop())
 }
 
@@ -85,7 +103,10 @@ pub(super) fn lag(name: &str, position: &str, source: &mut Connection) -> Result
     );
     let bytes = source.column(&query)?.pop().and_then(|bytes| bytes.parse::<u64>().ok());
     bytes.ok_or_else(|| {
-        Failure::new(FAILED, format!("PostgreSQL has lost the slot {name}: run `trandb postgres abort`, and import again"))
+        Failure::new(
+            FAILED,
+            format!("PostgreSQL has lost the slot {name}: run `trandb postgres abort`, and import again"),
+        )
     })
 }
 
@@ -99,14 +120,21 @@ pub(super) fn last_error(name: &str, target: &mut Connection) -> Result<String> 
 }
 
 /// Waits until the target has durably applied all changes before a WAL position.
-pub(super) fn wait_for(name: &str, position: &str, deadline: Instant, source: &mut Connection, target: &mut Connection) -> Result {
+pub(super) fn wait_for(
+    name: &str,
+    position: &str,
+    deadline: Instant,
+    source: &mut Connection,
+    target: &mut Connection,
+) -> Result {
     loop {
         let bytes = lag(name, &format!("{}::pg_lsn", literal(position)), source)?;
         if bytes == 0 {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            let message = format!("TranDB is still {bytes} bytes of WAL behind: {}", last_error(name, target)?);
+            let message =
+                format!("TranDB is still {bytes} bytes of WAL behind: {}", last_error(name, target)?);
             return Err(Failure::new(FAILED, message.trim_end_matches(": ")));
         }
         sleep(POLL);

@@ -39,7 +39,9 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     }
     if args.follow && !args.check {
         retry(|| migration.target()?.execute(&format!("ALTER SUBSCRIPTION {} ENABLE", migration.name)))?;
-        eprintln!("trandb: following PostgreSQL until `trandb postgres cutover` or `abort`, also if this command ends");
+        eprintln!(
+            "trandb: following PostgreSQL until `trandb postgres cutover` or `abort`, also if this command ends"
+        );
         if !args.detach {
             watch(&migration)?;
         }
@@ -54,11 +56,15 @@ fn attempt(args: &Args, migration: &Migration<'_>) -> Result<Option<Comparison>>
     match follow::subscriber(name, &mut migration.cluster()?)?.filter(|subscriber| subscriber != name) {
         Some(subscriber) if subscriber == *database && args.follow && !args.check => return Ok(None),
         Some(subscriber) => {
-            let message = format!("the database {subscriber} already follows this source: run `trandb postgres cutover` or `abort`");
+            let message = format!(
+                "the database {subscriber} already follows this source: run `trandb postgres cutover` or `abort`"
+            );
             return Err(Failure::new(FAILED, message));
         }
         None if migration.has_database(database)? => {
-            let message = format!("the database {database} exists in TranDB: drop it, or choose another name with --database");
+            let message = format!(
+                "the database {database} exists in TranDB: drop it, or choose another name with --database"
+            );
             return Err(Failure::new(FAILED, message));
         }
         None => discard(migration, &mut lock)?,
@@ -68,11 +74,16 @@ fn attempt(args: &Args, migration: &Migration<'_>) -> Result<Option<Comparison>>
     if matches!(&staged, Ok(Some(comparison)) if comparison.agrees()) {
         retry(|| match migration.has_database(database)? && !migration.has_database(name)? {
             true => Ok(()),
-            false => migration.cluster()?.execute(&format!("ALTER DATABASE {name} RENAME TO {}", identifier(database))),
+            false => migration
+                .cluster()?
+                .execute(&format!("ALTER DATABASE {name} RENAME TO {}", identifier(database))),
         })?;
         eprintln!("trandb: imported the database {database}");
     } else if let Err(failure) = lock.execute("SELECT 1").and_then(|()| discard(migration, &mut lock)) {
-        eprintln!("trandb: objects named {name} remain until the next attempt or `trandb postgres abort`: {}", failure.message);
+        eprintln!(
+            "trandb: objects named {name} remain until the next attempt or `trandb postgres abort`: {}",
+            failure.message
+        );
     }
     staged
 }
@@ -88,7 +99,8 @@ fn stage(args: &Args, migration: &Migration<'_>) -> Result<Option<Comparison>> {
     let source = &mut migration.source.connect()?;
     let mut problems = check::of_source(source, args.follow)?;
     let mut dump = Dump::read(migration, source, !args.no_owner)?;
-    let mut roles = if args.no_owner { Roles::default() } else { Roles::missing(source, &mut migration.cluster()?)? };
+    let mut roles =
+        if args.no_owner { Roles::default() } else { Roles::missing(source, &mut migration.cluster()?)? };
     problems.extend(check::of_target(migration, &roles, &dump, args.follow)?);
 
     let are_skippable = problems.iter().all(|problem| problem.is_skippable);
@@ -97,7 +109,10 @@ fn stage(args: &Args, migration: &Migration<'_>) -> Result<Option<Comparison>> {
         let printed = check::print(&problems, migration.global.output, &mut std::io::stdout());
         if !can_import {
             let advice = if are_skippable { "; --skip-unsupported imports the rest" } else { "" };
-            return Err(Failure::new(FAILED, format!("problems found: {}; nothing was changed{advice}", problems.len())));
+            return Err(Failure::new(
+                FAILED,
+                format!("problems found: {}; nothing was changed{advice}", problems.len()),
+            ));
         }
         eprintln!("trandb: the database can be imported");
         return printed.map(|()| None);
@@ -115,12 +130,19 @@ fn stage(args: &Args, migration: &Migration<'_>) -> Result<Option<Comparison>> {
     migration.cluster()?.execute(&roles.statements.join(";"))?;
     for user in &roles.users {
         let user = summary(&identifier(user));
-        eprintln!("trandb: the new role {user} cannot log in until you run: ALTER ROLE {user} LOGIN PASSWORD '...'");
+        eprintln!(
+            "trandb: the new role {user} cannot log in until you run: ALTER ROLE {user} LOGIN PASSWORD '...'"
+        );
     }
     fill(args, migration, (&dump, &fingerprint), source).map(Some)
 }
 
-fn fill(args: &Args, migration: &Migration<'_>, (dump, fingerprint): (&Dump, &str), source: &mut Connection) -> Result<Comparison> {
+fn fill(
+    args: &Args,
+    migration: &Migration<'_>,
+    (dump, fingerprint): (&Dump, &str),
+    source: &mut Connection,
+) -> Result<Comparison> {
     let target = &mut migration.connect(&migration.name)?;
     apply(&dump.before_rows, "tables", target)?;
 
@@ -158,19 +180,27 @@ fn lock_tables(tables: &[tables::Table], source: &mut Connection) -> Result {
     for table in tables {
         source.execute(&format!("LOCK TABLE ONLY {} IN ACCESS SHARE MODE", table.name))?;
     }
-    let replaced = format!("{} AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(c.oid)", tables::RELATIONS);
+    let replaced = format!(
+        "{} AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(c.oid)",
+        tables::RELATIONS
+    );
     match source.exists(&replaced)? {
-        true => Err(Failure::new(crate::failure::UNAVAILABLE, "a table was truncated or rewritten in PostgreSQL")),
+        true => {
+            Err(Failure::new(crate::failure::UNAVAILABLE, "a table was truncated or rewritten in PostgreSQL"))
+        }
         false => Ok(()),
     }
 }
 
 fn apply(statements: &[String], objects: &str, target: &mut Connection) -> Result {
     eprintln!("trandb: creating {objects}");
-    let bar = indicatif::ProgressBar::new(statements.len() as u64).with_finish(indicatif::ProgressFinish::AndClear);
+    let bar =
+        indicatif::ProgressBar::new(statements.len() as u64).with_finish(indicatif::ProgressFinish::AndClear);
     bar.wrap_iter(statements.iter()).try_for_each(|statement| {
         let result = target.execute(statement);
-        result.map_err(|failure| Failure::new(failure.exit, format!("{}: {}", summary(statement), failure.message)))
+        result.map_err(|failure| {
+            Failure::new(failure.exit, format!("{}: {}", summary(statement), failure.message))
+        })
     })
 }
 

@@ -8,11 +8,19 @@ const CHUNK_BYTES: usize = 1 << 20;
 const OBJECTS_PER_PAGE: usize = 256;
 
 /// Passes the OIDs of all objects to `each`, in pages.
-pub(super) fn pages(connection: &mut Connection, each: &mut dyn FnMut(&mut Connection, &[u32]) -> Result) -> Result {
-    let query = format!("SELECT oid FROM pg_largeobject_metadata WHERE oid > $1 ORDER BY oid LIMIT {OBJECTS_PER_PAGE}");
+pub(super) fn pages(
+    connection: &mut Connection,
+    each: &mut dyn FnMut(&mut Connection, &[u32]) -> Result,
+) -> Result {
+    let query = format!(
+        "SELECT oid FROM pg_largeobject_metadata WHERE oid > $1 ORDER BY oid LIMIT {OBJECTS_PER_PAGE}"
+    );
     let mut after = 0_u32;
     loop {
-        let rows = connection.client.query(query.as_str(), &[&after]).map_err(|error| connection.server.failure(&error))?;
+        let rows = connection
+            .client
+            .query(query.as_str(), &[&after])
+            .map_err(|error| connection.server.failure(&error))?;
         let oids: Vec<u32> = rows.iter().map(|row| row.get(0)).collect();
         let Some(&last) = oids.last() else { return Ok(()) };
         each(connection, &oids)?;
@@ -21,10 +29,17 @@ pub(super) fn pages(connection: &mut Connection, each: &mut dyn FnMut(&mut Conne
 }
 
 /// Passes the chunks of an object to `each`, with their offsets.
-pub(super) fn read(connection: &mut Connection, oid: u32, each: &mut dyn FnMut(usize, &[u8]) -> Result) -> Result {
+pub(super) fn read(
+    connection: &mut Connection,
+    oid: u32,
+    each: &mut dyn FnMut(usize, &[u8]) -> Result,
+) -> Result {
     for offset in (0_usize..).step_by(CHUNK_BYTES) {
         let query = format!("SELECT lo_get('{oid}'::oid, {offset}, {CHUNK_BYTES})");
-        let row = connection.client.query_one(query.as_str(), &[]).map_err(|error| connection.server.failure(&error))?;
+        let row = connection
+            .client
+            .query_one(query.as_str(), &[])
+            .map_err(|error| connection.server.failure(&error))?;
         let chunk: &[u8] = row.get(0);
         each(offset, chunk)?;
         if chunk.len() < CHUNK_BYTES {
@@ -43,7 +58,11 @@ pub(super) fn copy(source: &mut Connection, target: &mut Connection, with_owners
             target.execute(&format!("SELECT lo_create('{oid}'::oid)"))?;
             read(source, oid, &mut |offset, chunk| {
                 let put = format!("SELECT lo_put('{oid}'::oid, {offset}, $1::bytea)");
-                target.client.execute(put.as_str(), &[&chunk]).map(drop).map_err(|error| target.server.failure(&error))
+                target
+                    .client
+                    .execute(put.as_str(), &[&chunk])
+                    .map(drop)
+                    .map_err(|error| target.server.failure(&error))
             })?;
             target.execute(&source.value(&properties(oid, with_owners))?)?;
         }

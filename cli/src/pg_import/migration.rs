@@ -42,13 +42,22 @@ impl<'a> Migration<'a> {
         let original = connection.value("SELECT current_database()")?;
         let database = endpoints.database.clone().unwrap_or_else(|| original.clone());
         if !(1..=IDENTIFIER_BYTES_MAX).contains(&database.len()) {
-            return Err(Failure::new(USAGE, format!("--database must have 1 to {IDENTIFIER_BYTES_MAX} bytes")));
+            return Err(Failure::new(
+                USAGE,
+                format!("--database must have 1 to {IDENTIFIER_BYTES_MAX} bytes"),
+            ));
         }
 
         let mut migration = Self { global, nodes: &endpoints.pg, source, database, name: String::new() };
         let system = "SELECT system_identifier FROM pg_control_system()";
-        let parts = [connection.value(system)?, original, migration.cluster()?.value(system)?, migration.database.clone()];
-        migration.name = format!("{NAME_PREFIX}{:016x}", xxhash_rust::xxh3::xxh3_64(parts.join("\0").as_bytes()));
+        let parts = [
+            connection.value(system)?,
+            original,
+            migration.cluster()?.value(system)?,
+            migration.database.clone(),
+        ];
+        migration.name =
+            format!("{NAME_PREFIX}{:016x}", xxhash_rust::xxh3::xxh3_64(parts.join("\0").as_bytes()));
         Ok(migration)
     }
 
@@ -56,7 +65,10 @@ impl<'a> Migration<'a> {
     pub(super) fn lock(&self) -> Result<Connection> {
         let mut source = self.source.connect()?;
         // The session of a previous attempt may still be ending.
-        let lock = format!("SET LOCAL lock_timeout = '3s'; SELECT pg_advisory_lock(hashtextextended('{}', 0))", self.name);
+        let lock = format!(
+            "SET LOCAL lock_timeout = '3s'; SELECT pg_advisory_lock(hashtextextended('{}', 0))",
+            self.name
+        );
         source.client.batch_execute(&lock).map_err(|error| match error.code().map(|state| state.code()) {
             Some("55P03") => Failure::new(FAILED, "another command is working on this import"),
             _ => source.server.failure(&error),
@@ -90,11 +102,15 @@ impl<'a> Migration<'a> {
     }
 
     pub(super) fn has_database(&self, name: &str) -> Result<bool> {
-        Ok(name == "postgres" || self.cluster()?.exists(&format!("pg_database WHERE datname = {}", literal(name)))?)
+        Ok(name == "postgres"
+            || self.cluster()?.exists(&format!("pg_database WHERE datname = {}", literal(name)))?)
     }
 }
 
 /// Whether a statement names an object of any import.
 pub(super) fn names_import_object(statement: &str) -> bool {
-    statement.split(NAME_PREFIX).skip(1).any(|rest| rest.bytes().take_while(u8::is_ascii_hexdigit).count() == 16)
+    statement
+        .split(NAME_PREFIX)
+        .skip(1)
+        .any(|rest| rest.bytes().take_while(u8::is_ascii_hexdigit).count() == 16)
 }

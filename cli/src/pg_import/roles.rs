@@ -66,7 +66,11 @@ impl Roles {
 
         for [role, name, value] in source.rows::<3>(&format!("{NEEDED} {SETTINGS}"))? {
             if is_new(&role) {
-                roles.statements.push(format!("ALTER ROLE {} SET {} TO {value}", identifier(&role), identifier(&name)));
+                roles.statements.push(format!(
+                    "ALTER ROLE {} SET {} TO {value}",
+                    identifier(&role),
+                    identifier(&name)
+                ));
             }
         }
         Ok(roles)

@@ -24,8 +24,17 @@ const VARIABLES: [(&str, &str); 9] = [
 ];
 
 /// The options that the `postgres` crate takes as they are.
-const CLIENT_OPTIONS: [&str; 9] =
-    ["host", "hostaddr", "port", "dbname", "user", "password", "options", "application_name", "connect_timeout"];
+const CLIENT_OPTIONS: [&str; 9] = [
+    "host",
+    "hostaddr",
+    "port",
+    "dbname",
+    "user",
+    "password",
+    "options",
+    "application_name",
+    "connect_timeout",
+];
 
 pub(super) struct Source {
     pub(super) info: ConnInfo,
@@ -48,7 +57,9 @@ impl Source {
 
         let info = ConnInfo::parse(&info.to_key_values()).map_err(invalid)?;
         if ["host", "user", "dbname"].iter().any(|option| info.get(option).is_none()) {
-            return Err(invalid("the URL needs a user, a host and a database: postgresql://USER@HOST/DATABASE"));
+            return Err(invalid(
+                "the URL needs a user, a host and a database: postgresql://USER@HOST/DATABASE",
+            ));
         }
         Ok(Self { info, programs: programs.unwrap_or_default() })
     }
@@ -71,7 +82,9 @@ impl Source {
     pub(super) fn spawn(&self, program: &str, options: &str, arguments: &[&str]) -> Result<Child> {
         let mut info = self.info.clone();
         let mut command = Command::new(self.programs.join(program));
-        for (variable, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG")) {
+        for (variable, _) in
+            std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG"))
+        {
             command.env_remove(variable);
         }
         command
@@ -95,5 +108,8 @@ pub(super) fn finish(child: Child, source: &mut Connection) -> Result<Vec<u8>> {
         return Ok(output.stdout);
     }
     source.execute("SELECT 1")?;
-    Err(Failure::new(FAILED, format!("{} ({})", String::from_utf8_lossy(&output.stderr).trim(), output.status)))
+    Err(Failure::new(
+        FAILED,
+        format!("{} ({})", String::from_utf8_lossy(&output.stderr).trim(), output.status),
+    ))
 }

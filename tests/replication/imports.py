@@ -1,0 +1,208 @@
+#!/usr/bin/env python3
+"""Moves databases from a real PostgreSQL with `trandb postgres`, and back."""
+
+import contextlib
+import json
+import re
+import subprocess
+import threading
+import time
+
+import psycopg
+from harness import PASSWORD, POSTGRES_BIN, Database, eventually, main
+
+ICU = "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'"
+
+SHOP = '''
+CREATE TYPE size AS ENUM ('small', 'large');
+CREATE TABLE items (id serial PRIMARY KEY, name text UNIQUE, size size, price numeric, weight float8, added timestamptz, tags text[],
+    doc jsonb, image bytea, twice numeric GENERATED ALWAYS AS (price * 2) STORED);
+INSERT INTO items (name, size, price, weight, added, tags, doc, image)
+    SELECT (ARRAY['a', 'B', 'ä', E'\\\\.\\n'])[n % 4 + 1] || n, 'small', n / 7.0, n / 7.0, now(), ARRAY['x y', NULL], '{"a": 1.50}', '\\x00ff'
+    FROM generate_series(1, 1100) n;
+CREATE TABLE sales (id int GENERATED ALWAYS AS IDENTITY, day date, item int REFERENCES items, PRIMARY KEY (id, day)) PARTITION BY RANGE (day);
+CREATE TABLE early_sales PARTITION OF sales FOR VALUES FROM (MINVALUE) TO ('2020-01-01');
+CREATE TABLE late_sales PARTITION OF sales DEFAULT;
+INSERT INTO sales (day, item) VALUES ('2019-01-01', 1), ('2021-01-01', 2);
+CREATE TABLE "odd'; ""name" ("a, b" serial PRIMARY KEY);
+INSERT INTO "odd'; ""name" DEFAULT VALUES;
+CREATE UNLOGGED TABLE cache (n int);
+CREATE MATERIALIZED VIEW totals AS SELECT 100 / count(*) AS share FROM sales;
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN INSERT INTO public.cache VALUES (new.id); RETURN new; END$$;
+CREATE TRIGGER note AFTER INSERT ON items FOR EACH ROW EXECUTE FUNCTION note();
+SELECT lo_from_bytea(4000, convert_to(repeat('large', 220000), 'UTF8')), lo_create(4001);
+'''
+
+
+def command(cluster, action, source, *options):
+    return cluster.command("postgres", action, source.url, "--pg", ",".join(f"127.0.0.1:{port}" for port in cluster.ports), "--yes", *options)
+
+
+def run(lab, action, source, *options, fails=None):
+    done = subprocess.run(command(lab.cluster, action, source, *options), capture_output=True, text=True, timeout=900)
+    output = done.stdout + done.stderr
+    assert done.returncode != 0 and fails in output if fails else done.returncode == 0, output
+    assert PASSWORD not in output
+    return done
+
+
+def owned_database(lab, name, options=""):
+    lab.postgres.admin.sql(f"CREATE USER {name} REPLICATION PASSWORD '{PASSWORD}'")
+    return lab.postgres.create_database(name, f"OWNER {name} {options}").as_user(name)
+
+
+def assert_clean(lab, source):
+    assert not source.sql("SELECT slot_name FROM pg_replication_slots WHERE database = current_database()")
+    assert not source.sql("SELECT pubname FROM pg_publication")
+    assert not lab.cluster.admin.sql("SELECT datname FROM pg_database WHERE datname ~ '^trandb_import'")
+
+
+def follows_until_a_cutover(lab):
+    source, target = owned_database(lab, "shop", ICU), Database(lab.cluster, "shop")
+    lab.postgres.admin.sql("CREATE ROLE clerks", "CREATE ROLE clerk IN ROLE clerks", 'ALTER ROLE shop SET search_path = "a, B", public')
+    source.sql(SHOP, "GRANT SELECT ON items TO clerks", "ALTER DATABASE shop SET timezone = 'Asia/Tokyo'")
+    run(lab, "import", source, "--follow", "--detach")
+
+    with source.connect() as application:
+        application.execute("INSERT INTO items (name) VALUES ('new'); DELETE FROM sales WHERE item = 1; SELECT lo_put(4001, 0, 'changed')")
+        compared = json.loads(run(lab, "cutover", source, "--output", "json").stdout)
+        assert len(compared) == 6 and {row["checksum"] for row in compared} == {"equal"}, compared
+        with contextlib.suppress(psycopg.errors.ReadOnlySqlTransaction):
+            application.execute("BEGIN READ WRITE; DELETE FROM sales")
+            raise AssertionError("PostgreSQL accepts writes after the cutover")
+
+    target.sql(f"ALTER ROLE shop LOGIN PASSWORD '{PASSWORD}'")
+    target = target.as_user("shop")
+    for query in "SELECT * FROM items ORDER BY name", "TABLE cache", "SELECT md5(lo_get(4000)), lo_get(4001)", "SHOW timezone", "SHOW search_path":
+        assert target.sql(query) == source.sql(query), query
+    assert target.value("SELECT has_table_privilege('clerk', 'items', 'SELECT')")
+    assert target.value("TABLE totals") == 100
+    assert target.value("INSERT INTO items (name) VALUES ('moved') RETURNING id") == 1102
+
+    run(lab, "cutover", source, fails="already taken place")
+    assert target.value("SELECT nextval('items_id_seq')") == 1103
+    assert PASSWORD not in lab.cluster.logs()
+    assert_clean(lab, source)
+
+
+def lists_problems_before_it_changes_anything(lab):
+    source, target = owned_database(lab, "rules"), Database(lab.cluster, "rules")
+    source.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1), (1); CREATE RULE keep AS ON DELETE TO t DO INSTEAD NOTHING")
+    problems = json.loads(run(lab, "import", source, "--check", "--follow", "--output", "json", fails="replica identity").stdout)
+    assert [(problem["object"][:16], problem["skippable"]) for problem in problems] == [("public.t", False), ("CREATE RULE keep", True)], problems
+    run(lab, "import", source, fails="CREATE RULE keep")
+    assert not lab.cluster.admin.sql("SELECT 1 FROM pg_database WHERE datname = 'rules' UNION SELECT 1 FROM pg_roles WHERE rolname = 'rules'")
+    assert_clean(lab, source)
+
+    run(lab, "import", source, "--skip-unsupported", "--no-owner")
+    run(lab, "import", source, fails="exists in TranDB")
+    run(lab, "cutover", source, fails="--follow")
+    run(lab, "verify", source)
+    target.sql("UPDATE t SET n = 2")
+    run(lab, "verify", source, fails="checksums differ")
+
+
+def a_failed_cutover_leaves_postgres_writable(lab):
+    source, target = owned_database(lab, "busy"), Database(lab.cluster, "busy")
+    source.sql("CREATE TABLE a (n int PRIMARY KEY); CREATE TABLE b (n int PRIMARY KEY)")
+    run(lab, "import", source, "--follow", "--detach")
+    with source.connect() as writer, writer.transaction():
+        writer.execute("INSERT INTO b VALUES (1)")
+        run(lab, "cutover", source, "--wait", "15s", fails="no cutover took place")
+        writer.execute("INSERT INTO a VALUES (1)")
+    target.wait_for("SELECT * FROM a, b", [(1, 1)])
+
+    source.sql("CREATE TABLE c (n int); INSERT INTO c VALUES (3)")
+    run(lab, "cutover", source, fails="schema in PostgreSQL has changed")
+    target.sql("CREATE TABLE c (n int); INSERT INTO a VALUES (2)")
+    run(lab, "cutover", source, "--allow-schema-changes", fails="checksums differ")
+    assert target.value("TABLE c") == 3
+
+    source.fails("25006", "TRUNCATE a")
+    run(lab, "abort", source)
+    source.sql("TRUNCATE a")
+    assert not source.sql("TABLE pg_trigger")
+    assert_clean(lab, source)
+
+
+@contextlib.contextmanager
+def pgbench(lab, database):
+    """Runs TPC-B and changes large values, and connects again after each failure."""
+    script, stop = lab.folder / "documents.sql", threading.Event()
+    script.write_text("\\set n random(1, 6)\nUPDATE documents SET n = n + 1, body = CASE n % 3 WHEN 0 THEN body || n ELSE body END WHERE id = :n")
+
+    def work():
+        while not stop.wait(0.1):
+            options = ["-n", "-c2", "-R20", "-T2", "-btpcb-like@10", f"-f{script}@1"]
+            subprocess.run([POSTGRES_BIN / "pgbench", *options, database.url], capture_output=True, timeout=300)
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+def survive_kills(lab, subscriber):
+    def advances():
+        count = subscriber.value("SELECT count(*) FROM pgbench_history")
+        subscriber.wait_for(f"SELECT count(*) > {count} + 30 FROM pgbench_history")
+
+    for server, nodes in [(lab.cluster, [0]), (lab.postgres, []), (lab.cluster, [1]), (lab.cluster, [2])]:
+        advances()
+        server.kill(*nodes)
+        time.sleep(2)
+        server.start(*nodes)
+        subscriber.wait_for("SELECT count(*) > 0 FROM pgbench_history")
+    advances()
+
+
+def moves_in_and_out_under_load_and_kills(lab):
+    source, target = lab.postgres.create_database("bank", ICU).through(0), Database(lab.cluster, "bank")
+    subprocess.run([POSTGRES_BIN / "pgbench", "-iq", source.url], check=True, capture_output=True)
+    source.sql(
+        "ALTER TABLE pgbench_history REPLICA IDENTITY FULL",
+        'CREATE TABLE documents (title text COLLATE "sv-x-icu" PRIMARY KEY, id int, n int, body text)',
+        """INSERT INTO documents SELECT title, id, 0, (SELECT string_agg(md5(title || n), '') FROM generate_series(1, 10000) n)
+           FROM unnest('{Öl,zebra,Ärta,apa,Åka,Zink}'::text[]) WITH ORDINALITY t(title, id)""",
+    )
+    log = lab.folder / "import.log"
+    with pgbench(lab, source), open(log, "w") as output:
+        importer = subprocess.Popen(command(lab.cluster, "import", source, "--follow"), stdout=output, stderr=output)
+        lab.callback(importer.kill)
+
+        def reports(text, times=1):
+            assert importer.poll() is None, log.read_text()
+            return log.read_text().count(text) >= times
+
+        for attempt, (server, nodes) in enumerate([(lab.cluster, [0]), (lab.postgres, [])], 1):
+            eventually("the copy", lambda: reports("copied public.documents", attempt) or reports("following"))
+            server.kill(*nodes)
+            server.start(*nodes)
+        eventually("the end of the copy", lambda: reports("following"), 900)
+        survive_kills(lab, target)
+        print(re.search("writes were paused.*", run(lab, "cutover", source, "--wait", "3m").stderr)[0])
+        assert importer.wait(60) == 0, log.read_text()
+
+    back = lab.postgres.create_database("back", ICU)
+    schema = subprocess.run([POSTGRES_BIN / "pg_dump", "--schema-only", target.url], check=True, stdout=subprocess.PIPE).stdout
+    subprocess.run([POSTGRES_BIN / "psql", "-Xq", "--set=ON_ERROR_STOP=1", back.url], input=schema, check=True, stdout=subprocess.DEVNULL)
+    target.sql("CREATE PUBLICATION everything FOR ALL TABLES")
+    with pgbench(lab, target):
+        nodes = ",".join(f"127.0.0.1:{port}" for port in lab.cluster.ports)
+        back.sql(f"CREATE SUBSCRIPTION back CONNECTION 'postgresql://admin:{PASSWORD}@{nodes}/bank' PUBLICATION everything")
+        back.wait_for("SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel", seconds=600)
+        survive_kills(lab, back)
+    target.sql("INSERT INTO documents (title) VALUES ('last')")
+    back.wait_for("SELECT true FROM documents WHERE title = 'last'")
+
+    run(lab, "verify", back, "--database", "bank")
+    assert back.sql("SELECT title FROM documents ORDER BY 1") == target.sql("SELECT title FROM documents ORDER BY 1")
+    assert back.value("SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)")
+
+
+if __name__ == "__main__":
+    main([follows_until_a_cutover, lists_problems_before_it_changes_anything, a_failed_cutover_leaves_postgres_writable,
+          moves_in_and_out_under_load_and_kills])
