@@ -47,7 +47,7 @@ impl Names {
 
     /// Asks for them. Without them there is less to complete, and nothing else missing.
     fn renew(&self, client: &mut Client) {
-        let query = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema <> 'information_schema'";
+        let query = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema NOT IN ('information_schema', 'pg_catalog')";
         let Ok(answers) = client.simple_query(query) else { return };
         let mut names: BTreeSet<String> = KEYWORDS.split_whitespace().map(str::to_owned).collect();
         for answer in answers {
@@ -210,7 +210,7 @@ fn describe(client: &mut Client, name: &str) -> Vec<String> {
         Some((schema, table)) => {
             format!("{schema_column} = '{}' AND {table_column} = '{}'", literal(schema), literal(table))
         }
-        None => format!("{table_column} = '{}'", literal(name)),
+        None => format!("{schema_column} <> 'information_schema' AND {table_column} = '{}'", literal(name)),
     };
     let columns = format!(
         "SELECT column_name AS column, data_type AS type, is_nullable AS nullable, column_default AS default \

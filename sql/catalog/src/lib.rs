@@ -14,6 +14,7 @@
 //! | `index` | index kinds |
 //! | `columnar` | compressed batches of a hypertable |
 //! | `advisor` | index selection |
+//! | `counters` | cumulative statistics of databases and tables |
 //! | `statistics` | statement statistics |
 //! | `privileges` | roles and privileges |
 //! | `large_objects` | the stored rows of large objects |
@@ -24,6 +25,7 @@
 pub mod advisor;
 pub mod catalog;
 pub mod columnar;
+pub mod counters;
 pub mod deferred;
 pub mod encoding;
 pub mod index;

@@ -65,6 +65,8 @@ pub struct Statements {
     counted: Mutex<HashMap<u64, Counted>>,
     /// The observations of the index advisor.
     pub workload: Workload,
+    /// The totals by database and table.
+    pub counters: crate::counters::Counters,
 }
 
 /// One user's runs of one statement.

@@ -34,7 +34,7 @@ impl Schema<'_> {
                 return wrong_object(format!("relation \"{name}\" is invalid in LIKE clause"));
             }
             Some(Relation::System(table)) => {
-                numbered(table.columns.iter().map(|(name, ty)| ((*name).to_owned(), *ty, Modifier::NONE)))
+                numbered(table.declared_columns().map(|(name, ty, domain)| (name.to_owned(), ty, domain)))
             }
             Some(Relation::View(view)) => numbered(view.columns.iter().filter_map(|(name, ty, modifier)| {
                 Some((name.clone(), self.catalog.type_of(*ty)?, Modifier(*modifier)))

@@ -2,6 +2,7 @@
 
 use super::{Answer, Prepared, Session, Status};
 use std::sync::Arc;
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Activity, SessionState};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::Statement;
@@ -20,6 +21,7 @@ impl Session {
     /// Its entry in `pg_stat_activity` after it has connected.
     pub fn activity(&self, client: String) -> Activity {
         let now = self.shared.database.now();
+        self.count_event(Event::Session);
         let mut activity = Activity {
             pid: self.connection,
             database: self.database.clone().unwrap_or_else(|| trandb_sql_types::DATABASE.to_owned()),

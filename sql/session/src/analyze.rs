@@ -5,6 +5,7 @@ use super::define::Definition;
 use super::{Session, without_transaction};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::Isolation;
 use trandb_sql_ddl::sample_table;
 use trandb_sql_expr::functions::Environment;
@@ -37,6 +38,7 @@ impl Session {
                 self.shared.of_node.modified_rows.note_analyzed(table.id, &mut open.modified_rows);
             }
         }
+        tables.iter().for_each(|table| self.counts.add(table, Event::Analyze, 1));
         self.analyze_tables(tables, environment).await
     }
 
@@ -73,6 +75,7 @@ impl Session {
         self.begin(Some(Isolation::ReadCommitted), None, true, None).await?;
         let environment = self.environment(self.catalog(false).await?);
         if let Some(table) = environment.catalog.table(id).cloned() {
+            self.counts.add(&table, Event::AutoAnalyze, 1);
             self.analyze_tables(vec![table], &environment).await?;
         }
         // Such a transaction may have released its lock on the table at a savepoint, and would fail if the table changed.

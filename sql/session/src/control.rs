@@ -61,7 +61,11 @@ pub(super) fn done(tag: &str) -> Result<Answer> {
 
 impl Session {
     /// Runs a statement about the session; none if it is another one.
-    pub(super) async fn control(&mut self, statement: &Statement) -> Option<Result<Answer>> {
+    pub(super) async fn control(
+        &mut self,
+        statement: &Statement,
+        written: &Prepared,
+    ) -> Option<Result<Answer>> {
         if let Some(answer) = self.about_roles(statement).await {
             return Some(answer);
         }
@@ -106,7 +110,7 @@ impl Session {
             Statement::Close(cursor) => self.close(cursor.as_ref().map(|cursor| &*cursor.name)),
             Statement::Discard(what) => Box::pin(self.discard(*what)).await,
             Statement::Prepare { name, types, statement } => {
-                Box::pin(self.prepare_named(&name.name, types, statement)).await
+                Box::pin(self.prepare_named(&name.name, types, statement, written)).await
             }
             Statement::Deallocate(None) => {
                 self.prepared.clear();
@@ -259,6 +263,7 @@ impl Session {
         name: &str,
         types: &[ast::TypeName],
         statement: &Statement,
+        written: &Prepared,
     ) -> Result<Answer> {
         let environment = self.environment(self.catalog(false).await?);
         let resolve = |ty| Binder::new(&environment, Vec::new()).data_type(ty);
@@ -267,6 +272,7 @@ impl Session {
         let mut prepared = self.prepare_statement(Some(statement.clone()), types).await?;
         let domain = |modifier: Modifier| if modifier.domain().is_some() { modifier } else { Modifier::NONE };
         prepared.domains = modifiers.into_iter().map(domain).collect();
+        prepared.prepare_command = Some(written.full_text().into());
         self.add_statement(name.to_owned(), prepared)?;
         done("PREPARE")
     }

@@ -42,6 +42,9 @@ pub(super) struct Cursor {
     pub(super) is_kept: bool,
     /// The number of cursors that the session has opened before it.
     pub(super) number: u64,
+    /// The text of its `DECLARE`. None if PL/pgSQL has opened it.
+    statement: Option<Arc<str>>,
+    opened_at: i64,
 }
 
 impl Cursor {
@@ -71,7 +74,22 @@ impl Cursor {
             is_held: false,
             is_kept: false,
             number: 0,
+            statement: None,
+            opened_at: 0,
         }
+    }
+
+    /// Its row in `pg_cursors`.
+    pub(super) fn described(&self, name: &str) -> Row {
+        let statement = self.statement.clone().map_or(Value::Null, Value::Text);
+        vec![
+            name.into(),
+            statement,
+            self.is_held.into(),
+            false.into(),
+            self.may_go_back.into(),
+            Value::Timestamp(self.opened_at),
+        ]
     }
 
     /// All rows on a way of so many steps, back for a negative number.
@@ -272,12 +290,13 @@ impl Session {
     pub(super) fn declare(
         &mut self,
         declared: &Declare,
+        text: &str,
         (fields, rows): (Vec<Field>, Vec<Row>),
         names: Option<Arc<Environment>>,
         unfetched: Option<Box<Unfetched>>,
     ) -> Result<Answer> {
         let cursor = Cursor::new((fields, rows), names, declared.may_scroll, unfetched);
-        let cursor = Cursor { is_held: declared.with_hold, ..cursor };
+        let cursor = Cursor { is_held: declared.with_hold, statement: Some(text.into()), ..cursor };
         self.add_cursor(declared.name.name.clone(), cursor)?;
         Ok(Answer::Done("DECLARE CURSOR".to_owned()))
     }
@@ -291,7 +310,10 @@ impl Session {
                 .detail(detail)
                 .hint("Close cursors, or raise postgres.statement_bytes_max."));
         }
-        self.cursors.insert(name, Cursor { number: self.cursors_opened, ..cursor });
+        self.cursors.insert(
+            name,
+            Cursor { number: self.cursors_opened, opened_at: self.shared.database.now(), ..cursor },
+        );
         self.cursors_opened += 1;
         Ok(())
     }

@@ -86,7 +86,9 @@ impl Session {
         let fields = ready.planned.fields().to_vec();
         let names = ready.plans.summary.shows_names.then_some(ready.environment);
         match statement {
-            Statement::Declare(declared) => self.declare(declared, (fields, rows), names, unfetched),
+            Statement::Declare(declared) => {
+                self.declare(declared, prepared.full_text(), (fields, rows), names, unfetched)
+            }
             _ => {
                 self.routines.unfetched = unfetched;
                 Ok(Answer::Rows { fields, rows, tag, names, taken })

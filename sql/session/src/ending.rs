@@ -3,6 +3,7 @@
 use super::rules::Validated;
 use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Amendment, is_temporary};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, state};
@@ -69,7 +70,9 @@ impl Session {
             }
         };
         drop(running);
+        let database = catalog.placement_id();
         if let Err(error) = done {
+            self.publish_counts(database, Event::Rollback);
             let error = Box::pin(self.why_not(error, new)).await;
             self.settings = settings;
             self.end_cursors(false);
@@ -91,6 +94,7 @@ impl Session {
             self.shared.changed(catalog);
         }
         self.shared.of_node.modified_rows.publish(modified_rows);
+        self.publish_counts(database, Event::Commit);
         // At once: a node with an older catalog must not read an index that the others maintain no more.
         // If there is an index to fill, that expires the catalog copies.
         if changes_schema && unfilled.is_empty() {
@@ -148,6 +152,7 @@ impl Session {
             self.is_failed = false;
             let Some(open) = self.open.take() else { return };
             KvTransaction::abort(open.store).await;
+            self.publish_counts(open.catalog.placement_id(), Event::Rollback);
             self.end_cursors(false);
             self.has_new_settings |= self.settings.all() != open.settings.all();
             self.settings = open.settings;

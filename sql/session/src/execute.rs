@@ -5,8 +5,9 @@ use super::{Answer, Planned, Prepared, Receiver, Session, failed};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::Once;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
 use trandb_sql_types::value::Value;
 
@@ -52,7 +53,7 @@ impl Session {
             let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
-                _ => Box::pin(self.control(statement)).await,
+                _ => Box::pin(self.control(statement, prepared)).await,
             };
             let result = match controlled {
                 Some(result) => result,
@@ -122,6 +123,11 @@ impl Session {
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
             let result = self.run(prepared, statement, params, receiver).await;
             let result = result.map_err(|error| self.of_chosen_past(error));
+            if result.as_ref().is_err_and(|error| error.state() == state::DEADLOCK_DETECTED)
+                && !self.is_nested()
+            {
+                self.count_event(Event::Deadlock);
+            }
             let result = match trandb_sql_types::budget::check_refused().and(result) {
                 Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
                     match self.secure_result(&answer).await {

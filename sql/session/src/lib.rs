@@ -63,6 +63,7 @@ mod shared;
 mod snapshots;
 mod statement_cache;
 mod subscriptions;
+mod system_views;
 mod table_locks;
 mod table_steps;
 mod temporary;
@@ -202,6 +203,7 @@ pub struct Session {
     /// Cancels the running statement. The caller clears it before each statement.
     pub is_cancelled: Arc<AtomicBool>,
     cursors_opened: u64,
+    counts: trandb_sql_catalog::counters::Counts,
     /// The role of the running function, if it is not the session's.
     acting: Option<Arc<Authority>>,
     nesting: routines::Nesting,
@@ -246,6 +248,7 @@ impl Session {
             cursors: BTreeMap::new(),
             is_cancelled: Arc::default(),
             cursors_opened: 0,
+            counts: Default::default(),
             acting: None,
             nesting: Default::default(),
             routines: Default::default(),

@@ -54,6 +54,10 @@ pub struct Prepared {
     text: OnceLock<Text>,
     /// Its complete text.
     pub(super) source: Option<Arc<str>>,
+    /// The text of the `PREPARE` that has named it.
+    pub(super) prepare_command: Option<Box<str>>,
+    /// When it got its name.
+    pub(super) named_at: i64,
 }
 
 impl Prepared {
@@ -70,6 +74,8 @@ impl Prepared {
             plans,
             text,
             source: None,
+            prepare_command: None,
+            named_at: 0,
         }
     }
 
@@ -96,6 +102,11 @@ impl Prepared {
     pub fn text(&self) -> &Text {
         let text = || self.statement.as_ref().map(Statement::command).unwrap_or_default();
         self.text.get_or_init(|| without_constants(&text()))
+    }
+
+    /// Its complete text if that was kept, or else [`Self::text`].
+    pub(super) fn full_text(&self) -> &str {
+        self.source.as_deref().unwrap_or_else(|| &self.text().text)
     }
 
     /// Whether it is a `COPY` whose data is not text in the client's encoding.
@@ -184,7 +195,7 @@ impl Session {
             let message = format!("a session has at most {PREPARED_MAX} prepared statements");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        self.prepared.insert(name, Arc::new(prepared));
+        self.prepared.insert(name, Arc::new(Prepared { named_at: self.shared.database.now(), ..prepared }));
         Ok(())
     }
 

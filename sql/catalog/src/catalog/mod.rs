@@ -63,6 +63,7 @@ pub use system::SystemTable;
 pub use table::{AtCommit, MaterializedView, ReplicaIdentity, Table};
 pub use trandb_sql_types::types::ObjectId;
 pub use triggers::{BuiltInTrigger, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
+pub use types::standard::standard_domains;
 pub use types::{Domain, DomainCheck, TypeKind, TypeReference, UserType, row_type_oid};
 pub use {access::*, policies::*, privileges::*, roles::*};
 
@@ -177,6 +178,11 @@ impl Catalog {
             .iter()
             .copied()
             .filter(|table| table.extension().is_none_or(|name| self.has_extension(name)))
+    }
+
+    pub fn system_table(&self, id: ObjectId) -> Option<&'static SystemTable> {
+        let table = self.system.iter().find(|table| table.id == id)?;
+        table.extension().is_none_or(|name| self.has_extension(name)).then_some(table)
     }
 
     /// The versions that a cached plan depends on. The plan of a historical read also depends on the present catalog, and serves no other read.
@@ -365,10 +371,18 @@ impl Catalog {
             let message = format!("relation \"{name}\" does not exist");
             return Err(SqlError::new(state::UNDEFINED_TABLE, message));
         }
-        let found = schemas.into_iter().find_map(|schema| {
-            if let Some(table) =
-                self.system.iter().find(|table| table.schema == schema && table.name == name.name)
+        let is_taken = || {
+            schemas
+                .iter()
+                .filter_map(|schema| self.named(*schema, &name.name))
+                .any(|own| !matches!(own, Object::Type(_)))
+        };
+        let found = schemas.iter().find_map(|&schema| {
+            if matches!(schema, PG_CATALOG | INFORMATION_SCHEMA | TIMESCALEDB_INFORMATION)
+                && let Some(table) =
+                    self.system.iter().find(|table| table.schema == schema && table.name == name.name)
                 && (schema != PG_CATALOG || table.extension().is_none())
+                && !(is_taken() && table.can_be_hidden())
             {
                 return Some(Relation::System(table));
             }

@@ -187,7 +187,15 @@ impl Routine {
     }
 
     pub fn language_name(&self) -> &'static str {
-        if self.language == Language::PlPgSql { "plpgsql" } else { "sql" }
+        match self.language {
+            _ if self.is_built_in() || self.aggregate.is_some() => "internal",
+            Language::PlPgSql => "plpgsql",
+            _ => "sql",
+        }
+    }
+
+    pub fn is_built_in(&self) -> bool {
+        (1..super::FIRST_ID).contains(&self.id)
     }
 
     pub fn parameter_types(&self, catalog: &Catalog) -> Vec<Type> {

@@ -158,6 +158,7 @@ pub(super) async fn look_up_all<'p>(
     let at_once = if access.is_whole_key(&scan.table) { KEYS_AT_ONCE } else { RANGES_AT_ONCE };
     let (mut wanted, mut numbers): (Vec<Vec<usize>>, BTreeMap<Keys, usize>) = Default::default();
     for left in lefts.iter().take(at_once) {
+        exec.count_scans(&scan.table, access, 1);
         let keys = keys_of(&scan.table, access, left, outer, exec).await?;
         if keys.len() + numbers.len() > at_once {
             if wanted.is_empty() {

@@ -7,11 +7,12 @@ use crate::sequences::Given;
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{ObjectId, Routine};
+use trandb_sql_catalog::catalog::{ObjectId, Routine, Table};
+use trandb_sql_catalog::counters::{Counts, Event};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionRows;
-use trandb_sql_expr::plan::RoutineCall;
+use trandb_sql_expr::plan::{Access, RoutineCall};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
@@ -71,6 +72,12 @@ pub trait Host: Send + Sync {
     /// The numbers that sequences gave to the session.
     fn given(&mut self) -> &mut Given;
 
+    /// The statistics of the transaction.
+    fn counts(&mut self) -> &mut Counts;
+
+    /// The rows of a system view that shows the session's own state. None for any other name.
+    fn session_rows(&self, view: &str, environment: &Environment) -> Option<Vec<Vec<Value>>>;
+
     /// Switches the current role, and returns the previous override.
     fn act_as(&mut self, role: Option<Arc<Authority>>) -> Option<Arc<Authority>>;
 
@@ -112,6 +119,17 @@ impl DerefMut for HostStore<'_> {
 impl Exec<'_> {
     pub(super) fn given(&mut self) -> &mut Given {
         self.store.0.given()
+    }
+
+    pub(crate) fn count_events(&mut self, table: &Table, event: Event, count: usize) {
+        self.store.0.counts().add(table, event, count);
+    }
+
+    pub(crate) fn count_scans(&mut self, table: &Table, access: &Access, count: usize) {
+        let is_sequential = access.index.is_none() && (access.is_unbounded() || !table.has_primary_key());
+        let event =
+            if is_sequential { Event::SequentialScan } else { Event::IndexScan(access.index_of(table).id) };
+        self.count_events(table, event, count);
     }
 
     /// Hides the statement's own writes from its snapshot reads. Those of nested statements are always hidden.

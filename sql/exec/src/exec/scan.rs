@@ -123,6 +123,7 @@ impl<'p> ScanState<'p> {
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Scan { table, access, order, .. } = self.scan;
         for path in std::iter::once(access).chain(&access.union) {
+            exec.count_scans(table, path, 1);
             if path.searches.is_empty() && path.spatial.is_none() {
                 let keys = keys_of(table, path, &[], &self.outer, exec).await?;
                 self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
@@ -153,6 +154,7 @@ impl<'p> ScanState<'p> {
             self.read_whole_table();
         }
         for path in &access.intersection {
+            exec.count_scans(table, path, 1);
             self.required.extend(Box::pin(self.row_keys(path, exec)).await?);
         }
         Ok(())

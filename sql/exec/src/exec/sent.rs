@@ -55,7 +55,10 @@ impl<'p> Sent<'p> {
                 let is_short = keys_in_range(&scan.table, &scan.access, outer, exec)
                     .is_some_and(|keys| keys < SHORT_RANGE_KEYS);
                 let sent = Self::of_range(pipeline, groups, (start, end), is_short, exec).await?;
-                sent.parent_nodes.iter().chain([&sent.nodes]).for_each(|nodes| nodes.note_start(exec));
+                for nodes in sent.parent_nodes.iter().chain([&sent.nodes]) {
+                    nodes.note_start(exec);
+                    exec.count_scans(&nodes.scan.table, &nodes.scan.access, 1);
+                }
                 Ok(Some(sent))
             }
             _ => Ok(None),

@@ -60,6 +60,7 @@ impl<'p> SingleRowQuery<'p> {
 }
 
 async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Row>> {
+    exec.count_scans(&scan.table, &scan.access, 1);
     let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
     let Some(value) = exec.store.get(&scan.table.rows.keyspace, key.clone(), Reading::Snapshot).await? else {
         return Ok(None);

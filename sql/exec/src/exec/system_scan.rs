@@ -149,6 +149,7 @@ impl<'p> SystemScan<'p> {
             if known.all.is_none() {
                 let rows = match Box::pin(super::chunks::view_rows(table, exec)).await? {
                     Some(rows) => rows,
+                    None if let Some(rows) = exec.store.0.session_rows(table.name, exec.environment) => rows,
                     None => crate::system::rows_of(table, exec.environment, &*exec.database).await?,
                 };
                 known.all = Some(self.complete(rows, exec).await?);

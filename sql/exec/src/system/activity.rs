@@ -10,8 +10,8 @@ use trandb_sql_catalog::store::{Activity, LockTarget, SessionState, Signal};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{Bool, Int2, Int4, Name, Oid, Text, Timestamptz, Xid};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::types::Type::{Bool, Inet, Int2, Int4, Int8, Name, Oid, Text, Timestamptz, Xid};
+use trandb_sql_types::value::{Value, from_text};
 
 const ID: u32 = 12_007;
 const LOCKS_ID: u32 = 12_704;
@@ -24,10 +24,13 @@ pub(super) const TABLES: &[Definition] = &[
             ("datid", Oid),
             ("datname", Name),
             ("pid", Int4),
+            ("leader_pid", Int4),
             ("usesysid", Oid),
             ("usename", Name),
             ("application_name", Text),
-            ("client_addr", Text),
+            ("client_addr", Inet),
+            ("client_hostname", Text),
+            ("client_port", Int4),
             ("backend_start", Timestamptz),
             ("xact_start", Timestamptz),
             ("query_start", Timestamptz),
@@ -35,6 +38,9 @@ pub(super) const TABLES: &[Definition] = &[
             ("wait_event_type", Text),
             ("wait_event", Text),
             ("state", Text),
+            ("backend_xid", Xid),
+            ("backend_xmin", Xid),
+            ("query_id", Int8),
             ("query", Text),
             ("backend_type", Text),
         ],
@@ -81,6 +87,14 @@ pub(crate) async fn rows_of(
         return Ok(rows);
     }
     if let Some(rows) = Box::pin(super::jobs::rows(table, environment, database)).await? {
+        return Ok(rows);
+    }
+    if table.name == "pg_stat_database" {
+        let (sessions, mut rows) = (database.sessions().await, environment.system_rows(table));
+        for row in &mut rows {
+            row[2] =
+                int(sessions.iter().filter(|own| Some(&*own.database) == row[1].as_text()).count() as i64);
+        }
         return Ok(rows);
     }
     if table.id == LOCKS_ID {
@@ -152,6 +166,7 @@ fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
             database_id(&session, environment),
             text(&session.database),
             int(session.pid.into()),
+            Value::Null,
             role.map_or(Value::Null, id),
             text(&session.user),
             text(&session.application),
@@ -159,7 +174,7 @@ fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
         if rights.is_operator || role.into_iter().chain([READ_ALL_STATS]).any(|role| rights.inherits(role)) {
             row.extend(details(session));
         } else {
-            row.extend(std::iter::repeat_n(Value::Null, 8));
+            row.extend(std::iter::repeat_n(Value::Null, 13));
             row.extend([text("<insufficient privilege>"), Value::Null]);
         }
         row
@@ -168,7 +183,7 @@ fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
 }
 
 /// The columns that only the same user and operators see.
-fn details(session: Activity) -> [Value; 10] {
+fn details(session: Activity) -> [Value; 15] {
     let time = |time: Option<i64>| time.map_or(Value::Null, Value::Timestamp);
     let wait = match session.locks.entries().iter().find(|(_, is_granted)| !is_granted) {
         Some((LockTarget::Advisory(..) | LockTarget::SharedAdvisory(..), _)) => Some(("Lock", "advisory")),
@@ -177,7 +192,9 @@ fn details(session: Activity) -> [Value; 10] {
         None => (session.state != SessionState::Active).then_some(("Client", "ClientRead")),
     };
     [
-        text(session.client),
+        from_text(&session.client, Inet).unwrap_or(Value::Null),
+        Value::Null,
+        Value::Null,
         time(Some(session.started)),
         time(session.transaction_started),
         time(session.query_started),
@@ -190,6 +207,9 @@ fn details(session: Activity) -> [Value; 10] {
             SessionState::InTransaction => "idle in transaction",
             SessionState::Aborted => "idle in transaction (aborted)",
         }),
+        Value::Null,
+        Value::Null,
+        Value::Null,
         text(session.query.as_deref().unwrap_or_default()),
         text("client backend"),
     ]

@@ -1,34 +1,28 @@
-//! `pg_aggregate`, which lists the user-defined aggregates. Built-in functions have no OID, so the support functions are text.
+//! `pg_aggregate`. A built-in aggregate has an internal state, and no support functions.
 
 use super::definition::{Definition, computed};
-use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_catalog::catalog::aggregates::{AggregateDefinition, Support};
+use super::listing::Listing;
+use super::routines::kind_of;
+use trandb_sql_catalog::catalog::Routine;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::names::name_of;
-use trandb_sql_types::types::Type::{Bool, Int2, Int4, Oid, OneChar, Regproc, Text};
+use trandb_sql_expr::functions::built_in::{Kind, support_oid};
+use trandb_sql_types::types::Type::{self, Bool, Int2, Int4, Oid, OneChar, Regproc, Text};
 
-fn aggregates(catalog: &Catalog) -> impl Iterator<Item = (u32, &AggregateDefinition)> {
-    catalog
-        .objects()
-        .filter_map(|object| Some((object.id(), catalog.routine(object.id())?.aggregate.as_ref()?)))
-}
-
-fn function_name(function: Option<&Support>, environment: &Environment) -> String {
-    match function {
-        None => "-".to_owned(),
-        Some(Support::BuiltIn(name)) => name.clone(),
-        Some(Support::Routine(id)) => name_of((*id).into(), Regproc, Some(environment)),
-    }
+fn aggregates(environment: &Environment) -> impl Iterator<Item = (&Routine, char)> {
+    let all = Listing::all(environment).routines().into_iter();
+    all.filter_map(
+        |routine| if let Kind::Aggregate(kind) = kind_of(routine) { Some((routine, kind)) } else { None },
+    )
 }
 
 pub(super) const TABLES: &[Definition] = &[computed! {
-    2600 PG_CATALOG.pg_aggregate(environment, catalog)
-    for (id, aggregate) in aggregates(catalog);
-    aggfnoid: Regproc = id,
-    aggkind: OneChar = 'n',
-    aggnumdirectargs: Int2 = 0,
-    aggtransfn: Text = function_name(Some(&aggregate.transition), environment),
-    aggfinalfn: Text = function_name(aggregate.finish.as_ref(), environment),
+    2600 PG_CATALOG.pg_aggregate(environment, _)
+    for (routine, kind) in aggregates(environment);
+    aggfnoid: Regproc = routine.id,
+    aggkind: OneChar = kind,
+    aggnumdirectargs: Int2 = i32::from(kind != 'n' && routine.name != "mode"),
+    aggtransfn: Regproc = support_oid(routine, false).unwrap_or(0),
+    aggfinalfn: Regproc = support_oid(routine, true).unwrap_or(0),
     aggcombinefn: Regproc = 0,
     aggserialfn: Regproc = 0,
     aggdeserialfn: Regproc = 0,
@@ -40,10 +34,10 @@ pub(super) const TABLES: &[Definition] = &[computed! {
     aggfinalmodify: OneChar = 'r',
     aggmfinalmodify: OneChar = 'r',
     aggsortop: Oid = 0,
-    aggtranstype: Oid = aggregate.state,
+    aggtranstype: Oid = routine.aggregate.as_ref().map_or(Type::Internal.oid(), |own| own.state),
     aggtransspace: Int4 = 0,
     aggmtranstype: Oid = 0,
     aggmtransspace: Int4 = 0,
-    agginitval: Text = aggregate.initial,
+    agginitval: Text = routine.aggregate.as_ref().map(|own| &own.initial),
     aggminitval: Text,
 }];

@@ -8,8 +8,10 @@ use std::borrow::Cow;
 use trandb_sql_catalog::catalog::{Catalog, Column, Identity, Object, PG_CATALOG, TypeKind};
 use trandb_sql_expr::functions::access::column_acl_value;
 use trandb_sql_expr::functions::system::{OWNER, default_of, typed_default_of};
-use trandb_sql_types::types::Type::{Bool, Int2, Int4, Int8, Name, Oid, OneChar, Text};
+use trandb_sql_types::parse::{ast, stored_expression};
+use trandb_sql_types::types::Type::{AnyArray, Bool, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Text};
 use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::{Array, to_text};
 
 /// The collations that a column can name. All order by bytes.
 const COLLATIONS: [(u32, &str); 5] =
@@ -25,18 +27,45 @@ pub(super) fn collation_oid(ty: Type, declared: Option<&str>) -> u32 {
 pub(super) fn storage(ty: Type) -> char {
     match ty {
         Type::Numeric | Type::Inet | Type::Cidr => 'm',
-        _ if ty.size() > 0 => 'p',
+        Type::Tsquery | Type::Int2Vector | Type::OidVector => 'p',
+        _ if ty.size() != -1 => 'p',
         _ => 'x',
     }
 }
 
 pub(super) fn alignment(ty: Type) -> char {
     match (ty, ty.size()) {
-        (Type::Uuid | Name, _) | (_, 1) => 'c',
-        (_, 2) => 's',
-        (_, 8..) => 'd',
+        (Type::Array(element), _) if alignment(*element) == 'd' => 'd',
+        (Type::Range(own) | Type::Multirange(own), _) if alignment(own.subtype) == 'd' => 'd',
+        (_, -1)
+            if ty.is_record()
+                || ty.is_polymorphic()
+                || matches!(ty, Type::PgSnapshot | Type::TxidSnapshot) =>
+        {
+            'd'
+        }
+        (Type::Uuid | Name, _) | (_, 1 | -2) => 'c',
+        (Type::Tid, _) | (_, 2) => 's',
+        (_, 8..) if ty != Type::Aclitem => 'd',
         _ => 'i',
     }
+}
+
+pub(super) fn is_by_value(ty: Type) -> bool {
+    matches!(ty.size(), 1 | 2 | 4 | 8)
+}
+
+/// An expression in an index is named after its function.
+fn key_name(part: &Column) -> String {
+    match part.generated.as_deref().filter(|_| part.is_computed()).map(stored_expression) {
+        None => part.name.clone(),
+        Some(Ok(ast::Expr::Call(call))) => call.name.name().to_owned(),
+        Some(_) => "expr".to_owned(),
+    }
+}
+
+fn missing_value(column: &Column) -> Option<String> {
+    Some(to_text(&Array::of(vec![column.missing.as_deref()?.into()]).into(), TEXTS))
 }
 
 fn column(id: u32, name: &str, ty: Type, modifier: Modifier) -> Cow<'static, Column> {
@@ -51,6 +80,7 @@ fn dropped(id: u32) -> Cow<'static, Column> {
         name: format!("........pg.dropped.{id}........"),
         modifier: -1,
         is_dropped: true,
+        statistics_target: Some(0),
         ..Column::default()
     })
 }
@@ -66,16 +96,7 @@ fn columns_of<'a>(class: Class<'a>, catalog: &Catalog) -> Vec<Cow<'a, Column>> {
         (Some(Object::Table(table)), Some(index)) => {
             let ids = index.columns.iter().map(|part| &part.column).chain(&index.options.include);
             let parts = (1..).zip(ids.filter_map(|id| table.column(*id)));
-            parts
-                .map(|(id, part)| {
-                    column(
-                        id,
-                        if part.is_computed() { "expr" } else { &part.name },
-                        part.ty(),
-                        part.modifier(),
-                    )
-                })
-                .collect()
+            parts.map(|(id, part)| column(id, &key_name(part), part.ty(), part.modifier())).collect()
         }
         (Some(Object::Table(table)), None) => {
             let numbered = |id| {
@@ -103,9 +124,11 @@ fn columns_of<'a>(class: Class<'a>, catalog: &Catalog) -> Vec<Cow<'a, Column>> {
             fields.collect()
         }
         (Some(_), _) => listed(&[("last_value", Int8), ("log_cnt", Int8), ("is_called", Bool)]),
-        (None, _) => listed(
-            catalog.system_tables().find(|table| table.id == class.id).map_or(&[], |table| table.columns),
-        ),
+        (None, _) => {
+            let table = catalog.system_table(class.id);
+            let numbered = (1..).zip(table.into_iter().flat_map(|table| table.declared_columns()));
+            numbered.map(|(id, (name, ty, domain))| column(id, name, ty, domain)).collect()
+        }
     }
 }
 
@@ -137,16 +160,16 @@ pub(super) const TABLES: &[Definition] = &[
         attstattarget: Int4 = column.statistics_target.unwrap_or(-1),
         attlen: Int2 = column.ty().size(),
         attnum: Int2 = column.id,
-        attndims: Int4 = i32::from(matches!(column.ty(), Type::Array(_))),
+        attndims: Int4 = i32::from(matches!(column.ty(), Type::Array(_)) && class.kind != 'v' && catalog.domain_of(column.modifier()).is_none()),
         attcacheoff: Int4 = -1,
         atttypmod: Int4 = column.modifier().typmod(),
-        attbyval: Bool = (1..=8).contains(&column.ty().size()),
-        attstorage: OneChar = column.storage.unwrap_or_else(|| storage(column.ty())),
+        attbyval: Bool = is_by_value(column.ty()),
         attalign: OneChar = alignment(column.ty()),
+        attstorage: OneChar = column.storage.unwrap_or_else(|| storage(column.ty())),
         attcompression: OneChar = String::from_iter(column.compression),
-        attnotnull: Bool = column.not_null,
+        attnotnull: Bool = column.not_null || class.kind == 'S',
         atthasdef: Bool = default_of(&column).is_some(),
-        atthasmissing: Bool = false,
+        atthasmissing: Bool = column.missing.is_some(),
         attidentity: OneChar =
             column.identity.map_or("", |kind| if kind == Identity::Always { "a" } else { "d" }),
         attgenerated: OneChar = if column.generated.is_some() { "s" } else { "" },
@@ -158,7 +181,7 @@ pub(super) const TABLES: &[Definition] = &[
             catalog.stored_access(class.id).map(|_| column_acl_value(class.id, column.id, environment)),
         attoptions: TEXTS = column.options,
         attfdwoptions: TEXTS,
-        attmissingval: TEXTS,
+        attmissingval: AnyArray = missing_value(&column),
     },
     computed! {
         2604 PG_CATALOG.pg_attrdef(environment, _, listing)
@@ -167,7 +190,7 @@ pub(super) const TABLES: &[Definition] = &[
         oid: Oid = default_number(class.id, column.id),
         adrelid: Oid = class.id,
         adnum: Int2 = column.id,
-        adbin: Text = typed_default_of(&column, environment),
+        adbin: NodeTree = typed_default_of(&column, environment),
     },
     computed! {
         3456 PG_CATALOG.pg_collation(_, _)

@@ -1,59 +1,17 @@
-//! The columns of the system tables about functions, operators and triggers. Operators are not listed.
+//! The columns of the system tables about functions and triggers.
 
 use super::listing::{Key, Lookup};
-use super::pg::{TEXTS, keyed, none, table};
+use super::pg::{ACL, TEXTS, keyed, table};
 use super::{Definition, standard};
 use trandb_sql_types::types::Type::{
-    self, Bool, Float4, Int2, Int2Vector, Int4, Name, Oid, OidVector, OneChar, Regproc, Text, Timestamptz,
+    self, Bool, Float4, Int2, Int2Vector, Int4, Name, NodeTree, Oid, OidVector, OneChar, Regproc, Text,
+    Timestamptz, Varchar,
 };
 
 const NUMBERS: Type = Type::Array(&Oid);
 const LETTERS: Type = Type::Array(&OneChar);
 
 pub(super) const TABLES: &[Definition] = &[
-    table(
-        2602,
-        "pg_amop",
-        &[
-            ("oid", Oid),
-            ("amopfamily", Oid),
-            ("amoplefttype", Oid),
-            ("amoprighttype", Oid),
-            ("amopstrategy", Int2),
-            ("amoppurpose", OneChar),
-            ("amopopr", Oid),
-            ("amopmethod", Oid),
-            ("amopsortfamily", Oid),
-        ],
-        none,
-    ),
-    table(
-        2603,
-        "pg_amproc",
-        &[
-            ("oid", Oid),
-            ("amprocfamily", Oid),
-            ("amproclefttype", Oid),
-            ("amprocrighttype", Oid),
-            ("amprocnum", Int2),
-            ("amproc", Regproc),
-        ],
-        none,
-    ),
-    table(
-        3466,
-        "pg_event_trigger",
-        &[
-            ("oid", Oid),
-            ("evtname", Name),
-            ("evtevent", Name),
-            ("evtowner", Oid),
-            ("evtfoid", Oid),
-            ("evtenabled", OneChar),
-            ("evttags", TEXTS),
-        ],
-        none,
-    ),
     table(
         2612,
         "pg_language",
@@ -66,37 +24,9 @@ pub(super) const TABLES: &[Definition] = &[
             ("lanplcallfoid", Oid),
             ("laninline", Oid),
             ("lanvalidator", Oid),
-            ("lanacl", TEXTS),
+            ("lanacl", ACL),
         ],
         super::routines::languages,
-    ),
-    table(
-        2617,
-        "pg_operator",
-        &[
-            ("oid", Oid),
-            ("oprname", Name),
-            ("oprnamespace", Oid),
-            ("oprowner", Oid),
-            ("oprkind", OneChar),
-            ("oprcanmerge", Bool),
-            ("oprcanhash", Bool),
-            ("oprleft", Oid),
-            ("oprright", Oid),
-            ("oprresult", Oid),
-            ("oprcom", Oid),
-            ("oprnegate", Oid),
-            ("oprcode", Regproc),
-            ("oprrest", Regproc),
-            ("oprjoin", Regproc),
-        ],
-        none,
-    ),
-    table(
-        2753,
-        "pg_opfamily",
-        &[("oid", Oid), ("opfmethod", Oid), ("opfname", Name), ("opfnamespace", Oid), ("opfowner", Oid)],
-        none,
     ),
     keyed(
         1255,
@@ -125,25 +55,19 @@ pub(super) const TABLES: &[Definition] = &[
             ("proallargtypes", NUMBERS),
             ("proargmodes", LETTERS),
             ("proargnames", TEXTS),
-            ("proargdefaults", Text),
+            ("proargdefaults", NodeTree),
             ("protrftypes", NUMBERS),
             ("prosrc", Text),
             ("probin", Text),
-            ("prosqlbody", Text),
+            ("prosqlbody", NodeTree),
             ("proconfig", TEXTS),
-            ("proacl", TEXTS),
+            ("proacl", ACL),
         ],
         Lookup {
             keys: &[("oid", Key::Object), ("proname", Key::Name), ("pronamespace", Key::Schema)],
-            density: 0.1,
+            density: 0.5,
             rows: super::routines::routines,
         },
-    ),
-    table(
-        3576,
-        "pg_transform",
-        &[("oid", Oid), ("trftype", Oid), ("trflang", Oid), ("trffromsql", Regproc), ("trftosql", Regproc)],
-        none,
     ),
     keyed(
         2620,
@@ -165,7 +89,7 @@ pub(super) const TABLES: &[Definition] = &[
             ("tgnargs", Int2),
             ("tgattr", Int2Vector),
             ("tgargs", Type::Bytea),
-            ("tgqual", Text),
+            ("tgqual", NodeTree),
             ("tgoldtable", Name),
             ("tgnewtable", Name),
         ],
@@ -182,15 +106,15 @@ pub(super) const TABLES: &[Definition] = &[
             ("trigger_catalog", Name),
             ("trigger_schema", Name),
             ("trigger_name", Name),
-            ("event_manipulation", Text),
+            ("event_manipulation", Varchar),
             ("event_object_catalog", Name),
             ("event_object_schema", Name),
             ("event_object_table", Name),
             ("action_order", Int4),
-            ("action_condition", Text),
-            ("action_statement", Text),
-            ("action_orientation", Text),
-            ("action_timing", Text),
+            ("action_condition", Varchar),
+            ("action_statement", Varchar),
+            ("action_orientation", Varchar),
+            ("action_timing", Varchar),
             ("action_reference_old_table", Name),
             ("action_reference_new_table", Name),
             ("action_reference_old_row", Name),

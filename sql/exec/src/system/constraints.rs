@@ -4,13 +4,15 @@ use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::pg::{NUMBERS, OIDS};
 use super::standard::yes;
+use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Catalog, Column, Deferral, ForeignKey, Index, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::is_accessible;
+use trandb_sql_expr::functions::built_in::equality_operator;
 use trandb_sql_expr::functions::definitions::{Constraint, Rule, action_names};
 use trandb_sql_expr::functions::system::constraint_of;
 use trandb_sql_planner::bind::columns_in;
-use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::Type::{Bool, Int4, Name, NodeTree, Oid, OneChar, Varchar};
 
 /// The values of a constraint in `pg_constraint`.
 pub(super) trait ConstraintRow<'a>: Copy {
@@ -97,6 +99,52 @@ fn of_tables(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &Tab
         .filter(move |(_, table)| is_accessible(table.id, listing.environment))
 }
 
+/// The equality operators of a foreign key. `sides` selects the operands among the referenced and the referencing column.
+fn equality_operators(constraint: Constraint<'_>, sides: [usize; 2], catalog: &Catalog) -> Option<Vec<u32>> {
+    let Rule::ForeignKey(table, key) = constraint.rule else { return None };
+    let operator = |(to, from): (&u32, &u32)| {
+        let columns = [catalog.table(key.to)?.column(*to)?, table.column(*from)?];
+        let types = columns.map(|column| super::operator_class(column.ty()).0);
+        equality_operator(types[sides[0]], types[sides[1]]).or_else(|| equality_operator(types[0], types[0]))
+    };
+    key.to_columns.iter().zip(&key.columns).map(operator).collect()
+}
+
+/// The standard regards `NOT NULL` as a check. Returns a name for each.
+fn not_nulls(listing: Listing<'_>) -> impl Iterator<Item = (&Table, String, &Column)> {
+    let tables = listing
+        .tables()
+        .filter(move |table| table.holds.is_none() && is_accessible(table.id, listing.environment));
+    tables.flat_map(|table| {
+        let columns = table.visible_columns().filter(|column| column.not_null);
+        columns.map(move |column| {
+            (table, format!("{}_{}_{}_not_null", table.schema, table.id, column.id), column)
+        })
+    })
+}
+
+fn table_constraints(listing: Listing<'_>) -> impl Iterator<Item = (&Table, String, Option<Constraint<'_>>)> {
+    let declared =
+        of_tables(listing).map(|(constraint, table)| (table, constraint.name.to_owned(), Some(constraint)));
+    declared.chain(not_nulls(listing).map(|(table, name, _)| (table, name, None)))
+}
+
+fn are_nulls_distinct(constraint: Constraint<'_>) -> Option<bool> {
+    let Rule::Key(_, index) = constraint.rule else { return None };
+    (constraint.keyword() == "UNIQUE").then_some(!index.options.nulls_not_distinct)
+}
+
+/// The schema, name and condition of each check. An inherited one is listed once.
+fn check_clauses(listing: Listing<'_>) -> BTreeSet<(u32, String, String)> {
+    let declared = checks(listing).map(|check| {
+        let clause = check.definition(false, listing.environment).replacen("CHECK ", "", 1);
+        (check.owner.schema(), check.name.to_owned(), clause)
+    });
+    let implied = not_nulls(listing)
+        .map(|(table, name, column)| (table.schema, name, format!("{} IS NOT NULL", column.name)));
+    declared.chain(implied).collect()
+}
+
 fn key_columns(listing: Listing<'_>) -> impl Iterator<Item = (Constraint<'_>, &Table, (usize, u32))> {
     of_tables(listing).flat_map(|(constraint, table)| {
         constraint.key_columns().into_iter().enumerate().map(move |column| (constraint, table, column))
@@ -169,24 +217,28 @@ pub(super) const TABLES: &[Definition] = &[
         connoinherit: Bool = constraint.is_no_inherit(),
         conkey: NUMBERS = constraint.columns(environment),
         confkey: NUMBERS = constraint.foreign_key().map(|key| &key.to_columns),
+        conpfeqop: OIDS = equality_operators(constraint, [0, 1], catalog),
+        conppeqop: OIDS = equality_operators(constraint, [0, 0], catalog),
+        conffeqop: OIDS = equality_operators(constraint, [1, 1], catalog),
         confdelsetcols: NUMBERS = constraint.foreign_key().map(|key| &key.set_columns),
         conexclop: OIDS,
-        conbin: Text = stored_check(constraint, environment),
+        conbin: NodeTree = stored_check(constraint, environment),
     },
     computed! {
         13_004 INFORMATION_SCHEMA.table_constraints(_, catalog, listing)
         by [constraint_schema: Schema, constraint_name: Name, table_schema: Schema, table_name: Name] density 0.7
-        for (constraint, table) in of_tables(listing);
+        for (table, name, constraint) in table_constraints(listing);
         constraint_catalog: Name = catalog.database_name(),
         constraint_schema: Name = catalog.schema_name(table.schema),
-        constraint_name: Name = constraint.name,
+        constraint_name: Name = name,
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(table.schema),
         table_name: Name = table.name,
-        constraint_type: Text = constraint.keyword(),
-        is_deferrable: Text = yes(constraint.deferral() != Deferral::Never),
-        initially_deferred: Text = yes(constraint.deferral() == Deferral::Always),
-        enforced: Text = "YES",
+        constraint_type: Varchar = constraint.map_or("CHECK", |own| own.keyword()),
+        is_deferrable: Varchar = yes(constraint.is_some_and(|own| own.deferral() != Deferral::Never)),
+        initially_deferred: Varchar = yes(constraint.is_some_and(|own| own.deferral() == Deferral::Always)),
+        enforced: Varchar = "YES",
+        nulls_distinct: Varchar = constraint.and_then(are_nulls_distinct).map(yes),
     },
     computed! {
         13_005 INFORMATION_SCHEMA.key_column_usage(_, catalog, listing)
@@ -224,18 +276,18 @@ pub(super) const TABLES: &[Definition] = &[
         unique_constraint_catalog: Name = catalog.database_name(),
         unique_constraint_schema: Name = catalog.table(key.to).map(|to| catalog.schema_name(to.schema)),
         unique_constraint_name: Name = constraint.index(catalog).map(|index| &index.name),
-        match_option: Text = if key.is_match_full { "FULL" } else { "NONE" },
-        update_rule: Text = action_names(key.on_update).0,
-        delete_rule: Text = action_names(key.on_delete).0,
+        match_option: Varchar = if key.is_match_full { "FULL" } else { "NONE" },
+        update_rule: Varchar = action_names(key.on_update).0,
+        delete_rule: Varchar = action_names(key.on_delete).0,
     },
     computed! {
-        13_201 INFORMATION_SCHEMA.check_constraints(environment, catalog, listing)
+        13_201 INFORMATION_SCHEMA.check_constraints(_, catalog, listing)
         by [constraint_schema: Schema, constraint_name: Name] density 0.1
-        for constraint in checks(listing);
+        for (schema, name, clause) in check_clauses(listing);
         constraint_catalog: Name = catalog.database_name(),
-        constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
-        constraint_name: Name = constraint.name,
-        check_clause: Text = constraint.definition(false, environment).strip_prefix("CHECK "),
+        constraint_schema: Name = catalog.schema_name(schema),
+        constraint_name: Name = name,
+        check_clause: Varchar = clause,
     },
     computed! {
         13_202 INFORMATION_SCHEMA.domain_constraints(_, catalog, listing)
@@ -247,7 +299,7 @@ pub(super) const TABLES: &[Definition] = &[
         domain_catalog: Name = catalog.database_name(),
         domain_schema: Name = catalog.schema_name(constraint.owner.schema()),
         domain_name: Name = constraint.owner.qualified_name().map(|(_, name)| name),
-        is_deferrable: Text = "NO",
-        initially_deferred: Text = "NO",
+        is_deferrable: Varchar = "NO",
+        initially_deferred: Varchar = "NO",
     },
 ];

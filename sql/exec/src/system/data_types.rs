@@ -1,18 +1,18 @@
 //! `pg_type`, `pg_enum`, `pg_range` and `pg_cast`.
 
-use super::attributes::{alignment, collation_oid, storage};
+use super::attributes::{alignment, collation_oid, is_by_value, storage};
 use super::definition::{Definition, computed};
 use super::indexes::operator_class;
 use super::listing::Listing;
 use super::pg::ACL;
 use trandb_sql_catalog::catalog::{Catalog, Domain, Object};
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
+use trandb_sql_expr::functions::built_in::{routines_named, support_function};
 use trandb_sql_expr::functions::definitions::classes::relation_of;
-use trandb_sql_expr::functions::names::ARRAY_IN;
 use trandb_sql_expr::functions::system::{OWNER, typed_default};
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast};
 use trandb_sql_types::parse::truncated;
-use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Name, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Name, NodeTree, Oid, OneChar, Regproc, Text};
 use trandb_sql_types::types::{RangeType, Type, TypeIdentity};
 
 /// A row of `pg_type`.
@@ -89,26 +89,41 @@ impl<'a> Entry<'a> {
             Type::Composite(_) => 'c',
             Type::Range(_) => 'r',
             Type::Multirange(_) => 'm',
-            ty if matches!(ty.category(), 'P' | 'X') => 'p',
+            _ if matches!(self.category(), 'P' | 'X') => 'p',
             _ => 'b',
         }
     }
 
-    /// Returns the name of its input or output function. Drivers choose their codecs by these.
-    fn function(&self, suffix: &str) -> String {
-        let name = self.ty.catalog_name();
-        match self.ty {
-            _ if self.domain.is_some() && suffix == "recv" => "domain_recv".to_owned(),
+    /// Returns the OID of a support function, or zero. Drivers choose their codecs by the names of these.
+    fn function(&self, suffix: &str) -> u32 {
+        let prefix = match self.ty {
+            _ if self.domain.is_some() && !matches!(suffix, "out" | "send") => "domain".to_owned(),
+            Type::Array(element) if suffix.starts_with("typmod") && self.object.is_none() => {
+                element.catalog_name()
+            }
             Type::Array(_) | Type::Enum(_) | Type::Composite(_) | Type::Range(_) | Type::Multirange(_) => {
-                operator_class(self.ty).1.replace("ops", suffix)
+                operator_class(self.ty).1.replace("_ops", "")
             }
-            Type::Bytea | Type::Tsvector | Type::Tsquery | Type::Tid | Type::Xid | Type::Xid8 => {
-                name + suffix
-            }
-            Type::Money => format!("cash_{suffix}"),
-            ty if ty != Type::Numeric && "ABNSZ".contains(ty.category()) => name + suffix,
-            _ => format!("{name}_{suffix}"),
-        }
+            Type::Money => "cash".to_owned(),
+            Type::Refcursor => "text".to_owned(),
+            ty => ty.catalog_name(),
+        };
+        support_function(&prefix, suffix)
+    }
+
+    fn subscript_handler(&self) -> u32 {
+        let prefix = match self.ty {
+            _ if self.domain.is_some() => return 0,
+            Name | Type::Point => "raw_array",
+            Type::Jsonb => "jsonb",
+            _ if self.subscripted() != 0 => "array",
+            _ => return 0,
+        };
+        support_function(prefix, "subscript_handler")
+    }
+
+    fn category(&self) -> char {
+        if self.element == Type::Record.oid() { 'P' } else { self.ty.category() }
     }
 
     fn default(&self, environment: &Environment) -> Option<String> {
@@ -126,7 +141,7 @@ pub(super) fn domain_default(domain: &Domain, environment: &Environment) -> Opti
 
 fn entries(listing: Listing<'_>) -> impl Iterator<Item = Entry<'_>> {
     let catalog = listing.catalog();
-    let defined = listing.objects().flat_map(|object| Entry::defined_by(object, catalog));
+    let defined = listing.type_definers().flat_map(|object| Entry::defined_by(object, catalog));
     listing.built_in_types().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
         let array = entry.array();
         std::iter::once(entry).chain(array)
@@ -149,17 +164,38 @@ fn ranges(listing: Listing<'_>) -> impl Iterator<Item = &'static RangeType> {
     entries(listing).filter(|entry| entry.kind() == 'r').filter_map(|entry| entry.ty.range_type())
 }
 
+/// The function that is named after the target of a cast.
+fn cast_function(from: Type, to: Type) -> Option<u32> {
+    let mut overloads = routines_named(&to.catalog_name()).iter();
+    overloads.find(|own| own.parameters.first().is_some_and(|(_, ty)| *ty == from.oid())).map(|own| own.id)
+}
+
+fn cast_method(from: Type, to: Type) -> char {
+    let is_oid = |ty: Type| ty == Int4 || ty.is_object_number();
+    match (from, to) {
+        (Text | Type::Varchar, Text | Type::Varchar | Type::Char)
+        | (Type::Cidr, Type::Inet)
+        | (NodeTree, Text) => 'b',
+        _ if is_oid(from) && is_oid(to) || [from.category(), to.category()] == ['V'; 2] => 'b',
+        (Type::Json, Type::Jsonb) | (Type::Jsonb, Type::Json) => 'i',
+        _ if from.is_catalog_text() => 'i',
+        _ => 'f',
+    }
+}
+
 /// Returns the casts other than those through the text format.
 fn casts(catalog: &Catalog) -> impl Iterator<Item = (Type, Type, char)> {
     let types = || catalog.built_in_types().filter(|ty| !ty.is_pseudo() && *ty != Type::Unknown);
     let pairs = types().flat_map(move |from| types().map(move |to| (from, to)));
-    pairs.filter(|(from, to)| from != to && from.is_text() == to.is_text()).filter_map(|(from, to)| {
+    pairs.filter(|(from, to)| from != to).filter_map(|(from, to)| {
         let context = match can_cast(from, to)? {
             CastKind::Implicit => 'i',
             CastKind::Assignment => 'a',
             CastKind::Explicit => 'e',
         };
-        Some((from, to, context))
+        let is_text = |ty: Type| ty.is_text() || ty == Type::Citext;
+        let is_listed = is_text(from) == is_text(to) || context == 'i' || cast_function(from, to).is_some();
+        is_listed.then_some((from, to, context))
     })
 }
 
@@ -173,36 +209,40 @@ pub(super) const TABLES: &[Definition] = &[
         typnamespace: Oid = entry.identity.schema,
         typowner: Oid = entry.object.map_or(OWNER, |object| owner_oid(object.id(), environment)),
         typlen: Int2 = entry.ty.size(),
-        typbyval: Bool = (1..=8).contains(&entry.ty.size()),
+        typbyval: Bool = is_by_value(entry.ty),
         typtype: OneChar = entry.kind(),
-        typcategory: OneChar = entry.ty.category(),
+        typcategory: OneChar = entry.category(),
         typispreferred: Bool = entry.object.is_none() && entry.ty.is_preferred(),
         typisdefined: Bool = true,
         typdelim: OneChar = entry.ty.delimiter(),
         typrelid: Oid = entry.object.filter(|_| entry.kind() == 'c').map_or(0, relation_of),
+        typsubscript: Regproc = entry.subscript_handler(),
         typelem: Oid = entry.subscripted(),
         typarray: Oid = entry.identity.array_id,
+        typinput: Regproc = entry.function("in"),
+        typoutput: Regproc = entry.function("out"),
+        typreceive: Regproc = entry.function("recv"),
+        typsend: Regproc = entry.function("send"),
+        typmodin: Regproc = entry.function("typmodin"),
+        typmodout: Regproc = entry.function("typmodout"),
+        typanalyze: Regproc = 0,
+        typalign: OneChar = alignment(entry.ty),
+        typstorage: OneChar = storage(entry.ty),
         typnotnull: Bool = entry.domain.is_some_and(|domain| domain.not_null),
         typbasetype: Oid = entry.domain.map_or(0, |domain| domain.base.oid()),
         typtypmod: Int4 = entry.domain.map_or(-1, |domain| domain.base.modifier.typmod()),
         typndims: Int4 = i32::from(entry.domain.is_some() && entry.ty.element().is_some()),
         typcollation: Oid = collation_oid(entry.ty, None),
+        typdefaultbin: NodeTree = entry.default(environment),
         typdefault: Text = entry.default(environment).map(|text| environment.shown_expression(&text, None, false)),
-        typinput: Regproc = if entry.element == 0 { 0 } else { ARRAY_IN.1 },
-        typoutput: Text = entry.function("out"),
-        typalign: OneChar = alignment(entry.ty),
-        typstorage: OneChar = storage(entry.ty),
         typacl: ACL =
             entry.object.filter(|own| own.id() == entry.identity.id).map(|own| acl_value(own.id(), environment)),
-        typdefaultbin: Text = entry.default(environment),
-        typreceive: Text = entry.function("recv"),
-        typsend: Text = entry.function("send"),
     },
     computed! {
         3501 PG_CATALOG.pg_enum(_, _, listing)
         by [enumtypid: Object] density 0.1
         for (ty, position, order, label) in labels(listing);
-        oid: Oid = ty + position,
+        oid: Oid = (ty << 11).wrapping_add(position),
         enumtypid: Oid = ty,
         enumsortorder: Float4 = f64::from(order),
         enumlabel: Name = label,
@@ -225,8 +265,8 @@ pub(super) const TABLES: &[Definition] = &[
         oid: Oid = id,
         castsource: Oid = from.oid(),
         casttarget: Oid = to.oid(),
-        castfunc: Oid = 0,
+        castfunc: Oid = cast_function(from, to).unwrap_or(0),
         castcontext: OneChar = context,
-        castmethod: OneChar = 'f',
+        castmethod: OneChar = cast_method(from, to),
     },
 ];

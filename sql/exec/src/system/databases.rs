@@ -1,13 +1,13 @@
 //! `pg_database` and `pg_db_role_setting`.
 
-use super::pg::{TEXTS, table};
+use super::pg::{ACL, TEXTS, table};
 use super::roles::settings;
 use super::rows::{flag, int};
 use super::{Definition, id, text};
 use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, DatabaseAccess, ObjectId, PUBLIC};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::shown_acl;
-use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text, Xid};
 use trandb_sql_types::value::{Row, Value};
 
 const UTF8: i64 = 6;
@@ -37,14 +37,14 @@ fn databases(environment: &Environment) -> Vec<Row> {
             flag(false),
             flag(!database.refuses_connections),
             int(database.connection_limit.map_or(-1, i64::from)),
+            id(0),
+            id(0),
             id(DEFAULT_TABLESPACE),
             text(database.locale.0.as_deref().unwrap_or("C")),
             text(database.locale.1.as_deref().unwrap_or("C.UTF-8")),
             Value::Null,
             Value::Null,
             shown_acl(database.access.acl.as_ref(), environment),
-            id(0),
-            id(0),
         ]
     };
     each_database(environment).map(row).collect()
@@ -74,14 +74,14 @@ pub(super) const TABLES: &[Definition] = &[
             ("datistemplate", Bool),
             ("datallowconn", Bool),
             ("datconnlimit", Int4),
+            ("datfrozenxid", Xid),
+            ("datminmxid", Xid),
             ("dattablespace", Oid),
             ("datcollate", Text),
             ("datctype", Text),
             ("daticulocale", Text),
             ("datcollversion", Text),
-            ("datacl", TEXTS),
-            ("datfrozenxid", Oid),
-            ("datminmxid", Oid),
+            ("datacl", ACL),
         ],
         databases,
     ),

@@ -16,6 +16,8 @@ pub(super) enum Rows {
     /// They are computed all at once.
     Whole(fn(&Environment) -> Vec<Row>),
     Listed(Lookup),
+    /// The binder replaces the table by this query.
+    Query(&'static str),
 }
 
 /// Defines a table with one row for each item. A column without a value is NULL. The first form is for a table with a [`Lookup`].

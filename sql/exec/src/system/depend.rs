@@ -16,7 +16,7 @@ use trandb_sql_expr::functions::definitions::classes::{
 };
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};
-use trandb_sql_types::types::Type::{self, Bool, Int4, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::Type::{self, Bool, Int4, Name, NodeTree, Oid, OneChar};
 
 /// Numbers of constraints that belong to indexes begin here.
 const FIRST_OF_INDEX: ObjectId = 1 << 31;
@@ -328,7 +328,7 @@ pub(super) const TABLES: &[Definition] = &[
         ev_type: OneChar = '1',
         ev_enabled: OneChar = 'O',
         is_instead: Bool = true,
-        ev_qual: Text,
-        ev_action: Text = view.query(),
+        ev_qual: NodeTree = "<>",
+        ev_action: NodeTree = view.query(),
     },
 ];

@@ -8,7 +8,10 @@ use trandb_sql_catalog::catalog::{
     ColumnStatistics, ExtendedStatistics, KeySet, StatisticsObject, Table, key_positions,
 };
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{self, Bool, Float4, Float8, Int2Vector, Int4, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::Type::{
+    self, AnyArray, Bool, Dependencies, Float4, Float8, Int2Vector, Int4, McvList, Name, Ndistinct, NodeTree,
+    Oid, OneChar, Text,
+};
 use trandb_sql_types::value::{Array, Value, to_text};
 
 const LETTERS: Type = Type::Array(&OneChar);
@@ -106,16 +109,16 @@ pub(super) const TABLES: &[Definition] = &[
         stxstattarget: Int4 = object.target.map_or(-1, i64::from),
         stxkeys: Int2Vector = vector(object.columns.iter().copied().map(i64::from)),
         stxkind: LETTERS = kinds(object),
-        stxexprs: Text = (!object.expressions.is_empty()).then(|| object.expressions.join(", ")),
+        stxexprs: NodeTree = (!object.expressions.is_empty()).then(|| object.expressions.join(", ")),
     },
     computed! {
         3429 PG_CATALOG.pg_statistic_ext_data(environment, _)
         for (_, object, data) in collected(environment);
         stxoid: Oid = object.id,
         stxdinherit: Bool = false,
-        stxdndistinct: Text = distinct(object, data),
-        stxddependencies: Text = dependencies(object, data),
-        stxdmcv: Text = array_text(&combinations(data, Cell::cell)),
+        stxdndistinct: Ndistinct = distinct(object, data),
+        stxddependencies: Dependencies = dependencies(object, data),
+        stxdmcv: McvList = array_text(&combinations(data, Cell::cell)),
         stxdexpr: TEXTS,
     },
     computed! {
@@ -130,8 +133,8 @@ pub(super) const TABLES: &[Definition] = &[
         exprs: TEXTS = Vec::from_iter(object.expressions.iter().map(|text| environment.shown_expression(text, Some(table), false))),
         kinds: LETTERS = kinds(object),
         inherited: Bool = false,
-        n_distinct: Text = distinct(object, data),
-        dependencies: Text = dependencies(object, data),
+        n_distinct: Ndistinct = distinct(object, data),
+        dependencies: Dependencies = dependencies(object, data),
         most_common_vals: TEXTS = combinations(data, Cell::cell),
         most_common_val_nulls: FLAGS = combinations(data, |text| Value::Bool(text.is_none())),
         most_common_freqs: DOUBLES = Vec::from_iter(data.common.iter().map(|common| common.frequency)),
@@ -150,11 +153,11 @@ pub(super) const TABLES: &[Definition] = &[
         null_frac: Float4 = data.map(|data| data.nulls),
         avg_width: Int4 = data.map(|data| data.width),
         n_distinct: Float4 = data.zip(table.statistics.as_ref()).map(|(data, all)| data.shown_distinct(all.rows)),
-        most_common_vals: Text = array_text(&data.map(|data| Vec::from_iter(data.common.iter().map(|(text, _)| text))).cell()),
+        most_common_vals: AnyArray = array_text(&data.map(|data| Vec::from_iter(data.common.iter().map(|(text, _)| text))).cell()),
         most_common_freqs: REALS = data.map(|data| Vec::from_iter(data.common.iter().map(|(_, share)| *share))),
-        histogram_bounds: Text = array_text(&data.map(|data| &data.bounds).cell()),
+        histogram_bounds: AnyArray = array_text(&data.map(|data| &data.bounds).cell()),
         correlation: Float4,
-        most_common_elems: Text,
+        most_common_elems: AnyArray,
         most_common_elem_freqs: REALS,
         elem_count_histogram: REALS,
     },

@@ -1,4 +1,4 @@
-//! `pg_index`, `pg_indexes`, `pg_am` and `pg_opclass`.
+//! `pg_index`, `pg_indexes`, `pg_am`, `pg_opclass` and `pg_opfamily`. Each operator class is a family of its own.
 
 use super::attributes::collation_oid;
 use super::definition::{Definition, computed};
@@ -6,12 +6,14 @@ use super::listing::Listing;
 use super::rows::{HEAP, vector};
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{
-    Column, Deferral, Index, IndexMethod, IndexOptions, PG_CATALOG, ReplicaIdentity, Table,
+    Column, Deferral, Index, IndexMethod, IndexOptions, OperatorClass, PG_CATALOG, ReplicaIdentity, Table,
 };
 use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
 use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{Bool, Int2, Int2Vector, Name, Oid, OidVector, OneChar, Regproc, Text};
+use trandb_sql_types::types::Type::{
+    Bool, Int2, Int2Vector, Name, NodeTree, Oid, OidVector, OneChar, Regproc, Text,
+};
 use trandb_sql_types::value::Value;
 
 /// Returns the OID and the name of the B-tree operator class of a type. It has the OID of the type that it takes.
@@ -57,15 +59,33 @@ fn key_classes<'a>(table: &'a Table, index: &'a Index) -> impl Iterator<Item = K
     keys(table, index).enumerate().map(|(position, column)| key_class(column.ty(), &index.options, position))
 }
 
-/// Returns the B-tree classes of all types, and the other classes that indexes use.
+/// Returns the classes that need no extension, and the others that indexes use.
 fn all_classes(listing: Listing<'_>) -> impl Iterator<Item = KeyClass> {
+    use IndexMethod::{Brin, Btree, Gin, Gist, Hash};
+    let mut all = Vec::new();
+    let mut add = |methods: &[IndexMethod], class, ty| {
+        let options = |method| IndexOptions { method, classes: vec![class], ..IndexOptions::default() };
+        all.extend(methods.iter().map(|method| key_class(ty, &options(*method), 0)));
+    };
     let ordered = listing
         .built_in_types()
-        .filter(|ty| !ty.is_pseudo() && ty.check_ordering().is_ok())
-        .chain([Type::AnyArray, Type::AnyEnum, Type::Record]);
+        .filter(|ty| !ty.is_pseudo() && !ty.is_catalog_text() && ty.check_ordering().is_ok());
+    for ty in ordered.chain([Type::AnyArray, Type::AnyEnum, Type::Record]) {
+        add(if ty.is_spatial() { &[Btree, Hash] } else { &[Btree, Hash, Brin] }, OperatorClass::Scalar, ty);
+    }
+    add(&[Btree, Hash], OperatorClass::TextPattern, Text);
+    add(&[Btree, Hash], OperatorClass::VarcharPattern, Text);
+    add(&[Btree, Hash], OperatorClass::CharPattern, Type::Char);
+    add(&[Gin], OperatorClass::Array, Type::AnyArray);
+    add(&[Gin], OperatorClass::Jsonb, Type::Jsonb);
+    add(&[Gin], OperatorClass::JsonbPath, Type::Jsonb);
+    add(&[Gin, Gist], OperatorClass::Tsvector, Type::Tsvector);
+    if listing.catalog().has_extension("pg_trgm") {
+        add(&[Gin, Gist], OperatorClass::Trigram, Text);
+    }
+
     let used = each_index(listing).flat_map(|(table, index)| key_classes(table, index));
-    let all = ordered.map(|ty| key_class(ty, &IndexOptions::default(), 0)).chain(used);
-    all.map(|class| (class.id, class)).collect::<BTreeMap<_, _>>().into_values()
+    all.into_iter().chain(used).map(|class| (class.id, class)).collect::<BTreeMap<_, _>>().into_values()
 }
 
 fn each_index(listing: Listing<'_>) -> impl Iterator<Item = (&Table, &Index)> {
@@ -125,8 +145,8 @@ pub(super) const TABLES: &[Definition] = &[
         indcollation: OidVector = collations(table, index),
         indclass: OidVector = vector(key_classes(table, index).map(|class| class.id.into())),
         indoption: Int2Vector = directions(index),
-        indexprs: Text = expressions(table, index),
-        indpred: Text = index.only_if.and_then(|id| table.column(id)?.generated.as_ref()),
+        indexprs: NodeTree = expressions(table, index),
+        indpred: NodeTree = index.only_if.and_then(|id| table.column(id)?.generated.as_ref()),
     },
     computed! {
         12_005 PG_CATALOG.pg_indexes(environment, catalog, listing)
@@ -147,6 +167,15 @@ pub(super) const TABLES: &[Definition] = &[
         amtype: OneChar = if id == HEAP { 't' } else { 'i' },
     },
     computed! {
+        2753 PG_CATALOG.pg_opfamily(environment, _)
+        for class in all_classes(Listing::all(environment));
+        oid: Oid = class.id,
+        opfmethod: Oid = class.method.oid(),
+        opfname: Name = class.name,
+        opfnamespace: Oid = PG_CATALOG,
+        opfowner: Oid = OWNER,
+    },
+    computed! {
         2616 PG_CATALOG.pg_opclass(environment, _)
         for class in all_classes(Listing::all(environment));
         oid: Oid = class.id,
@@ -154,7 +183,7 @@ pub(super) const TABLES: &[Definition] = &[
         opcname: Name = class.name,
         opcnamespace: Oid = PG_CATALOG,
         opcowner: Oid = OWNER,
-        opcfamily: Oid = 0,
+        opcfamily: Oid = class.id,
         opcintype: Oid = class.input,
         opcdefault: Bool = class.is_default,
         opckeytype: Oid = 0,

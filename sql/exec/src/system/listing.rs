@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{
-    Catalog, Mark, OBJECT_ID_END, Object, ObjectId, SystemTable, Table, Trigger, UserType,
+    Catalog, Mark, OBJECT_ID_END, Object, ObjectId, Routine, SystemTable, Table, Trigger, UserType,
+    standard_domains,
 };
-use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::{Environment, built_in};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Row, Value};
 
@@ -131,8 +132,9 @@ impl Lookup {
         &self,
         table: &SystemTable,
         wanted: &[(usize, Wanted)],
-        catalog: &Catalog,
+        environment: &Environment,
     ) -> Option<BTreeSet<ObjectId>> {
+        let catalog = &*environment.catalog;
         let (column, best) = &wanted[self.best(table, wanted)?];
         let in_schemas = wanted.iter().find(|(column, _)| self.key(table, *column) == Some(Key::Schema));
         let schemas =
@@ -140,6 +142,9 @@ impl Lookup {
         let mut selection =
             Selection { catalog, ids: BTreeSet::new(), schema: schemas.map(|schemas| schemas[0]) };
         selection.add(self.key(table, *column)?, best);
+        if matches!(table.name, "pg_proc" | "routines" | "parameters") {
+            selection.add_built_in_routines(self.key(table, *column)?, best, environment);
+        }
         Some(selection.ids)
     }
 }
@@ -184,6 +189,19 @@ impl<'a> Selection<'a> {
         }
     }
 
+    fn add_built_in_routines(&mut self, key: Key, wanted: &Wanted, environment: &Environment) {
+        let (names, schemas) = match key {
+            Key::Name => (wanted.names(), Vec::new()),
+            Key::Schema => (Vec::new(), wanted.schemas(self.catalog)),
+            _ => return,
+        };
+        let all = built_in::all().values().map(|own| &own.routine).chain(environment.calls.natives);
+        let found = all.filter(|own| {
+            schemas.contains(&own.schema) || names.iter().any(|name| is_named(&own.name, *name))
+        });
+        self.ids.extend(found.map(|own| own.id));
+    }
+
     fn objects(&mut self, objects: impl IntoIterator<Item = &'a Object>) {
         self.ids.extend(objects.into_iter().map(Object::id));
     }
@@ -200,6 +218,19 @@ impl<'a> Selection<'a> {
         } else {
             catalog.with_name(name, self.schema)
         });
+        self.objects(
+            standard_domains()
+                .iter()
+                .filter(|own| matches!(own, Object::Type(own) if is_named(&own.name, wanted))),
+        );
+
+        // The name of a NOT NULL constraint consists of the numbers of its schema, table and column.
+        if name.starts_with(|first: char| first.is_ascii_digit()) {
+            match is_prefix {
+                true => self.objects(catalog.objects()),
+                false => self.ids.extend(name.split('_').nth(1).and_then(|id| id.parse::<ObjectId>().ok())),
+            }
+        }
         self.ids.extend(
             catalog.system_tables().filter(|table| is_named(table.name, wanted)).map(|table| table.id),
         );
@@ -216,6 +247,7 @@ impl<'a> Selection<'a> {
 
     fn in_schema(&mut self, schema: ObjectId) {
         let catalog = self.catalog;
+        self.objects(standard_domains().iter().filter(|own| own.schema() == schema));
         // A multirange type need not be in the schema of its record.
         self.objects(catalog.in_schema(schema).chain(catalog.marked(Mark::Multirange)));
         self.ids.extend(catalog.system_tables().filter(|table| table.schema == schema).map(|table| table.id));
@@ -255,8 +287,35 @@ impl<'a> Listing<'a> {
         self.objects().filter_map(|object| object.as_table().map(|table| &**table))
     }
 
+    /// The objects, and the domains of `information_schema`.
+    pub(super) fn type_definers(self) -> impl Iterator<Item = &'a Object> {
+        let standard: &'a [Object] = standard_domains();
+        standard
+            .iter()
+            .filter(move |own| own.defined_types().into_iter().any(|id| self.has(id)))
+            .chain(self.objects())
+    }
+
+    /// The built-in and the user-defined routines.
+    pub(super) fn routines(self) -> Vec<&'a Routine> {
+        let (catalog, all) = (self.catalog(), built_in::all());
+        let mut selected: Vec<_> = match self.ids {
+            Some(ids) => ids.iter().filter_map(|id| all.get(id)).collect(),
+            None => all.values().collect(),
+        };
+        selected.retain(|own| own.extension.is_none_or(|name| catalog.has_extension(name)));
+
+        let mut routines: Vec<&Routine> = selected.into_iter().map(|own| &*own.routine).collect();
+        for native in built_in::natives(self.environment).filter(|own| self.has(own.id)) {
+            routines.push(native);
+        }
+        routines.extend(self.objects().filter_map(|object| Some(&**catalog.routine(object.id())?)));
+        routines
+    }
+
     pub(super) fn user_types(self) -> impl Iterator<Item = &'a UserType> {
-        self.objects().filter_map(|object| if let Object::Type(own) = object { Some(&**own) } else { None })
+        self.type_definers()
+            .filter_map(|object| if let Object::Type(own) = object { Some(&**own) } else { None })
     }
 
     pub(super) fn triggers(self) -> impl Iterator<Item = (&'a Object, &'a Trigger)> {

@@ -1,6 +1,5 @@
 //! `pg_catalog` and `information_schema`. Their rows are computed from the catalog when a query reads them.
 
-mod absent;
 mod activity;
 mod advisor;
 mod aggregates;
@@ -8,8 +7,10 @@ mod attributes;
 mod code;
 mod constraints;
 mod continuous;
+mod counters;
 mod data_types;
 mod databases;
+mod declared;
 mod definition;
 mod depend;
 mod extended_statistics;
@@ -19,6 +20,7 @@ mod indexes;
 pub mod jobs;
 mod large_objects;
 mod listing;
+mod operators;
 mod partition;
 mod pg;
 mod policies;
@@ -32,11 +34,11 @@ mod rows;
 mod shared_dependencies;
 mod spatial;
 mod standard;
+mod standard_routines;
 mod statements;
 mod statistics;
 mod subscriptions;
 mod triggers;
-mod views;
 
 pub(crate) use activity::rows_of;
 pub use activity::signal;
@@ -80,8 +82,10 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         depend::TABLES,
         shared_dependencies::TABLES,
         standard::TABLES,
+        standard_routines::TABLES,
+        operators::TABLES,
+        declared::tables(),
         graphs::TABLES,
-        absent::TABLES,
         activity::TABLES,
         advisor::TABLES,
         roles::TABLES,
@@ -89,7 +93,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         statements::TABLES,
         statistics::TABLES,
         extended_statistics::TABLES,
-        views::TABLES,
+        counters::TABLES,
         hypertables::TABLES,
         spatial::TABLES,
         jobs::TABLES,
@@ -123,7 +127,7 @@ pub(crate) fn listed_rows(
     environment: &Environment,
 ) -> Option<Vec<Row>> {
     let lookup = lookup_of(table)?;
-    let ids = lookup.select(table, wanted, &environment.catalog)?;
+    let ids = lookup.select(table, wanted, environment)?;
     Some((lookup.rows)(Listing { environment, ids: Some(&ids) }))
 }
 
@@ -179,11 +183,15 @@ impl Introspection for Describer {
         check_domain(domain, value, environment)
     }
 
+    fn system_query(&self, table: &SystemTable) -> Option<&'static str> {
+        if let Rows::Query(text) = definition_of(table)?.rows { Some(text) } else { None }
+    }
+
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row> {
         match definition_of(table).map(|definition| &definition.rows) {
             Some(Rows::Whole(rows)) => rows(environment),
             Some(Rows::Listed(lookup)) => (lookup.rows)(Listing::all(environment)),
-            None => Vec::new(),
+            Some(Rows::Query(_)) | None => Vec::new(),
         }
     }
 

@@ -5,7 +5,7 @@ use super::pg::keyed;
 use super::{Definition, id, operator_class, optional, text};
 use trandb_sql_catalog::catalog::{Column, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{self, Bool, Int2, Int2Vector, Int4, Oid, OidVector, OneChar, Text};
+use trandb_sql_types::types::Type::{self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar};
 use trandb_sql_types::value::{Row, Value, from_text};
 
 const DEFAULT_COLLATION: u32 = 100;
@@ -32,7 +32,7 @@ pub(super) const TABLES: &[Definition] = &[
             ("partattrs", Int2Vector),
             ("partclass", OidVector),
             ("partcollation", OidVector),
-            ("partexprs", Text),
+            ("partexprs", NodeTree),
         ],
         Lookup {
             keys: &[("partrelid", Key::Object)],

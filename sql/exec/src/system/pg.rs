@@ -1,4 +1,4 @@
-//! The tables of `pg_catalog` about comments, extensions, settings, time zones and text search.
+//! The tables of `pg_catalog` about comments, extensions, encodings, time zones and text search.
 
 use super::definition::{Definition, Rows, computed};
 use super::listing::Lookup;
@@ -10,13 +10,14 @@ use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::types::Type::{Bool, Int2, Int4, Interval, Name, Oid, Regproc, Text};
 use trandb_sql_types::value::datetime::all_abbreviations;
-use trandb_sql_types::value::text_search::{configurations, dictionaries};
+use trandb_sql_types::value::text_search::parser::{Kind, Token};
+use trandb_sql_types::value::text_search::{Configuration, configurations, dictionaries};
 use trandb_sql_types::value::{Row, Value};
 
 pub(super) const TEXTS: Type = Type::Array(&Text);
 pub(super) const NUMBERS: Type = Type::Array(&Int2);
 pub(super) const OIDS: Type = Type::Array(&Oid);
-pub(super) const ACL: Type = TEXTS;
+pub(super) const ACL: Type = Type::Array(&Type::Aclitem);
 
 /// The OID of the only text search parser.
 const PARSER: u32 = 3722;
@@ -24,6 +25,11 @@ const PARSER: u32 = 3722;
 /// The OIDs of the templates of dictionaries.
 const SIMPLE: u32 = 3727;
 const SNOWBALL: u32 = 13_499;
+const UNACCENT: u32 = 13_498;
+
+/// The numbers of encodings.
+const UTF8: i32 = 6;
+const LATIN1: i32 = 8;
 
 pub(super) const fn table(
     id: u32,
@@ -46,6 +52,30 @@ pub(super) const fn keyed(
 
 pub(super) fn none(_: &Environment) -> Vec<Row> {
     Vec::new()
+}
+
+/// The dictionary of each configuration and token type.
+fn mappings() -> impl Iterator<Item = (u32, Kind, u32)> {
+    configurations().flat_map(|(id, _)| {
+        Kind::ALL.into_iter().filter_map(move |kind| {
+            Some((id, kind, Configuration::of(id).ok()?.dictionary(Token { kind, text: "" })?.oid()))
+        })
+    })
+}
+
+fn template(dictionary: &str) -> u32 {
+    match dictionary {
+        "simple" => SIMPLE,
+        "unaccent" => UNACCENT,
+        _ => SNOWBALL,
+    }
+}
+
+fn dictionary_options(name: &str) -> Option<String> {
+    Some(match name.strip_suffix("_stem")? {
+        "romanian" => "language = 'romanian'".to_owned(),
+        language => format!("language = '{language}', stopwords = '{language}'"),
+    })
 }
 
 fn offset(seconds: i32) -> Value {
@@ -94,21 +124,20 @@ pub(super) const TABLES: &[Definition] = &[
         comment: Text = extension.description,
     },
     computed! {
-        12_002 PG_CATALOG.pg_settings(environment, _)
-        for (name, value) in environment.settings.iter();
-        name: Text = name,
-        setting: Text = value,
-        unit: Text,
-        category: Text = "Settings",
-        context: Text = "user",
-        vartype: Text = "string",
-        source: Text = "default",
-        boot_val: Text = value,
-        reset_val: Text = value,
+        2607 PG_CATALOG.pg_conversion(_, _)
+        for (id, name, from, to) in [(4518, "iso_8859_1_to_utf8", LATIN1, UTF8), (4519, "utf8_to_iso_8859_1", UTF8, LATIN1)];
+        oid: Oid = id,
+        conname: Name = name,
+        connamespace: Oid = PG_CATALOG,
+        conowner: Oid = OWNER,
+        conforencoding: Int4 = from,
+        contoencoding: Int4 = to,
+        conproc: Regproc = 0,
+        condefault: Bool = true,
     },
     computed! {
         1213 PG_CATALOG.pg_tablespace(_, _)
-        for (id, name) in [(1663, "pg_default")];
+        for (id, name) in [(1663, "pg_default"), (1664, "pg_global")];
         oid: Oid = id,
         spcname: Name = name,
         spcowner: Oid = OWNER,
@@ -140,18 +169,26 @@ pub(super) const TABLES: &[Definition] = &[
         cfgparser: Oid = PARSER,
     },
     computed! {
+        3603 PG_CATALOG.pg_ts_config_map(_, _)
+        for (configuration, kind, dictionary) in mappings();
+        mapcfg: Oid = configuration,
+        maptokentype: Int4 = kind as i32,
+        mapseqno: Int4 = 1,
+        mapdict: Oid = dictionary,
+    },
+    computed! {
         3600 PG_CATALOG.pg_ts_dict(_, _)
         for (id, name) in dictionaries();
         oid: Oid = id,
         dictname: Name = name,
         dictnamespace: Oid = PG_CATALOG,
         dictowner: Oid = OWNER,
-        dicttemplate: Oid = if name == "simple" { SIMPLE } else { SNOWBALL },
-        dictinitoption: Text,
+        dicttemplate: Oid = template(&name),
+        dictinitoption: Text = dictionary_options(&name),
     },
     computed! {
         3764 PG_CATALOG.pg_ts_template(_, _)
-        for (id, name) in [(SIMPLE, "simple"), (SNOWBALL, "snowball")];
+        for (id, name) in [(SIMPLE, "simple"), (SNOWBALL, "snowball"), (UNACCENT, "unaccent")];
         oid: Oid = id,
         tmplname: Name = name,
         tmplnamespace: Oid = PG_CATALOG,

@@ -7,7 +7,7 @@ use super::rows::flag;
 use super::{Definition, id, optional, text};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{PUBLIC_ROLE, Policy, PolicyCommand, Table};
-use trandb_sql_types::types::Type::{self, Bool, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::Type::{self, Bool, Name, NodeTree, Oid, OneChar, Text};
 use trandb_sql_types::value::Row;
 
 /// The letter and the keyword.
@@ -80,8 +80,8 @@ pub(super) const TABLES: &[Definition] = &[
             ("polcmd", OneChar),
             ("polpermissive", Bool),
             ("polroles", Type::Array(&Oid)),
-            ("polqual", Text),
-            ("polwithcheck", Text),
+            ("polqual", NodeTree),
+            ("polwithcheck", NodeTree),
         ],
         Lookup { keys: &[("oid", Key::Object), ("polrelid", Key::Object)], density: 0.02, rows: by_oid },
     ),

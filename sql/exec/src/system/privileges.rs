@@ -1,13 +1,13 @@
 //! The system tables that list privileges.
 
-use super::pg::{TEXTS, table};
+use super::pg::{ACL, table};
 use super::roles::yes_or_no;
 use super::{Definition, id, standard, text};
 use trandb_sql_catalog::catalog::{AclItem, AclKind, DefaultAcl, Object, PUBLIC_ROLE};
 use trandb_sql_catalog::privileges::{Privileges, acl};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_items, owner_oid, shown_acl};
-use trandb_sql_types::types::Type::{self, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::Type::{self, Name, Oid, OneChar, Varchar};
 use trandb_sql_types::value::{Row, Value};
 
 /// The objects of a kind, each with its privileges.
@@ -125,9 +125,9 @@ const OF_TABLES: &[(&str, Type)] = &[
     ("table_catalog", Name),
     ("table_schema", Name),
     ("table_name", Name),
-    ("privilege_type", Text),
-    ("is_grantable", Text),
-    ("with_hierarchy", Text),
+    ("privilege_type", Varchar),
+    ("is_grantable", Varchar),
+    ("with_hierarchy", Varchar),
 ];
 
 const OF_COLUMNS: &[(&str, Type)] = &[
@@ -137,8 +137,8 @@ const OF_COLUMNS: &[(&str, Type)] = &[
     ("table_schema", Name),
     ("table_name", Name),
     ("column_name", Name),
-    ("privilege_type", Text),
-    ("is_grantable", Text),
+    ("privilege_type", Varchar),
+    ("is_grantable", Varchar),
 ];
 
 const OF_ROUTINES: &[(&str, Type)] = &[
@@ -150,8 +150,8 @@ const OF_ROUTINES: &[(&str, Type)] = &[
     ("routine_catalog", Name),
     ("routine_schema", Name),
     ("routine_name", Name),
-    ("privilege_type", Text),
-    ("is_grantable", Text),
+    ("privilege_type", Varchar),
+    ("is_grantable", Varchar),
 ];
 
 pub(super) const TABLES: &[Definition] = &[
@@ -163,7 +163,7 @@ pub(super) const TABLES: &[Definition] = &[
             ("defaclrole", Oid),
             ("defaclnamespace", Oid),
             ("defaclobjtype", OneChar),
-            ("defaclacl", TEXTS),
+            ("defaclacl", ACL),
         ],
         defaults,
     ),

@@ -4,7 +4,7 @@ use super::Definition;
 use super::definition::computed;
 use super::rows::vector;
 use trandb_sql_catalog::catalog::publications::{Membership, Operation, Publishing};
-use trandb_sql_types::types::Type::{self, Bool, Int2Vector, Name, Oid, Text};
+use trandb_sql_types::types::Type::{self, Bool, Int2Vector, Name, NodeTree, Oid, Text};
 use trandb_sql_types::value::Value;
 
 const NAMES: Type = Type::Array(&Name);
@@ -52,7 +52,7 @@ pub(super) const TABLES: &[Definition] = &[
         oid: Oid = membership.id,
         prpubid: Oid = membership.publication,
         prrelid: Oid = table,
-        prqual: Text = membership.filter,
+        prqual: NodeTree = membership.filter,
         prattrs: Int2Vector = column_list(membership),
     },
     computed! {

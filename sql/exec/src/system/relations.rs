@@ -11,7 +11,12 @@ use trandb_sql_catalog::catalog::{
 use trandb_sql_expr::functions::access::{acl_value, owner_name_of, owner_oid};
 use trandb_sql_expr::functions::definitions::classes::{SCHEMA, relation_of};
 use trandb_sql_expr::functions::partition::bound_text;
-use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Int8, Name, Oid, OneChar, Regtype, Text};
+use trandb_sql_types::types::Type::{
+    Bool, Float4, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Regtype, Text, Xid,
+};
+
+/// The catalogs that have the same rows in all databases.
+const SHARED: [u32; 11] = [1213, 1214, 1260, 1261, 1262, 2396, 2964, 3592, 6000, 6100, 6243];
 
 /// A row of `pg_class`.
 #[derive(Clone, Copy, Default)]
@@ -76,7 +81,7 @@ pub(super) fn last_column(table: &Table) -> u32 {
 
 pub(super) fn classes(listing: Listing<'_>) -> impl Iterator<Item = Class<'_>> {
     let system = listing.system_tables().map(|table| {
-        let kind = if table.schema == PG_CATALOG { 'r' } else { 'v' };
+        let kind = if table.is_view() { 'v' } else { 'r' };
         Class {
             id: table.id,
             name: table.name,
@@ -163,7 +168,7 @@ impl<'a> Class<'a> {
         }
     }
 
-    fn statistics(self) -> Option<&'a TableStatistics> {
+    pub(super) fn statistics(self) -> Option<&'a TableStatistics> {
         self.table?.statistics.as_deref()
     }
 }
@@ -187,7 +192,7 @@ pub(super) const TABLES: &[Definition] = &[
         relallvisible: Int4 = 0,
         reltoastrelid: Oid = 0,
         relhasindex: Bool = class.is(|table| table.all_indexes().next().is_some()),
-        relisshared: Bool = false,
+        relisshared: Bool = SHARED.contains(&class.id),
         relpersistence: OneChar = class.persistence(),
         relkind: OneChar = class.kind,
         relnatts: Int2 = class.columns,
@@ -202,11 +207,11 @@ pub(super) const TABLES: &[Definition] = &[
         relispartition: Bool =
             class.index.map_or(class.is(Table::is_partition), |index| index.parent.is_some()),
         relrewrite: Oid = 0,
-        relfrozenxid: Oid = 0,
-        relminmxid: Oid = 0,
+        relfrozenxid: Xid = 0,
+        relminmxid: Xid = 0,
         relacl: ACL = catalog.object(class.id).map(|_| acl_value(class.id, environment)),
         reloptions: TEXTS = class.options(),
-        relpartbound: Text = class.table.and_then(|table| bound_text(table, environment)),
+        relpartbound: NodeTree = class.table.and_then(|table| bound_text(table, environment)),
     },
     computed! {
         2615 PG_CATALOG.pg_namespace(environment, _, listing)
@@ -261,7 +266,7 @@ pub(super) const TABLES: &[Definition] = &[
     computed! {
         12_003 PG_CATALOG.pg_tables(environment, catalog, listing)
         by [schemaname: Schema, tablename: Name] density 0.3
-        for class in classes(listing).filter(|class| class.is(|table| table.holds.is_none()));
+        for class in classes(listing).filter(|class| matches!(class.kind, 'r' | 'p'));
         schemaname: Name = catalog.schema_name(class.schema),
         tablename: Name = class.name,
         tableowner: Name = owner_name_of(class.id, environment),
@@ -286,10 +291,10 @@ pub(super) const TABLES: &[Definition] = &[
     computed! {
         12_004 PG_CATALOG.pg_views(environment, catalog, listing)
         by [schemaname: Schema, viewname: Name] density 0.1
-        for view in views(listing);
+        for view in classes(listing).filter(|class| class.kind == 'v');
         schemaname: Name = catalog.schema_name(view.schema),
         viewname: Name = view.name,
         viewowner: Name = owner_name_of(view.id, environment),
-        definition: Text = environment.shown_query(&view.query) + ";",
+        definition: Text = view.object.and_then(Object::query).map(|query| environment.shown_query(query) + ";"),
     },
 ];

@@ -8,11 +8,8 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{BOOTSTRAP_ROLE, SessionDefaults};
 use trandb_sql_catalog::privileges::{Directory, Entry, Rights};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{self, Bool, Int4, Name, Oid, Text, Timestamptz};
+use trandb_sql_types::types::Type::{self, Bool, Int4, Name, Oid, Text, Timestamptz, Varchar};
 use trandb_sql_types::value::{Array, Row, Value};
-
-/// The position of `rolcanlogin` in `pg_roles`.
-const CAN_LOG_IN: usize = 6;
 
 pub(super) fn array(values: impl Iterator<Item = Value>) -> Value {
     Value::Array(Arc::new(Array::of(values.collect())))
@@ -32,7 +29,6 @@ fn roles(environment: &Environment) -> Vec<Row> {
     let row = |Entry { id: number, role, .. }: &Entry| {
         let (user, rights) = (directory.cluster.users.get(&role.name), Rights::of(*number, &directory));
         vec![
-            id(*number),
             text(&role.name),
             flag(rights.is_superuser()),
             flag(!role.no_inherit),
@@ -40,19 +36,15 @@ fn roles(environment: &Environment) -> Vec<Row> {
             flag(rights.creates_databases),
             flag(!role.no_login && (user.is_some() || *number == BOOTSTRAP_ROLE)),
             flag(role.replicates || *number == BOOTSTRAP_ROLE),
-            flag(role.bypasses_row_security),
             int(user.and_then(|user| user.connections).map_or(-1, i64::from)),
-            Value::Null,
+            text("********"),
             role.valid_until.map_or(Value::Null, Value::Timestamp),
+            flag(role.bypasses_row_security),
             settings(&role.settings),
+            id(*number),
         ]
     };
     directory.entries().map(row).collect()
-}
-
-fn users(environment: &Environment) -> Vec<Row> {
-    let users = roles(environment).into_iter().filter(|role| role[CAN_LOG_IN].is_true());
-    users.map(|role| [1, 0, 5, 2, 7, 8, 10, 11, 12].map(|column| role[column].clone()).to_vec()).collect()
 }
 
 /// Each role with each of its direct members, and whether that has the admin option.
@@ -67,23 +59,11 @@ fn memberships(directory: &Directory) -> impl Iterator<Item = (&Entry, &Entry, b
     })
 }
 
-fn groups(environment: &Environment) -> Vec<Row> {
-    let directory = environment.directory();
-    let all: Vec<_> = memberships(&directory).collect();
-    let row = |group: Row| {
-        let members =
-            all.iter().filter(|(role, ..)| id(role.id) == group[0]).map(|(_, member, _)| id(member.id));
-        vec![group[1].clone(), group[0].clone(), array(members)]
-    };
-    roles(environment).into_iter().filter(|role| !role[CAN_LOG_IN].is_true()).map(row).collect()
-}
-
 pub(super) fn yes_or_no(value: bool) -> Value {
     text(if value { "YES" } else { "NO" })
 }
 
 const ROLES: &[(&str, Type)] = &[
-    ("oid", Oid),
     ("rolname", Name),
     ("rolsuper", Bool),
     ("rolinherit", Bool),
@@ -91,38 +71,16 @@ const ROLES: &[(&str, Type)] = &[
     ("rolcreatedb", Bool),
     ("rolcanlogin", Bool),
     ("rolreplication", Bool),
-    ("rolbypassrls", Bool),
     ("rolconnlimit", Int4),
     ("rolpassword", Text),
     ("rolvaliduntil", Timestamptz),
+    ("rolbypassrls", Bool),
     ("rolconfig", TEXTS),
-];
-
-const USERS: &[(&str, Type)] = &[
-    ("usename", Name),
-    ("usesysid", Oid),
-    ("usecreatedb", Bool),
-    ("usesuper", Bool),
-    ("userepl", Bool),
-    ("usebypassrls", Bool),
-    ("passwd", Text),
-    ("valuntil", Timestamptz),
-    ("useconfig", TEXTS),
+    ("oid", Oid),
 ];
 
 pub(super) const TABLES: &[Definition] = &[
     table(12_013, "pg_roles", ROLES, roles),
-    table(1260, "pg_authid", ROLES.split_at(ROLES.len() - 1).0, |environment| {
-        roles(environment).into_iter().map(|role| role[..ROLES.len() - 1].to_vec()).collect()
-    }),
-    table(12_700, "pg_user", USERS, users),
-    table(12_701, "pg_shadow", USERS, users),
-    table(
-        12_702,
-        "pg_group",
-        &[("groname", Name), ("grosysid", Oid), ("grolist", Type::Array(&Oid))],
-        groups,
-    ),
     table(
         1261,
         "pg_auth_members",
@@ -148,13 +106,18 @@ pub(super) const TABLES: &[Definition] = &[
     standard::table(
         13_701,
         "applicable_roles",
-        &[("grantee", Name), ("role_name", Name), ("is_grantable", Text)],
+        &[("grantee", Name), ("role_name", Name), ("is_grantable", Varchar)],
         |environment| {
             let rights = environment.rights();
             let own = memberships(&rights.directory).filter(|(_, member, _)| rights.inherits(member.id));
             own.map(|(role, member, is_admin)| {
                 vec![text(&member.role.name), text(&role.role.name), yes_or_no(is_admin)]
             })
+            .chain(rights.owns_database().then(|| {
+                let owner =
+                    environment.catalog.database_access(environment.catalog.own_database_key()).access.owner;
+                vec![text(rights.directory.name(owner)), text("pg_database_owner"), yes_or_no(false)]
+            }))
             .collect()
         },
     ),

@@ -4,9 +4,10 @@ use super::rows::{flag, int, vector};
 use super::{id, text};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::routines::{Language, Mode};
-use trandb_sql_catalog::catalog::{BuiltInTrigger, PG_CATALOG, Routine, Volatility};
+use trandb_sql_catalog::catalog::{Routine, Volatility};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
+use trandb_sql_expr::functions::built_in::{self, Kind};
 use trandb_sql_expr::functions::routines::{default_of, standard_body};
 use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_planner::bind::routines::variadic_element;
@@ -49,6 +50,20 @@ fn mode_code(mode: Mode) -> Value {
     })
 }
 
+pub(super) fn kind_of(routine: &Routine) -> Kind {
+    let own = if routine.aggregate.is_some() { Kind::Aggregate('n') } else { Kind::Function };
+    built_in::all().get(&routine.id).map_or(own, |found| found.kind)
+}
+
+/// The value of `prosrc`.
+pub(super) fn source(routine: &Routine) -> &str {
+    match kind_of(routine) {
+        Kind::Aggregate(_) => "aggregate_dummy",
+        _ if routine.has_standard_body() => "",
+        _ => &routine.body,
+    }
+}
+
 fn row(routine: &Routine, environment: &Environment) -> Row {
     let (all, standard_body) = (routine.all_parameters(), standard_body(routine, environment));
     let has_modes = all.iter().any(|parameter| parameter.mode != Mode::In);
@@ -64,15 +79,19 @@ fn row(routine: &Routine, environment: &Environment) -> Row {
         id(routine.schema),
         id(owner_oid(routine.id, environment)),
         id(match routine.language {
-            _ if routine.aggregate.is_some() || routine.schema == PG_CATALOG => INTERNAL,
+            _ if routine.aggregate.is_some() || routine.is_built_in() => INTERNAL,
             Language::PlPgSql => PLPGSQL,
             _ => SQL,
         }),
-        Value::Float(routine.cost.unwrap_or(100.0)),
+        Value::Float(routine.cost.unwrap_or(if routine.language_name() == "internal" { 1.0 } else { 100.0 })),
         Value::Float(routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 })),
-        id(variadic.and_then(variadic_element).map_or(0, Type::oid)),
+        id(variadic.map(|ty| variadic_element(ty).unwrap_or(ty)).map_or(0, Type::oid)),
         id(0),
-        text(&routine.kind_name()[..1]),
+        text(match kind_of(routine) {
+            Kind::Aggregate(_) => "a",
+            Kind::Window => "w",
+            Kind::Function => &routine.kind_name()[..1],
+        }),
         flag(routine.is_security_definer),
         flag(routine.is_leakproof),
         flag(routine.is_strict),
@@ -82,7 +101,7 @@ fn row(routine: &Routine, environment: &Environment) -> Row {
             Volatility::Stable => "s",
             Volatility::Volatile => "v",
         }),
-        text(String::from_iter(routine.parallel.chars().next())),
+        text(routine.parallel.get(..1).unwrap_or("u")),
         int(routine.parameters.len() as i64),
         int(defaults.len() as i64),
         id(routine.returns),
@@ -95,7 +114,7 @@ fn row(routine: &Routine, environment: &Environment) -> Row {
         ),
         if defaults.is_empty() { Value::Null } else { text(defaults.join(", ")) },
         Value::Null,
-        text(if standard_body.is_some() { "" } else { &routine.body }),
+        text(source(routine)),
         Value::Null,
         standard_body.map_or(Value::Null, text),
         array_if(
@@ -107,24 +126,5 @@ fn row(routine: &Routine, environment: &Environment) -> Row {
 }
 
 pub(super) fn routines(listing: super::listing::Listing<'_>) -> Vec<Row> {
-    let environment = listing.environment;
-    let catalog = &environment.catalog;
-    let built_in = BuiltInTrigger::ALL.map(|BuiltInTrigger { id, name }| {
-        let (name, body, parallel) = (name.to_owned(), name.to_owned(), "safe".to_owned());
-        Arc::new(Routine {
-            id,
-            schema: PG_CATALOG,
-            name,
-            body,
-            parallel,
-            returns: Type::Trigger.oid(),
-            ..Routine::default()
-        })
-    });
-    listing
-        .objects()
-        .filter_map(|object| catalog.routine(object.id()))
-        .chain(&built_in)
-        .map(|routine| row(routine, environment))
-        .collect()
+    listing.routines().into_iter().map(|routine| row(routine, listing.environment)).collect()
 }

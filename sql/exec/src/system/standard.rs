@@ -1,21 +1,19 @@
-//! The views of `information_schema` about schemas, relations, columns, domains and routines.
+//! The views of `information_schema` about schemas, relations, columns and domains.
 
 use super::attributes::attributes;
 use super::data_types::domain_default;
 use super::definition::{Definition, Rows, computed};
 use super::listing::Listing;
 use super::relations::{Class, classes, sequences, views};
-use trandb_sql_catalog::catalog::routines::Parameter;
 use trandb_sql_catalog::catalog::{
-    Catalog, Column, Domain, INFORMATION_SCHEMA, Identity, Object, Routine, Sequence, SystemTable, TEMPORARY,
-    TriggerEvent, UserType, Volatility,
+    Catalog, Column, Domain, INFORMATION_SCHEMA, Identity, Object, Sequence, SystemTable, TEMPORARY,
+    TriggerEvent, UserType,
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{is_accessible, owner_name_of};
-use trandb_sql_expr::functions::routines::default_of;
 use trandb_sql_expr::functions::system::typed_default_of;
 use trandb_sql_planner::bind::updatability;
-use trandb_sql_types::types::Type::{Int4, Name, Text};
+use trandb_sql_types::types::Type::{Int4, Name, Text, Varchar};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Row;
 
@@ -38,28 +36,47 @@ pub(super) fn yes(value: bool) -> &'static str {
 }
 
 /// A type as the standard describes it.
-struct Described<'a> {
+pub(super) struct Described<'a> {
+    /// Unknown for a domain.
     base: Type,
     modifier: Modifier,
+    /// The domain of a column, which is described by its base type.
     domain: Option<&'a UserType>,
-    schema: String,
+    pub(super) schema: String,
+    /// The name in `pg_type`.
+    pub(super) udt: String,
 }
 
 impl<'a> Described<'a> {
-    fn new(id: u32, modifier: Modifier, catalog: &'a Catalog) -> Self {
-        let base = catalog.type_of(id).unwrap_or(Type::Unknown);
-        let schema = catalog.schema_name(catalog.type_schema(base));
+    pub(super) fn new(id: u32, modifier: Modifier, catalog: &'a Catalog) -> Self {
+        let id = modifier.domain().unwrap_or(id);
+        let ty = catalog.type_of(id).unwrap_or(Type::Unknown);
+        let (base, schema, udt) = match catalog.user_type(id).filter(|own| own.domain().is_some()) {
+            Some(own) if own.id == id => (Type::Unknown, own.schema, own.name.clone()),
+            Some(own) => (ty, own.schema, format!("_{}", own.name)),
+            None => (ty, catalog.type_schema(ty), ty.catalog_name()),
+        };
         Self {
             base,
-            modifier: catalog.base_modifier(modifier),
-            domain: catalog.domain_of(modifier).map(|(own, _)| own),
-            schema,
+            modifier: Modifier(modifier.typmod()),
+            domain: None,
+            schema: catalog.schema_name(schema),
+            udt,
         }
     }
 
-    fn name(&self) -> String {
+    fn of_column(column: &Column, catalog: &'a Catalog) -> Self {
+        match catalog.domain_of(column.modifier()) {
+            Some((own, Domain { base, .. })) => {
+                Self { domain: Some(own), ..Self::new(base.type_id, base.modifier, catalog) }
+            }
+            None => Self::new(column.type_id, column.modifier(), catalog),
+        }
+    }
+
+    pub(super) fn name(&self) -> String {
         match self.base {
-            Type::Array(_) => "ARRAY".to_owned(),
+            ty if ty.element().is_some() => "ARRAY".to_owned(),
             _ if self.schema != "pg_catalog" => "USER-DEFINED".to_owned(),
             ty => ty.to_string(),
         }
@@ -119,15 +136,20 @@ impl<'a> Described<'a> {
 fn relations(listing: Listing<'_>) -> impl Iterator<Item = Class<'_>> {
     let environment = listing.environment;
     classes(listing).filter(move |class| {
-        class.object.is_none() || "rpvm".contains(class.kind) && is_accessible(class.id, environment)
+        class.object.is_none() || "rpv".contains(class.kind) && is_accessible(class.id, environment)
     })
 }
 
+/// The composite type of a typed table.
+fn type_of<'a>(class: Class<'_>, catalog: &'a Catalog) -> Option<&'a UserType> {
+    Some(catalog.user_type(class.table?.of_type?)?.as_ref())
+}
+
 fn table_type(class: Class<'_>) -> &'static str {
-    match class.table {
+    match class.kind {
         _ if class.schema == TEMPORARY => "LOCAL TEMPORARY",
-        Some(_) => "BASE TABLE",
-        None => "VIEW",
+        'v' => "VIEW",
+        _ => "BASE TABLE",
     }
 }
 
@@ -138,20 +160,31 @@ fn is_writable(class: Class<'_>, column: Option<u32>, environment: &Environment)
     found.can_update && column.is_none_or(|number| found.columns.get(number as usize - 1) == Some(&true))
 }
 
-fn columns(
-    listing: Listing<'_>,
-) -> impl Iterator<Item = (Class<'_>, Described<'_>, Option<&Sequence>, Cow<'_, Column>)> {
-    let catalog = listing.catalog();
-    let all = attributes(relations(listing).filter(|class| class.object.is_some()), catalog);
-    all.filter(|(_, column)| !column.is_dropped).map(|(class, column)| {
-        let identity = column
-            .identity
-            .and_then(|_| {
-                catalog.sequences_of(class.id).find(|sequence| sequence.owner == Some((class.id, column.id)))
-            })
-            .map(|sequence| &**sequence);
-        (class, Described::new(column.type_id, column.modifier(), catalog), identity, column)
-    })
+/// Returns the columns that the user has a privilege on.
+fn columns<'a>(
+    relations: impl Iterator<Item = Class<'a>>,
+    environment: &'a Environment,
+) -> impl Iterator<Item = (Class<'a>, Described<'a>, Option<&'a Sequence>, Cow<'a, Column>)> {
+    let (catalog, rights) = (&*environment.catalog, environment.rights());
+    let is_shown = move |id, column| {
+        !rights.on(id, catalog).is_empty()
+            || rights.owns(id, catalog)
+            || !rights.on_column(id, Some(column), catalog).0.is_empty()
+    };
+    let all = attributes(relations, catalog);
+    all.filter(move |(class, column)| !column.is_dropped && is_shown(class.record_id(), column.id)).map(
+        move |(class, column)| {
+            let identity = column
+                .identity
+                .and_then(|_| {
+                    catalog
+                        .sequences_of(class.id)
+                        .find(|sequence| sequence.owner == Some((class.id, column.id)))
+                })
+                .map(|sequence| &**sequence);
+            (class, Described::of_column(&column, catalog), identity, column)
+        },
+    )
 }
 
 fn column_default(class: Class<'_>, column: &Column, environment: &Environment) -> Option<String> {
@@ -182,71 +215,55 @@ fn plain_sequences(listing: Listing<'_>) -> impl Iterator<Item = (&Sequence, Des
     plain.map(|sequence| (sequence, Described::new(sequence.type_id, Modifier::NONE, catalog)))
 }
 
-fn routines(listing: Listing<'_>) -> impl Iterator<Item = (&Routine, Described<'_>)> {
-    let environment = listing.environment;
-    let catalog = &environment.catalog;
-    let all = listing
-        .objects()
-        .filter_map(|object| catalog.routine(object.id()))
-        .filter(|routine| is_accessible(routine.id, environment));
-    all.map(|routine| (&**routine, Described::new(routine.returns, Modifier::NONE, catalog)))
-}
-
-fn parameters(environment: &Environment) -> impl Iterator<Item = (&Routine, u32, Described<'_>, Parameter)> {
-    routines(Listing::all(environment)).flat_map(move |(routine, _)| {
-        (1..).zip(routine.all_parameters()).map(move |(position, parameter)| {
-            (routine, position, Described::new(parameter.ty, Modifier::NONE, &environment.catalog), parameter)
-        })
-    })
-}
-
-fn mode(parameter: &Parameter) -> &'static str {
-    match (parameter.mode.is_input(), parameter.mode.is_output()) {
-        (true, true) => "INOUT",
-        (true, false) => "IN",
-        (false, _) => "OUT",
-    }
-}
-
 pub(super) const TABLES: &[Definition] = &[
     computed! {
         13_003 INFORMATION_SCHEMA.schemata(environment, catalog, listing)
         by [schema_name: Namespace] density 0.02
-        for (id, name) in listing.schemas();
+        for (id, name) in listing.schemas().into_iter().filter(|(id, _)| is_accessible(*id, environment));
         catalog_name: Name = catalog.database_name(),
         schema_name: Name = name,
         schema_owner: Name = owner_name_of(id, environment),
+        default_character_set_catalog: Name,
+        default_character_set_schema: Name,
+        default_character_set_name: Name,
+        sql_path: Varchar,
     },
     computed! {
         13_200 INFORMATION_SCHEMA.tables(environment, catalog, listing)
         by [table_schema: Schema, table_name: Name] density 0.7
-        for class in relations(listing).filter(|class| class.kind != 'm');
+        for class in relations(listing);
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(class.schema),
         table_name: Name = class.name,
-        table_type: Text = table_type(class),
-        is_insertable_into: Text = yes(is_writable(class, None, environment)),
-        is_typed: Text = yes(class.table.is_some_and(|table| table.of_type.is_some())),
+        table_type: Varchar = table_type(class),
+        self_referencing_column_name: Name,
+        reference_generation: Varchar,
+        user_defined_type_catalog: Name = type_of(class, catalog).map(|_| catalog.database_name()),
+        user_defined_type_schema: Name = type_of(class, catalog).map(|own| catalog.schema_name(own.schema)),
+        user_defined_type_name: Name = type_of(class, catalog).map(|own| &own.name),
+        is_insertable_into: Varchar = yes(is_writable(class, None, environment)),
+        is_typed: Varchar = yes(class.table.is_some_and(|table| table.of_type.is_some())),
+        commit_action: Varchar,
     },
     computed! {
         13_002 INFORMATION_SCHEMA.columns(environment, catalog, listing)
         by [table_schema: Schema, table_name: Name] density 3.0
-        for (class, ty, identity, column) in columns(listing);
+        for (class, ty, identity, column) in columns(relations(listing), environment);
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(class.schema),
         table_name: Name = class.name,
         column_name: Name = column.name,
         ordinal_position: Int4 = column.id,
-        column_default: Text = column_default(class, &column, environment),
-        is_nullable: Text = yes(is_nullable(&column, catalog)),
-        data_type: Text = ty.name(),
+        column_default: Varchar = column_default(class, &column, environment),
+        is_nullable: Varchar = yes(is_nullable(&column, catalog)),
+        data_type: Varchar = ty.name(),
         character_maximum_length: Int4 = ty.length(),
         character_octet_length: Int4 = ty.octets(),
         numeric_precision: Int4 = ty.precision(),
         numeric_precision_radix: Int4 = ty.radix(),
         numeric_scale: Int4 = ty.scale(),
         datetime_precision: Int4 = ty.time_precision(),
-        interval_type: Text = ty.interval_fields(),
+        interval_type: Varchar = ty.interval_fields(),
         interval_precision: Int4,
         character_set_catalog: Name,
         character_set_schema: Name,
@@ -259,24 +276,24 @@ pub(super) const TABLES: &[Definition] = &[
         domain_name: Name = ty.domain.map(|own| &own.name),
         udt_catalog: Name = catalog.database_name(),
         udt_schema: Name = ty.schema,
-        udt_name: Name = ty.base.catalog_name(),
+        udt_name: Name = ty.udt,
         scope_catalog: Name,
         scope_schema: Name,
         scope_name: Name,
         maximum_cardinality: Int4,
         dtd_identifier: Name = column.id.to_string(),
-        is_self_referencing: Text = "NO",
-        is_identity: Text = yes(column.identity.is_some()),
-        identity_generation: Text =
+        is_self_referencing: Varchar = "NO",
+        is_identity: Varchar = yes(column.identity.is_some()),
+        identity_generation: Varchar =
             column.identity.map(|kind| if kind == Identity::Always { "ALWAYS" } else { "BY DEFAULT" }),
-        identity_start: Text = identity.map(|sequence| sequence.start.to_string()),
-        identity_increment: Text = identity.map(|sequence| sequence.increment.to_string()),
-        identity_maximum: Text = identity.map(|sequence| sequence.max.to_string()),
-        identity_minimum: Text = identity.map(|sequence| sequence.min.to_string()),
-        identity_cycle: Text = yes(identity.is_some_and(|sequence| sequence.cycles)),
-        is_generated: Text = if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
-        generation_expression: Text = column.generated.as_ref().and(typed_default_of(&column, environment)).map(|text| environment.shown_expression(&text, class.table, false)),
-        is_updatable: Text = yes(is_writable(class, Some(column.id), environment)),
+        identity_start: Varchar = identity.map(|sequence| sequence.start.to_string()),
+        identity_increment: Varchar = identity.map(|sequence| sequence.increment.to_string()),
+        identity_maximum: Varchar = identity.map(|sequence| sequence.max.to_string()),
+        identity_minimum: Varchar = identity.map(|sequence| sequence.min.to_string()),
+        identity_cycle: Varchar = yes(identity.is_some_and(|sequence| sequence.cycles)),
+        is_generated: Varchar = if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
+        generation_expression: Varchar = column.generated.as_ref().and(typed_default_of(&column, environment)).map(|text| environment.shown_expression(&text, class.table, false)),
+        is_updatable: Varchar = yes(is_writable(class, Some(column.id), environment)),
     },
     computed! {
         13_007 INFORMATION_SCHEMA.views(environment, catalog, listing)
@@ -285,13 +302,13 @@ pub(super) const TABLES: &[Definition] = &[
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(view.schema),
         table_name: Name = view.name,
-        view_definition: Text = environment.shown_query(&view.query) + ";",
-        check_option: Text = view.option("check_option").unwrap_or("none").to_uppercase(),
-        is_updatable: Text = yes(updatability(view, environment).can_update),
-        is_insertable_into: Text = yes(updatability(view, environment).can_update),
-        is_trigger_updatable: Text = yes(view.has_instead_trigger(TriggerEvent::Update)),
-        is_trigger_deletable: Text = yes(view.has_instead_trigger(TriggerEvent::Delete)),
-        is_trigger_insertable_into: Text = yes(view.has_instead_trigger(TriggerEvent::Insert)),
+        view_definition: Varchar = environment.shown_query(&view.query) + ";",
+        check_option: Varchar = view.option("check_option").unwrap_or("none").to_uppercase(),
+        is_updatable: Varchar = yes(updatability(view, environment).can_update),
+        is_insertable_into: Varchar = yes(updatability(view, environment).can_update),
+        is_trigger_updatable: Varchar = yes(view.has_instead_trigger(TriggerEvent::Update)),
+        is_trigger_deletable: Varchar = yes(view.has_instead_trigger(TriggerEvent::Delete)),
+        is_trigger_insertable_into: Varchar = yes(view.has_instead_trigger(TriggerEvent::Insert)),
     },
     computed! {
         13_203 INFORMATION_SCHEMA.sequences(_, catalog, listing)
@@ -300,15 +317,15 @@ pub(super) const TABLES: &[Definition] = &[
         sequence_catalog: Name = catalog.database_name(),
         sequence_schema: Name = catalog.schema_name(sequence.schema),
         sequence_name: Name = sequence.name,
-        data_type: Text = ty.name(),
+        data_type: Varchar = ty.name(),
         numeric_precision: Int4 = ty.precision(),
         numeric_precision_radix: Int4 = ty.radix(),
         numeric_scale: Int4 = ty.scale(),
-        start_value: Text = sequence.start.to_string(),
-        minimum_value: Text = sequence.min.to_string(),
-        maximum_value: Text = sequence.max.to_string(),
-        increment: Text = sequence.increment.to_string(),
-        cycle_option: Text = yes(sequence.cycles),
+        start_value: Varchar = sequence.start.to_string(),
+        minimum_value: Varchar = sequence.min.to_string(),
+        maximum_value: Varchar = sequence.max.to_string(),
+        increment: Varchar = sequence.increment.to_string(),
+        cycle_option: Varchar = yes(sequence.cycles),
     },
     computed! {
         13_204 INFORMATION_SCHEMA.domains(environment, catalog, listing)
@@ -317,58 +334,65 @@ pub(super) const TABLES: &[Definition] = &[
         domain_catalog: Name = catalog.database_name(),
         domain_schema: Name = catalog.schema_name(own.schema),
         domain_name: Name = own.name,
-        data_type: Text = ty.name(),
+        data_type: Varchar = ty.name(),
         character_maximum_length: Int4 = ty.length(),
         character_octet_length: Int4 = ty.octets(),
+        character_set_catalog: Name,
+        character_set_schema: Name,
+        character_set_name: Name,
+        collation_catalog: Name,
+        collation_schema: Name,
+        collation_name: Name,
         numeric_precision: Int4 = ty.precision(),
         numeric_precision_radix: Int4 = ty.radix(),
         numeric_scale: Int4 = ty.scale(),
         datetime_precision: Int4 = ty.time_precision(),
-        interval_type: Text = ty.interval_fields(),
+        interval_type: Varchar = ty.interval_fields(),
         interval_precision: Int4,
+        domain_default: Varchar = domain_default(domain, environment).map(|text| environment.shown_expression(&text, None, false)),
+        udt_catalog: Name = catalog.database_name(),
+        udt_schema: Name = ty.schema,
+        udt_name: Name = ty.udt,
+        scope_catalog: Name,
+        scope_schema: Name,
+        scope_name: Name,
+        maximum_cardinality: Int4,
+        dtd_identifier: Name = "1",
+    },
+    computed! {
+        14_447 INFORMATION_SCHEMA.attributes(environment, catalog, listing)
+        by [udt_schema: Schema, udt_name: Name] density 0.05
+        for (class, ty, _, column) in columns(classes(listing).filter(|class| class.kind == 'c'), environment);
+        udt_catalog: Name = catalog.database_name(),
+        udt_schema: Name = catalog.schema_name(class.schema),
+        udt_name: Name = class.name,
+        attribute_name: Name = column.name,
+        ordinal_position: Int4 = column.id,
+        attribute_default: Varchar,
+        is_nullable: Varchar = yes(is_nullable(&column, catalog)),
+        data_type: Varchar = ty.domain.map_or_else(|| ty.name(), |_| "USER-DEFINED".to_owned()),
+        character_maximum_length: Int4 = ty.length(),
+        character_octet_length: Int4 = ty.octets(),
         character_set_catalog: Name,
         character_set_schema: Name,
         character_set_name: Name,
+        collation_catalog: Name,
+        collation_schema: Name,
         collation_name: Name,
-        domain_default: Text = domain_default(domain, environment).map(|text| environment.shown_expression(&text, None, false)),
-        udt_catalog: Name = catalog.database_name(),
-        udt_schema: Name = ty.schema,
-        udt_name: Name = ty.base.catalog_name(),
-    },
-    computed! {
-        13_205 INFORMATION_SCHEMA.routines(_, catalog, listing)
-        by [routine_schema: Schema, routine_name: Name, specific_schema: Schema] density 0.1
-        for (routine, ty) in routines(listing);
-        specific_catalog: Name = catalog.database_name(),
-        specific_schema: Name = catalog.schema_name(routine.schema),
-        specific_name: Name = format!("{}_{}", routine.name, routine.id),
-        routine_catalog: Name = catalog.database_name(),
-        routine_schema: Name = catalog.schema_name(routine.schema),
-        routine_name: Name = routine.name,
-        routine_type: Text = routine.aggregate.is_none().then(|| routine.kind_name().to_uppercase()),
-        data_type: Text = (!routine.is_procedure).then(|| ty.name()),
-        type_udt_schema: Name = (!routine.is_procedure).then_some(&ty.schema),
-        type_udt_name: Name = (!routine.is_procedure).then(|| ty.base.catalog_name()),
-        routine_body: Text = if routine.language_name() == "sql" { "SQL" } else { "EXTERNAL" },
-        routine_definition: Text = if routine.has_standard_body() { "" } else { &*routine.body },
-        external_language: Text = routine.language_name().to_uppercase(),
-        is_deterministic: Text = yes(routine.volatility == Volatility::Immutable),
-        is_null_call: Text = (!routine.is_procedure).then(|| yes(routine.is_strict)),
-        security_type: Text = if routine.is_security_definer { "DEFINER" } else { "INVOKER" },
-    },
-    computed! {
-        13_206 INFORMATION_SCHEMA.parameters(environment, catalog)
-        for (routine, position, ty, parameter) in parameters(environment);
-        specific_catalog: Name = catalog.database_name(),
-        specific_schema: Name = catalog.schema_name(routine.schema),
-        specific_name: Name = format!("{}_{}", routine.name, routine.id),
-        ordinal_position: Int4 = position,
-        parameter_mode: Text = mode(&parameter),
-        parameter_name: Name = Some(&parameter.name).filter(|name| !name.is_empty()),
-        data_type: Text = ty.name(),
-        udt_catalog: Name = catalog.database_name(),
-        udt_schema: Name = ty.schema,
-        udt_name: Name = ty.base.catalog_name(),
-        parameter_default: Text = default_of(&parameter, environment),
+        numeric_precision: Int4 = ty.precision(),
+        numeric_precision_radix: Int4 = ty.radix(),
+        numeric_scale: Int4 = ty.scale(),
+        datetime_precision: Int4 = ty.time_precision(),
+        interval_type: Varchar = ty.interval_fields(),
+        interval_precision: Int4,
+        attribute_udt_catalog: Name = catalog.database_name(),
+        attribute_udt_schema: Name = ty.domain.map_or_else(|| ty.schema.clone(), |own| catalog.schema_name(own.schema)),
+        attribute_udt_name: Name = ty.domain.map_or(&ty.udt, |own| &own.name),
+        scope_catalog: Name,
+        scope_schema: Name,
+        scope_name: Name,
+        maximum_cardinality: Int4,
+        dtd_identifier: Name = column.id.to_string(),
+        is_derived_reference_attribute: Varchar = "NO",
     },
 ];

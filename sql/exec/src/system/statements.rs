@@ -1,24 +1,27 @@
 //! `pg_stat_statements` and `pg_stat_progress_create_index`: see [`trandb_sql_catalog::statistics`].
 
+use super::definition::computed;
 use super::pg::table;
 use super::{Definition, id, text};
 use std::time::Duration;
-use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, Catalog, Object, ObjectId};
+use trandb_sql_catalog::privileges::READ_ALL_STATS;
 use trandb_sql_catalog::statistics::{Counted, query_id};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::system::OWNER;
-use trandb_sql_types::types::Type::{Float8, Int8, Oid, Text};
+use trandb_sql_expr::functions::access::role_id;
+use trandb_sql_types::types::Type::{Float8, Int4, Int8, Name, Oid, Text};
 use trandb_sql_types::value::Value;
 
 fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     let ms = |time: Duration| Value::Float(time.as_secs_f64() * 1000.0);
     let int = |number: u64| Value::Int(number as i64);
+    let rights = environment.rights();
     let all = environment.statements.list().into_iter();
     all.map(|Counted { text: query, user, cost }| {
         let is_visible =
-            environment.authority.rights(&environment.catalog).owns_everything || *user == *environment.user;
+            rights.owns_everything || rights.inherits(READ_ALL_STATS) || *user == *environment.user;
         vec![
-            id(OWNER),
+            role_id(&user, environment).map_or(Value::Null, id),
             if is_visible { Value::Int(query_id(&query)) } else { Value::Null },
             text(if is_visible { &*query } else { "<insufficient privilege>" }),
             int(cost.plans),
@@ -34,13 +37,14 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     .collect()
 }
 
-fn builds(environment: &Environment) -> Vec<Vec<Value>> {
-    let row = |(&index, &(table, done)): (&ObjectId, &(ObjectId, usize))| {
-        let known = environment.catalog.table(table).and_then(|table| table.statistics.as_ref());
-        let total = known.map_or(0, |known| known.rows as i64);
-        vec![id(table), id(index), text("building index"), Value::Int(total), Value::Int(done as i64)]
-    };
-    environment.builds.all().iter().map(row).collect()
+/// The OID and name of the database that has a table.
+fn database_of(table: ObjectId, catalog: &Catalog) -> Option<(ObjectId, String)> {
+    match catalog.object(catalog.table(table)?.schema) {
+        Some(Object::Schema(schema)) if let Some(name) = &schema.database => {
+            Some((catalog.find_database(name)?, name.clone()))
+        }
+        _ => Some((BUILT_IN_DATABASE_OID, trandb_sql_types::DATABASE.to_owned())),
+    }
 }
 
 pub(super) const TABLES: &[Definition] = &[
@@ -62,16 +66,24 @@ pub(super) const TABLES: &[Definition] = &[
         ],
         rows,
     ),
-    table(
-        12_990,
-        "pg_stat_progress_create_index",
-        &[
-            ("relid", Oid),
-            ("index_relid", Oid),
-            ("phase", Text),
-            ("tuples_total", Int8),
-            ("tuples_done", Int8),
-        ],
-        builds,
-    ),
+    computed! {
+        12_990 PG_CATALOG.pg_stat_progress_create_index(environment, catalog)
+        for (index, (table, done)) in environment.builds.all().clone();
+        pid: Int4,
+        datid: Oid = database_of(table, catalog).map(|(id, _)| id),
+        datname: Name = database_of(table, catalog).map(|(_, name)| name),
+        relid: Oid = table,
+        index_relid: Oid = index,
+        command: Text = "CREATE INDEX",
+        phase: Text = "building index",
+        lockers_total: Int8,
+        lockers_done: Int8,
+        current_locker_pid: Int8,
+        blocks_total: Int8,
+        blocks_done: Int8,
+        tuples_total: Int8 = catalog.table(table).and_then(|table| table.statistics.as_ref()).map_or(0, |known| known.rows as i64),
+        tuples_done: Int8 = done,
+        partitions_total: Int8,
+        partitions_done: Int8,
+    },
 ];

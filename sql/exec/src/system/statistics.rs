@@ -6,7 +6,7 @@ use super::{Definition, text};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ColumnStatistics, Table};
 use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{Bool, Float4, Int4, Name, Text};
+use trandb_sql_types::types::Type::{AnyArray, Bool, Float4, Int4, Name};
 use trandb_sql_types::value::{Array, Value};
 
 fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -> Option<Vec<Value>> {
@@ -30,6 +30,9 @@ fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -
         texts(column.common.iter().map(|(value, _)| text(&**value)).collect()),
         list(column.common.iter().map(|(_, share)| Value::Float(*share)).collect()),
         texts(column.bounds.iter().map(|value| text(&**value)).collect()),
+        Value::Null,
+        Value::Null,
+        Value::Null,
         Value::Null,
     ])
 }
@@ -61,10 +64,13 @@ pub(super) const TABLES: &[Definition] = &[keyed(
         ("null_frac", Float4),
         ("avg_width", Int4),
         ("n_distinct", Float4),
-        ("most_common_vals", Text),
+        ("most_common_vals", AnyArray),
         ("most_common_freqs", Type::Array(&Float4)),
-        ("histogram_bounds", Text),
+        ("histogram_bounds", AnyArray),
         ("correlation", Float4),
+        ("most_common_elems", AnyArray),
+        ("most_common_elem_freqs", Type::Array(&Float4)),
+        ("elem_count_histogram", Type::Array(&Float4)),
     ],
     Lookup { keys: &[("schemaname", Key::Schema), ("tablename", Key::Name)], density: 1.0, rows },
 )];

@@ -49,6 +49,8 @@ pub trait Introspection: std::fmt::Debug + Sync {
     /// The same for the SQL-standard body of a routine.
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
 
+    /// Returns the query that defines a system table, if there is one.
+    fn system_query(&self, table: &SystemTable) -> Option<&'static str>;
     /// Computes the rows of a system table.
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
     /// Computes those that have an OID or a name in a column.

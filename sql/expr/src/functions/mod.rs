@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `resolve`, `overload`, `legacy` | overload resolution; polymorphic types; the functions of cluster version 5 |
 //! | `registry` | the list of all tables, and the registration of extensions |
+//! | `built_in` | the OIDs and signatures that the catalogs show |
 //! | `cast` | casts, type modifiers and domains |
 //! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
 //! | `text`, `format`, `like`, `pattern`, `regex`, `citext` | strings and patterns |
@@ -22,6 +23,7 @@ mod array;
 mod array_shape;
 mod array_strings;
 mod bits;
+pub mod built_in;
 mod bytes;
 mod cast;
 mod citext;

@@ -1,5 +1,7 @@
 //! Objects by name and by number: `'orders'::regclass` and its kin.
 
+mod signatures;
+
 use super::Environment;
 use super::text::quote_name;
 use trandb_sql_catalog::catalog::{
@@ -9,12 +11,6 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::text_search;
-
-/// The function that reads arrays, with its number.
-pub const ARRAY_IN: (&str, i64) = ("array_in", 750);
-
-/// Its signature, as `regprocedure` shows it.
-const ARRAY_IN_SIGNATURE: &str = "array_in(cstring,oid,integer)";
 
 /// Takes a name apart as a statement would: lower case unless it is quoted.
 ///
@@ -118,18 +114,9 @@ fn look_up(text: &str, ty: Type, environment: Option<&Environment>, authorize: A
             catalog.schema(&name).map(i64::from).ok_or_else(|| missing("schema"))
         }
         Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),
-        // By it drivers tell arrays from other types.
-        Type::Regprocedure if parse_name(&text.replace(' ', ""))?.name == ARRAY_IN_SIGNATURE => {
-            Ok(ARRAY_IN.1)
-        }
-        Type::Regproc if usable_name()?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
-        Type::Regprocedure if let Some(id) = routine_with_signature(text, environment, authorize)? => {
-            Ok(id.into())
-        }
-        Type::Regproc if let [routine] = catalog.routines(&usable_name()?, &environment.path)[..] => {
-            Ok(routine.id.into())
-        }
-        _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
+        Type::Regproc | Type::Regprocedure => signatures::find_routine(text, ty, environment, authorize),
+        Type::Regoper | Type::Regoperator => signatures::find_operator(text, ty, environment, authorize),
+        _ => Err(missing("object")),
     }
 }
 
@@ -160,27 +147,6 @@ fn other_class(schema: ObjectId, name: &str, catalog: &Catalog) -> Option<Object
         Some(Object::Type(own)) if let TypeKind::Composite { relation, .. } = own.kind => Some(relation),
         _ => catalog.index_named(schema, name).map(|(_, index)| index.id),
     }
-}
-
-/// Finds a user-defined function by a text such as `add(integer, integer)`.
-fn routine_with_signature(
-    text: &str,
-    environment: &Environment,
-    authorize: Authorize<'_>,
-) -> Result<Option<ObjectId>> {
-    let Some((name, list)) = text.trim().strip_suffix(')').and_then(|text| text.rsplit_once('(')) else {
-        return Ok(None);
-    };
-    let name = qualified_name(name, &environment.catalog)?;
-    authorize(&name)?;
-
-    let written = list.split(',').filter(|ty| !ty.trim().is_empty());
-    let types = written.map(|ty| look_up(ty.trim(), Type::Regtype, Some(environment), authorize));
-    let types: Vec<i64> = types.collect::<Result<_>>()?;
-    let mut candidates = environment.catalog.routines(&name, &environment.path).into_iter();
-    let found = candidates
-        .find(|routine| routine.parameters.iter().map(|(_, ty)| i64::from(*ty)).eq(types.iter().copied()));
-    Ok(found.map(|routine| routine.id))
 }
 
 /// The name of the object of that number, with its schema where that is not looked through.
@@ -215,24 +181,12 @@ pub(super) fn name_in_path(
             name => quote_name(&name),
         },
         Type::Regrole => super::access::role_name(number, environment),
-        Type::Regprocedure if number == ARRAY_IN.1 => ARRAY_IN_SIGNATURE.to_owned(),
-        Type::Regproc if let Some(routine) = catalog.routine(id) => {
-            let is_overloaded =
-                catalog.routines(&Name { schema: None, name: routine.name.clone() }, path).len() > 1;
-            name_in(routine.schema, &routine.name, catalog, if is_overloaded { &[] } else { path })
+        Type::Regproc | Type::Regprocedure => {
+            signatures::routine_name(id, ty, environment, path).unwrap_or_else(plain)
         }
-        Type::Regprocedure if let Some(routine) = catalog.routine(id) => {
-            let types = routine
-                .parameters
-                .iter()
-                .map(|(_, ty)| name_in_path((*ty).into(), Type::Regtype, Some(environment), path));
-            format!(
-                "{}({})",
-                name_in(routine.schema, &routine.name, catalog, path),
-                types.collect::<Vec<_>>().join(",")
-            )
+        Type::Regoper | Type::Regoperator => {
+            signatures::operator_name(id, ty, environment, path).unwrap_or_else(plain)
         }
-        _ if number == ARRAY_IN.1 => ARRAY_IN.0.to_owned(),
         _ => plain(),
     }
 }
@@ -254,7 +208,7 @@ pub(super) fn find_index(id: ObjectId, catalog: &Catalog) -> Option<(&Table, &In
 pub fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option<String> {
     let of_index = || find_index(id, catalog).map(|(table, index)| (table.schema, index.name.clone()));
     let of_system = || {
-        let table = catalog.system_tables().find(|table| table.id == id)?;
+        let table = catalog.system_table(id)?;
         Some((table.schema, table.name.to_owned()))
     };
     let named = match catalog.object(id) {

@@ -84,6 +84,11 @@ pub fn all() -> impl Iterator<Item = &'static Function> {
     Registry::current().scalar.values().flatten().copied()
 }
 
+/// All set-returning functions.
+pub(super) fn all_set_returning() -> impl Iterator<Item = &'static RowsFunction> {
+    Registry::current().set_returning.iter().copied()
+}
+
 /// The scalar functions of that name.
 pub(super) fn named(name: &str) -> impl Iterator<Item = &'static Function> {
     Registry::current().scalar.get(name).into_iter().flatten().copied()

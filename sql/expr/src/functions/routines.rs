@@ -71,8 +71,7 @@ fn describe(
     environment: &Environment,
     text: impl Fn(&Routine, &Environment) -> Option<String>,
 ) -> Result<Value> {
-    let routine = super::names::own_id(int_at(args, 0), &environment.catalog)
-        .and_then(|id| environment.catalog.routine(id));
+    let routine = super::built_in::any_routine(int_at(args, 0) as u32, environment);
     Ok(routine.and_then(|routine| text(routine, environment)).map_or(Value::Null, Value::text))
 }
 
@@ -196,11 +195,14 @@ fn create_statement(routine: &Routine, environment: &Environment) -> Option<Stri
 
 fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
     let Environment { catalog, path, .. } = environment;
-    let routine = super::names::own_id(int_at(args, 0), catalog).and_then(|id| catalog.routine(id));
-    Ok(Value::Bool(routine.is_none_or(|routine| {
-        let name = trandb_sql_catalog::catalog::Name { schema: None, name: routine.name.clone() };
-        catalog.routines(&name, path).iter().any(|visible| visible.id == routine.id)
-    })))
+    let Some(routine) = super::built_in::any_routine(int_at(args, 0) as u32, environment) else {
+        return Ok(Value::Null);
+    };
+    let name = trandb_sql_catalog::catalog::Name { schema: None, name: routine.name.clone() };
+    Ok(Value::Bool(match routine.is_built_in() {
+        true => catalog.schemas_of(&name, path).contains(&routine.schema),
+        false => catalog.routines(&name, path).iter().any(|visible| visible.id == routine.id),
+    }))
 }
 
 /// A number for the transaction: its start time in microseconds, and ten bits of its session's process ID.

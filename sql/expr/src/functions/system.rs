@@ -149,10 +149,6 @@ fn pretty_size(args: &[Value], _: &Environment) -> Result<Value> {
     Ok(Value::text(format!("{size} {}", ["bytes", "kB", "MB", "GB", "TB", "PB"][unit])))
 }
 
-pub(super) fn nothing(_: &[Value], _: &Environment) -> Result<Value> {
-    Ok(Value::Null)
-}
-
 const NAMES: Type = Type::Array(&Name);
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -224,12 +220,18 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("to_regprocedure", &[Text], Type::Regprocedure, |args, environment| {
         find(args, Type::Regprocedure, environment)
     }),
+    f("to_regoper", &[Text], Type::Regoper, |args, environment| find(args, Type::Regoper, environment)),
+    f("to_regoperator", &[Text], Type::Regoperator, |args, environment| {
+        find(args, Type::Regoperator, environment)
+    }),
     f("to_regnamespace", &[Text], Type::Regnamespace, |args, environment| {
         find(args, Type::Regnamespace, environment)
     }),
     f("to_regrole", &[Text], Type::Regrole, |args, environment| find(args, Type::Regrole, environment)),
     f("pg_client_encoding", &[], Name, |_, environment| optional(environment.setting("client_encoding"))),
-    f("pg_stat_get_numscans", &[Oid], Int8, nothing),
+    f("pg_stat_get_numscans", &[Oid], Int8, |args, environment| {
+        Ok(Value::Int(environment.statements.counters.scans(int_at(args, 0) as u32, &environment.catalog)))
+    }),
     f("pg_size_pretty", &[Int8], Text, pretty_size),
     f("pg_size_pretty", &[Type::Numeric], Text, pretty_size),
     variadic("num_nulls", &[ANY], Int4, |args, _| {

@@ -65,6 +65,7 @@ mod statistics;
 mod stored;
 mod subscripts;
 mod system_columns;
+mod system_tables;
 mod table_functions;
 mod time_series;
 mod type_name;

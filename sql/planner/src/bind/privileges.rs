@@ -46,6 +46,14 @@ impl Binder<'_> {
         self.security.in_view.borrow().is_some() || !self.security.in_policies.borrow().is_empty()
     }
 
+    /// Binds the query of a system view, which runs with the rights of its reader.
+    pub(super) fn in_system_view<T>(&self, bind: impl FnOnce() -> T) -> T {
+        let outside = self.security.in_view.replace(Some(self.environment.authority.clone()));
+        let bound = bind();
+        self.security.in_view.replace(outside);
+        bound
+    }
+
     /// Requires `USAGE` on the schema of a qualified name, unless it was resolved when its definition was stored.
     pub fn require_schema(&self, name: &Name) -> Result<()> {
         if name.schema.is_none() || self.has_resolved_calls() {

@@ -2,7 +2,7 @@
 
 use super::from::rename;
 use super::lock::{inheriting, mark_inherited};
-use super::scope::{Origin, TABLE_NUMBER, columns};
+use super::scope::{Origin, columns};
 use super::{Binder, Field, Query, Scope, settle};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -87,16 +87,7 @@ impl Binder<'_> {
             }
             Relation::Table(table) if table.continuous.is_some() => self.continuous_rows(table)?,
             Relation::Table(table) => self.table_rows(table, only)?,
-            Relation::System(table) => {
-                let fields = (1..).zip(table.columns).map(|(number, (name, ty))| Field {
-                    source: Some((table.id, number)),
-                    origin: Origin::Derived,
-                    ..Field::new(*name, *ty, Modifier::NONE)
-                });
-                let number = Field { is_hidden: true, ..Field::new(TABLE_NUMBER, Type::Oid, Modifier::NONE) };
-                let plan = self.large_object_rows(table)?.unwrap_or(Plan::System(table));
-                Query { plan, fields: fields.chain([number]).collect() }
-            }
+            Relation::System(table) => self.system_table(table)?,
             Relation::Sequence(sequence) => {
                 let fields = [("last_value", Type::Int8), ("log_cnt", Type::Int8), ("is_called", Type::Bool)];
                 let fields = fields.map(|(name, ty)| Field::new(name, ty, Modifier::NONE)).to_vec();
@@ -124,13 +115,14 @@ impl Binder<'_> {
         Ok(query)
     }
 
-    /// A view of an earlier release keeps its types, even if a call now resolves to another overload.
+    /// A view of an earlier release keeps its types, even if a call now resolves to another overload or a catalog column has another type.
     fn keep_column_types(&self, query: &mut Query, view: &View) -> Result<()> {
         let mut exprs = columns(&query.fields);
         for ((expr, field), (_, oid, _)) in exprs.iter_mut().zip(&mut query.fields).zip(&view.columns) {
             if let Some(ty) = Type::of_oid(*oid)
                 && ty != field.ty
-                && matches!((ty.category(), field.ty.category()), ('N', 'N') | ('D', 'D'))
+                && (matches!((ty.category(), field.ty.category()), ('N', 'N') | ('D', 'D'))
+                    || ty.element().unwrap_or(ty) == Type::Text)
             {
                 *expr = self.coerce(expr.clone(), ty, Modifier::NONE, CastKind::Assignment)?;
                 (field.ty, field.modifier) = (ty, Modifier::NONE);

@@ -48,6 +48,7 @@ impl Schedule {
                 shared.catalog(false).await?;
                 (self.catalog_checked_at, self.clock_offset) = (now, None);
                 shared.of_node.modified_rows.prune(|| shared.copy().catalog.clone());
+                shared.of_node.statements.counters.prune(|| shared.copy().catalog.clone());
             }
 
             let (mut jobs, policies) = list(shared, user);

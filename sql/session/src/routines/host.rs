@@ -5,6 +5,7 @@ use crate::{Open, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table, Volatility};
+use trandb_sql_catalog::counters::Counts;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::{Host, Invocation};
 use trandb_sql_exec::kv::KvTransaction;
@@ -37,6 +38,14 @@ impl Host for Session {
 
     fn given(&mut self) -> &mut Given {
         &mut self.given
+    }
+
+    fn counts(&mut self) -> &mut Counts {
+        &mut self.counts
+    }
+
+    fn session_rows(&self, view: &str, environment: &Environment) -> Option<Vec<Vec<Value>>> {
+        self.system_view_rows(view, environment)
     }
 
     fn act_as(&mut self, role: Option<Arc<Authority>>) -> Option<Arc<Authority>> {

@@ -151,7 +151,7 @@ impl Session {
     ) -> Result<Outcome> {
         let is_change = matches!(statement, Statement::Dml(_));
         let is_planned = is_change || matches!(statement, Statement::Query(_));
-        let answer = if is_planned { None } else { Box::pin(self.control(statement)).await };
+        let answer = if is_planned { None } else { Box::pin(self.control(statement, prepared)).await };
         let answer = match answer {
             Some(answer) => answer,
             None if analyzed(statement).is_some() => self.analyze_nested(prepared, statement, values).await,

@@ -107,6 +107,8 @@ const SETTINGS: &[Definition] = &[
     ("statement_timeout", "0", Duration),
     ("temp_tablespaces", "", Fixed),
     ("TimeZone", "UTC", Special),
+    ("track_counts", "on", Fixed),
+    ("track_functions", "none", Fixed),
     ("trandb.as_of", "", Special),
     (advisor::MODE, "recommend", OneOf(&["off", "recommend", "on"])),
     (advisor::BUDGET, "1GB", Memory),
@@ -120,7 +122,7 @@ const SETTINGS: &[Definition] = &[
 ];
 
 /// These tune PostgreSQL's planner and storage. They change no result, and have no effect here.
-const HINTS: &[Definition] = &[
+pub(super) const HINTS: &[Definition] = &[
     ("constraint_exclusion", "partition", OneOf(&["on", "off", "partition"])),
     ("cpu_tuple_cost", "0.01", Real(f64::MAX)),
     ("cursor_tuple_fraction", "0.1", Real(1.0)),

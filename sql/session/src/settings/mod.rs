@@ -1,6 +1,7 @@
 //! Settings of a session: those that clients ask for or set, and whose meaning is known here. Others are refused by name.
 
 mod definitions;
+mod view;
 
 pub(super) use definitions::quantity_of;
 

@@ -83,6 +83,12 @@ types! {
     Point 600 1017 16 'G' ["point"];
     Aclitem 1033 1034 12 'U' ["aclitem"];
     Refcursor 1790 2201 -1 'U' ["refcursor"];
+    NodeTree 194 0 -1 'Z' ["pg_node_tree"];
+    Ndistinct 3361 0 -1 'Z' ["pg_ndistinct"];
+    Dependencies 3402 0 -1 'Z' ["pg_dependencies"];
+    McvList 5017 0 -1 'Z' ["pg_mcv_list"];
+    Regoper 2203 2208 4 'N' ["regoper"];
+    Regoperator 2204 2209 4 'N' ["regoperator"];
     Geometry 15902 15903 -1 'U' ["geometry"];
     Geography 15904 15905 -1 'U' ["geography"];
     Box2d 15906 15907 -1 'U' ["box2d"];

@@ -156,6 +156,18 @@ pub enum Type {
     Aclitem,
     /// `refcursor`
     Refcursor,
+    /// `pg_node_tree`, a stored expression. The values of this type and the next three are text.
+    NodeTree,
+    /// `pg_ndistinct`
+    Ndistinct,
+    /// `pg_dependencies`
+    Dependencies,
+    /// `pg_mcv_list`
+    McvList,
+    /// `regoper`
+    Regoper,
+    /// `regoperator`
+    Regoperator,
     /// `geometry`
     Geometry,
     /// `geography`
@@ -371,6 +383,11 @@ impl Type {
         matches!(self, Self::Text | Self::Varchar | Self::Char | Self::Name | Self::OneChar)
     }
 
+    /// Whether it is a type of catalog columns whose values are represented by their text.
+    pub fn is_catalog_text(self) -> bool {
+        matches!(self, Self::Aclitem | Self::AnyArray) || (Self::NodeTree..=Self::McvList).contains(&self)
+    }
+
     /// Whether its values are OIDs whose text is a name in the catalog.
     #[inline]
     pub fn is_catalog_name(self) -> bool {
@@ -386,6 +403,8 @@ impl Type {
                 | Self::Regtype
                 | Self::Regproc
                 | Self::Regprocedure
+                | Self::Regoper
+                | Self::Regoperator
                 | Self::Regnamespace
                 | Self::Regrole
                 | Self::Regconfig

@@ -4,7 +4,7 @@
 //! modifiers thus sees the base type, and casts enforce the domain like any other modifier.
 
 use super::spatial::SpatialModifier;
-use super::{FIRST_USER_OID, ObjectId, Type};
+use super::{ObjectId, Type};
 use serde::{Deserialize, Serialize};
 
 /// How long a text may be, how many digits a number has, how exact a time is: as PostgreSQL writes it, -1 for none.
@@ -15,6 +15,9 @@ impl Modifier {
     /// No limit.
     pub const NONE: Self = Self(-1);
 
+    /// The least OID of a domain, which belongs to `information_schema`.
+    pub const FIRST_DOMAIN: ObjectId = 14_800;
+
     /// The modifier of a domain, or of the array type of a domain.
     pub fn of_domain(oid: ObjectId) -> Self {
         Self(oid.cast_signed().wrapping_neg())
@@ -22,7 +25,7 @@ impl Modifier {
 
     /// The OID that [`Self::of_domain`] took.
     pub fn domain(self) -> Option<ObjectId> {
-        (self.0 <= -FIRST_USER_OID.cast_signed()).then(|| self.0.unsigned_abs())
+        (self.0 <= -Self::FIRST_DOMAIN.cast_signed()).then(|| self.0.unsigned_abs())
     }
 
     /// Keeps a domain, and drops any other modifier.

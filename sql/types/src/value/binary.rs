@@ -61,6 +61,10 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
         | Type::Json
         | Type::Refcursor
         | Type::Cstring
+        | Type::NodeTree
+        | Type::Ndistinct
+        | Type::Dependencies
+        | Type::McvList
         | Type::Aclitem => Value::text(utf8(&bytes)?),
         Type::Char => Value::Character(utf8(&bytes)?.into()),
         Type::Bytea => Value::Bytes(bytes[..].into()),

@@ -35,9 +35,16 @@ pub fn bounds(ty: Type) -> (i64, i64) {
 pub fn from_text(text: &str, ty: Type) -> Result<Value> {
     let trimmed = text.trim_ascii();
     Ok(match ty {
-        Type::Unknown | Type::Text | Type::Varchar | Type::Refcursor | Type::Cstring | Type::Aclitem => {
-            Value::text(text)
-        }
+        Type::Unknown
+        | Type::Text
+        | Type::Varchar
+        | Type::Refcursor
+        | Type::Cstring
+        | Type::Aclitem
+        | Type::NodeTree
+        | Type::Ndistinct
+        | Type::Dependencies
+        | Type::McvList => Value::text(text),
         Type::Char => Value::Character(text.into()),
         Type::Name => Value::text(cut(text, 63)),
         Type::OneChar => one_byte(text).into(),
@@ -59,6 +66,8 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
         | Type::Regtype
         | Type::Regproc
         | Type::Regprocedure
+        | Type::Regoper
+        | Type::Regoperator
         | Type::Regnamespace
         | Type::Regrole => {
             // Names are looked up where the catalog is known.

@@ -5,6 +5,7 @@
 
 mod domains;
 mod record;
+pub(super) mod standard;
 mod uses;
 
 pub use record::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
@@ -60,12 +61,19 @@ impl Catalog {
 
     /// The record that defines the type or array type with this OID.
     pub fn user_type(&self, oid: u32) -> Option<&Arc<UserType>> {
+        if oid < FIRST_ID {
+            return standard::with_oid(oid);
+        }
         if let Object::Type(own) = self.object(*self.types.records.get(&oid)?)? { Some(own) } else { None }
     }
 
     /// The type with this OID; for a domain, its base type.
     pub fn type_of(&self, oid: u32) -> Option<Type> {
-        if oid < FIRST_ID { Type::of_oid(oid) } else { self.resolve_type(oid, &mut self.type_cache()) }
+        if oid < FIRST_ID {
+            standard::built_in_type(oid)
+        } else {
+            self.resolve_type(oid, &mut self.type_cache())
+        }
     }
 
     /// The type with this OID, with the modifier of a domain.
@@ -181,6 +189,9 @@ impl Catalog {
 
     /// The OIDs of a type and of its array type.
     pub fn types_named(&self, schema: ObjectId, name: &str) -> Option<[u32; 2]> {
+        if schema == super::INFORMATION_SCHEMA {
+            return standard::named(name).map(|own| [own.id, own.array_id]);
+        }
         if let Some(object) = self.named(schema, name) {
             return object.defined_types().first_chunk().copied();
         }

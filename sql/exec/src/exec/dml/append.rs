@@ -10,6 +10,7 @@ use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use crate::kv::large::{puts_of, salt};
 use bytes::{Bytes, BytesMut};
 use trandb_sql_catalog::catalog::{Deferral, Index};
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::visit_entries;
 use trandb_sql_catalog::large::split;
@@ -91,6 +92,7 @@ pub(super) async fn append(
     let is_ingested = exec.store.has_ingested(&table.rows.keyspace);
     let (mut key_buffer, mut value_buffer, mut arena) = (KeyBuilder::default(), Vec::new(), Arena::default());
     part.changed.count += rows.len() as u64;
+    exec.count_events(table, Event::Insert, rows.len());
     while rows.len() > 0 {
         // For the error of a duplicate key: the rows, and the row and the index of each put.
         let expected = rows.len().min(BATCH);

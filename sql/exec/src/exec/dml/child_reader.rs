@@ -6,6 +6,7 @@ use crate::exec::keys::after;
 use crate::kv::rows::scan_stored;
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::RowKeys;
 use trandb_sql_catalog::store::{LockMode, Range, Reading};
@@ -82,6 +83,7 @@ impl ChildReader<'_> {
         has_index: bool,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Children>> {
+        exec.count_events(self.table, Event::SequentialScan, usize::from(cursor.is_none()));
         let places: Vec<usize> = self.ids.iter().filter_map(|id| self.table.place(*id)).collect();
         let mut sorted = places.clone();
         sorted.sort_unstable();
@@ -136,6 +138,7 @@ impl ChildReader<'_> {
         let table = self.table;
         let index = position.map_or(&table.rows, |position| &table.indexes[position]);
         let count = if cursor.is_some() { 1 } else { ROWS_AT_ONCE.min(self.keys.values.len() - self.first) };
+        exec.count_events(table, Event::IndexScan(index.id), count);
         let mut ranges = Vec::with_capacity(count);
         for values in &self.keys.values[self.first..][..count] {
             let mut prefix = KeyBuilder::default();

@@ -85,6 +85,7 @@ pub(super) async fn lock_by_key(
     };
     let (Some(key), LockedAhead::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
 
+    exec.count_scans(&scan.table, &scan.access, 1);
     let (mut result, exists) = (None, value.is_some());
     if let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
         let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();

@@ -8,6 +8,7 @@ use crate::exec::{Exec, WRITE_OBSERVERS, table_access};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::Operation;
 use trandb_sql_catalog::catalog::{Table, TriggerEvent};
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_expr::plan::{Change, CheckedRow, RowCheck, TargetKind};
@@ -121,6 +122,7 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         write::insert(member.table(), row, exec).await?;
+        exec.count_events(member.table(), Event::Insert, 1);
         note_new_row(member.table(), None, row, exec).await?;
         self.firing.after_row(member, None, Some(row), exec).await
     }
@@ -178,6 +180,7 @@ impl<'a> Writer<'a> {
 
             member.require_replica_identity(Operation::Update, &exec.environment.catalog)?;
             write::update(table, &old.row, &row, exec).await?;
+            exec.count_events(table, Event::Update, 1);
             exec.count_rewrite();
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);
             note_new_row(table, Some(&old.row.values), &row, exec).await?;
@@ -243,6 +246,7 @@ impl<'a> Writer<'a> {
             self.require_unchanged(old, "deleted", exec).await?;
             old.member.require_replica_identity(Operation::Delete, &exec.environment.catalog)?;
             write::delete(old.member.table(), &old.row, exec).await?;
+            exec.count_events(old.member.table(), Event::Delete, 1);
             exec.count_rewrite();
             touch(old.member.table(), &old.row.values, exec);
             exclusion::note_row(old.member.table(), Some(&old.row.values), None, exec);

@@ -176,6 +176,7 @@ impl<'p> JoinState<'p> {
         keys.sort_unstable();
         keys.dedup();
         exec.note(place_of(self.join), |join| join.has_switched = true);
+        exec.count_scans(&scan.table, &lookup.access, keys.len());
         let scan = ScanState::of_keys(scan, &lookup.access, keys, self.outer.clone());
         self.left = Left::Plan(Operator::of_scan(&self.join.left, scan, self.outer.clone()));
         Ok(())

@@ -103,6 +103,7 @@ pub(in crate::exec) async fn look_up_windows<'p>(
 ) -> Result<Vec<Matches<'p>>> {
     let (index, mut windows) = (access.index_of(&scan.table), Vec::new());
     for left in lefts.iter().take(LEFTS_AT_ONCE) {
+        exec.count_scans(&scan.table, access, 1);
         windows.push(WindowScan::begin(access, left, outer, exec).await?);
     }
     // The second round reads newly discovered classes, and the rest of spans that were slightly too long.

@@ -76,7 +76,7 @@ pub(super) const FUNCTIONS: &[Function] = with_inquiries! {
         f("current_role", &[], Name, current_user),
         f("user", &[], Name, current_user),
         f("session_user", &[], Name, |_, environment| Ok(Value::text(environment.authority.session_user()))),
-        f("acldefault", &[OneChar, Oid], Type::Array(&Text), items::default_acl),
+        f("acldefault", &[OneChar, Oid], Type::Array(&Aclitem), items::default_acl),
         f("makeaclitem", &[Oid, Oid, Text, Bool], Aclitem, items::make_item),
         f("row_security_active", &[Text], Bool, inquiry::is_row_security_active),
         f("row_security_active", &[Oid], Bool, inquiry::is_row_security_active),
@@ -86,6 +86,13 @@ pub(super) const FUNCTIONS: &[Function] = with_inquiries! {
         f("pg_get_userbyid", &[Oid], Name, |args, environment| {
             Ok(Value::text(role_name(int_at(args, 0), environment)))
         }),
+        super::volatile(f("pg_stat_reset", &[], Type::Void, |_, environment| {
+            if !environment.rights().owns_everything {
+                return Err(environment.authority.refusal("permission denied for function pg_stat_reset"));
+            }
+            environment.statements.counters.reset(&environment.catalog, environment.clock());
+            Ok(Value::text(""))
+        })),
         f("pg_stat_statements_reset", &[], Type::Void, |_, environment| {
             if !environment.rights().owns_everything {
                 let message = "permission denied for function pg_stat_statements_reset";

@@ -37,6 +37,7 @@ pub fn can_cast(from: Type, to: Type) -> Option<CastKind> {
         }
         (Type::Text | Type::Varchar | Type::Char, Type::Name) => Implicit,
         (Type::OneChar, Type::Text) => Implicit,
+        (from, Type::Text) if from.is_catalog_text() => Implicit,
         (Type::Text | Type::Varchar | Type::Char, Type::Regclass) => Implicit,
         (Type::Text | Type::Varchar | Type::Char, Type::OneChar) => Assignment,
         (Type::Date, Type::Timestamp | Type::Timestamptz) | (Type::Timestamp, Type::Timestamptz) => Implicit,

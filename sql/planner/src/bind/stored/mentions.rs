@@ -204,6 +204,9 @@ impl Binder<'_> {
         };
         if catalog.type_definer(modifier.type_oid(ty)).is_some() {
             self.mention(written.name.span(), modifier.type_oid(ty), Mentioned::Type);
+        } else if modifier.domain().is_some() {
+            let name = |path: &[String]| type_name(ty, modifier, catalog, path);
+            self.mention_extension(written.name.span(), name(&[]), name(path));
         } else if ty == Type::Citext {
             self.mention_extension(
                 written.name.span(),

@@ -64,6 +64,33 @@ pub const KINDS: [(&str, &str); 23] = [
 ];
 
 impl Kind {
+    /// All kinds, in the order of their numbers.
+    pub const ALL: [Self; 23] = [
+        Self::AsciiWord,
+        Self::Word,
+        Self::NumWord,
+        Self::Email,
+        Self::Url,
+        Self::Host,
+        Self::Scientific,
+        Self::Version,
+        Self::NumPart,
+        Self::Part,
+        Self::AsciiPart,
+        Self::Blank,
+        Self::Tag,
+        Self::Protocol,
+        Self::NumHyphenated,
+        Self::AsciiHyphenated,
+        Self::Hyphenated,
+        Self::UrlPath,
+        Self::File,
+        Self::Decimal,
+        Self::Signed,
+        Self::Unsigned,
+        Self::Entity,
+    ];
+
     /// Whether its parts follow it as tokens of their own.
     pub(super) fn is_compound(self) -> bool {
         matches!(self, Self::Url | Self::NumHyphenated | Self::AsciiHyphenated | Self::Hyphenated)
