@@ -2,6 +2,7 @@
 
 use super::Session;
 use futures_util::future::BoxFuture;
+use trandb_sql_expr::functions::built_in::any_routine;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -13,13 +14,12 @@ impl Session {
     pub fn fast_path_query(&self, function: u32) -> BoxFuture<'_, Result<(String, Vec<u32>)>> {
         Box::pin(async move {
             let environment = self.environment(self.catalog(false).await?);
-            let routine =
-                environment.calls.natives.iter().find(|native| native.id == function).ok_or_else(|| {
-                    SqlError::new(
-                        state::UNDEFINED_FUNCTION,
-                        format!("function with OID {function} does not exist"),
-                    )
-                })?;
+            let routine = any_routine(function, &environment).ok_or_else(|| {
+                SqlError::new(
+                    state::UNDEFINED_FUNCTION,
+                    format!("function with OID {function} does not exist"),
+                )
+            })?;
             let name = quote_name(&routine.name);
             if routine.returns_set || routine.is_procedure || routine.aggregate.is_some() {
                 return Err(SqlError::unsupported(format!("calling {name} through the fast-path interface")));

@@ -19,7 +19,7 @@ pub use targets::{Requested, targets};
 
 use super::Schema;
 use futures_util::future::BoxFuture;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::Access;
 
 const INVALID_GRANT_OPERATION: &str = "0LP01";
