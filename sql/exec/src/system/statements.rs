@@ -41,7 +41,7 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
 fn database_of(table: ObjectId, catalog: &Catalog) -> Option<(ObjectId, String)> {
     match catalog.object(catalog.table(table)?.schema) {
         Some(Object::Schema(schema)) if let Some(name) = &schema.database => {
-            Some((catalog.find_database(name)?, name.clone()))
+            Some((catalog.find_database(name).ok()?, name.clone()))
         }
         _ => Some((BUILT_IN_DATABASE_OID, trandb_sql_types::DATABASE.to_owned())),
     }
