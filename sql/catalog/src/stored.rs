@@ -3,7 +3,7 @@
 use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::encoding::{
     Cell, KeyBuilder, Locator, Part, Pointer, append_row, decode_columns, decode_row, each_key_column,
-    is_exact, is_part_of_pointers, pointers,
+    is_part_of_pointers, pointers,
 };
 use crate::row_version::{RowVersion, VERSION_CELL, scan_column};
 use bytes::Bytes;
@@ -66,11 +66,12 @@ fn index_key(table: &Table, index: &Index, values: &[Value]) -> KeyBuilder {
 /// Replaces a key by the columns that a row has in an index.
 pub fn build_key(table: &Table, index: &Index, values: &[Value], key: &mut KeyBuilder) {
     key.clear();
-    for &IndexColumn { column, descending, .. } in &index.columns {
-        let (value, ty) = table
-            .place(column)
-            .map_or((&Value::Null, Type::Unknown), |place| (&values[place], table.columns[place].ty()));
-        key.push(value, Part { ty, descending });
+    for column in &index.columns {
+        let place = table.place(column.column);
+        key.push(
+            place.map_or(&Value::Null, |place| &values[place]),
+            column.part(place.map(|place| &table.columns[place])),
+        );
     }
 }
 
@@ -213,7 +214,7 @@ impl RowReader {
     pub fn of_index(table: &Table, index: &Index, places: &[usize]) -> Option<Self> {
         let parts = table.parts(index);
         let output = |(column, part): (&IndexColumn, &Part)| {
-            places.binary_search(&table.place(column.column).filter(|_| is_exact(part.ty))?).ok()
+            places.binary_search(&table.place(column.column).filter(|_| part.is_exact())?).ok()
         };
         let in_key: Vec<Option<usize>> = index.columns.iter().zip(&parts).map(output).collect();
         let is_complete = (0..places.len()).all(|position| in_key.contains(&Some(position)));
@@ -338,8 +339,9 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
             *value = Value::Null;
         }
     }
-    let exact_place =
-        |part: &IndexColumn| table.place(part.column).filter(|place| is_exact(table.columns[*place].ty()));
+    let exact_place = |part: &IndexColumn| {
+        table.place(part.column).filter(|place| part.part(table.columns.get(*place)).is_exact())
+    };
     if table.rows.columns.iter().any(|part| exact_place(part).is_some()) {
         each_key_column(&key, &table.parts(&table.rows), |number, value| {
             if let Some(place) = exact_place(&table.rows.columns[number]) {

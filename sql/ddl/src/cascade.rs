@@ -15,6 +15,7 @@ pub(super) enum Part {
     Check(ObjectId),
     ForeignKey(ObjectId),
     Publication(ObjectId),
+    Index(ObjectId),
     Trigger(ObjectId),
     Policy(ObjectId),
     Statistics(ObjectId),
@@ -70,6 +71,9 @@ impl Part {
                 table.publications.iter().find(|membership| membership.id == id)?;
                 format!("publication of {whole}")
             }
+            (Self::Index(id), Object::Table(table)) => {
+                format!("index {}", table.indexes.iter().find(|index| index.id == id)?.name)
+            }
             (Self::Trigger(id), _) => {
                 on("trigger", &object.triggers().iter().find(|trigger| trigger.id == id)?.name)
             }
@@ -93,7 +97,7 @@ impl Part {
             Self::Publication(id) => table.publications.retain(|membership| membership.id != id),
             Self::Trigger(id) => table.triggers.retain(|trigger| trigger.id != id),
             Self::Policy(id) => table.security.policies.retain(|policy| policy.id != id),
-            Self::Whole | Self::Column(_) => {}
+            Self::Whole | Self::Column(_) | Self::Index(_) => {}
         }
     }
 
@@ -113,13 +117,16 @@ fn direct_uses(user: &Object, id: ObjectId, types: &[u32]) -> Vec<Part> {
     let members = || {
         user.type_members()
             .into_iter()
-            .filter(|(.., ty)| types.contains(&ty.oid()))
+            .filter(|(.., ty)| types.contains(&ty.oid()) || ty.collation == Some(id))
             .map(|(number, ..)| number)
     };
     match user {
         Object::Table(table) if table.parents.contains(&id) || table.of_type == Some(id) => vec![Part::Whole],
         Object::Table(table) if table.holds.is_none() => {
-            let columns = table.columns.iter().filter(|column| types.contains(&column.declared_type_id()));
+            let columns = table
+                .columns
+                .iter()
+                .filter(|column| types.contains(&column.declared_type_id()) || column.collation == Some(id));
             let keys =
                 table.foreign_keys.iter().filter(|key| key.to == id).map(|key| Part::ForeignKey(key.id));
             keys.chain(columns.map(|column| Part::Column(column.id))).collect()
@@ -210,6 +217,9 @@ impl Schema<'_> {
         let mut parts: Vec<_> = definitions.map(|(id, dependent)| (id, Part::of(dependent))).collect();
         for user in self.catalog.referrers_of(object) {
             parts.extend(direct_uses(user, id, &types).into_iter().map(|part| (user.id(), part)));
+            let indexes = user.as_table().into_iter().flat_map(|table| &table.indexes);
+            let collated = indexes.filter(|index| index.columns.iter().any(|key| key.collation == Some(id)));
+            parts.extend(collated.map(|index| (user.id(), Part::Index(index.id))));
         }
         if let Object::Table(table) = object {
             let keys = self.catalog.references_through_ancestors(table).into_iter();
@@ -226,6 +236,10 @@ impl Schema<'_> {
                     Some(Err(_)) => self.drop_object(object, true).await,
                     _ => self.drop_column(table.id, id, true).await,
                 };
+            }
+            (Part::Index(id), Object::Table(table)) => {
+                let Some(index) = table.indexes.iter().find(|index| index.id == id) else { return Ok(()) };
+                return self.drop_index_tree(table.id, index, true).await;
             }
             (_, Object::Table(table)) => part.remove_from_table(Arc::make_mut(table)),
             (_, Object::Type(own)) => part.remove_from_type(Arc::make_mut(own)),

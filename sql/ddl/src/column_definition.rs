@@ -6,9 +6,9 @@ use super::table::plain_column;
 use trandb_sql_catalog::catalog::{Column, Table};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind};
-use trandb_sql_planner::bind::{Binder, Scope, check_collation, kept_default};
+use trandb_sql_planner::bind::{Binder, Scope, kept_default};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, ColumnDef, ColumnValue, QualifiedName, TypeName};
+use trandb_sql_types::parse::ast::{self, ColumnDef, ColumnValue, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
 
 /// The type behind `serial` and its kin.
@@ -52,20 +52,9 @@ impl Schema<'_> {
         let (ty, modifier) = serial(&definition.ty)
             .map_or_else(|| self.data_type(&definition.ty), |ty| Ok((ty, Modifier::NONE)))?;
         check_column_type(name, ty)?;
-        let collation = self.collation(definition.collation.as_ref(), ty)?;
-        Ok(Column { id: table.next_column_id(), collation, ..plain_column(name.clone(), ty, modifier) })
-    }
-
-    /// Returns the collation to store. Earlier releases accept the clause for any type, and cannot store it.
-    pub(super) fn collation(&self, written: Option<&QualifiedName>, ty: Type) -> Result<Option<String>> {
-        written.map(|name| self.catalog.object_name(name).and_then(|_| check_collation(name))).transpose()?;
-        let ty = ty.element().unwrap_or(ty);
-        if !ty.is_text() && ty != Type::Citext {
-            return Ok(None);
-        }
-        Ok(written
-            .map(|name| name.name().to_owned())
-            .filter(|name| name != "default" && self.database.has_extended_catalog()))
+        let mut column = Column { id: table.next_column_id(), ..plain_column(name.clone(), ty, modifier) };
+        self.set_collation(&mut column, self.written_collation(definition.collation.as_ref(), ty)?);
+        Ok(column)
     }
 
     /// Applies a definition's `NOT NULL`, and its default, generation expression or identity.

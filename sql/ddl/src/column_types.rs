@@ -101,12 +101,17 @@ impl Schema<'_> {
                 (&before.columns[place], &mut table.columns[place], self.data_type(change.ty)?);
             check_column_type(name, ty)?;
             new.set_type(ty, modifier);
-            (new.collation, new.storage, new.compression) =
-                (self.collation(change.collation, ty)?, None, None);
+            (new.storage, new.compression) = (None, None);
+            self.set_collation(new, self.written_collation(change.collation, ty)?);
+            let behavior = |column: &Column| {
+                (column.collator, self.catalog.case_mapping(self.catalog.column_collation(column)))
+            };
+            let is_recollated = behavior(old) != behavior(new);
             self.change_identity_type(before.id, new).await?;
 
             // Also without any rows: another transaction may be about to write one in the old form.
-            let converts = !self.is_plain_cast(change, (ty, modifier)) || !is_wider(old, ty, modifier);
+            let converts =
+                !self.is_plain_cast(change, (ty, modifier)) || !is_wider(old, ty, modifier) || is_recollated;
             if converts {
                 sources.push((place, self.conversion(&before, old, (ty, modifier), change.using)?));
                 new.missing = None;
@@ -122,6 +127,9 @@ impl Schema<'_> {
         }
         self.change_index_expression_types(&before, &mut table, !sources.is_empty())?;
         super::index::update_spatial_classes(&mut table);
+        let mut indexes = std::mem::take(&mut table.indexes);
+        indexes.iter_mut().try_for_each(|index| self.set_key_orders(&table, index))?;
+        table.indexes = indexes;
         table.all_indexes().try_for_each(|index| check_index(&table, index))?;
         table.statistics_objects.iter().try_for_each(|object| self.check_statistics_keys(&table, object))?;
         if !sources.is_empty() {
@@ -254,6 +262,7 @@ impl Schema<'_> {
             if is_rewritten || is_wider(&table.columns[place], expr.ty, expr.modifier) {
                 table.columns[place].set_type(expr.ty, expr.modifier);
             }
+            self.set_key_collation(&mut table.columns[place], &expr)?;
         }
         Ok(())
     }

@@ -3,7 +3,6 @@
 use super::Schema;
 use super::column_definition::check_column_type;
 use super::errors::{fail, wrong_object};
-use super::table::plain_column;
 use trandb_sql_catalog::catalog::continuous::{BucketWidth, Continuous};
 use trandb_sql_catalog::catalog::{Column, IndexColumn, MaterializedView, TEMPORARY, Table};
 use trandb_sql_catalog::store::Placement;
@@ -84,8 +83,7 @@ impl Schema<'_> {
         for (at, field) in fields.iter().enumerate() {
             let name = names.get(at).unwrap_or(&field.name);
             check_column_type(name, field.ty)?;
-            let column =
-                Column { id: table.next_column_id(), ..plain_column(name.clone(), field.ty, field.modifier) };
+            let column = Column { id: table.next_column_id(), ..self.column_for(name, field)? };
             self.declare_column(&mut table, column)?;
         }
         let bucket_column = table.columns[bucket].id;

@@ -1,9 +1,9 @@
 //! Databases: each has schemas of its own, and a connection sees those of one.
 
 use super::Schema;
+use super::collation::{refresh_version, set_database_locale};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{DatabaseAccess, Object, Schema as Named};
-use trandb_sql_planner::bind::is_bytewise;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
 use trandb_sql_types::types::Type;
@@ -13,7 +13,7 @@ fn is_built_in(name: &str) -> bool {
     name == trandb_sql_types::DATABASE || name == "postgres"
 }
 
-/// Stores an option other than the owner, or accepts one that describes every database.
+/// Stores an option other than the owner and the locale, or accepts one that describes every database.
 fn set_option(database: &mut DatabaseAccess, NamedOption { name, value }: &NamedOption) -> Result<()> {
     let Some(value) = value else { return Ok(()) };
     let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
@@ -21,7 +21,10 @@ fn set_option(database: &mut DatabaseAccess, NamedOption { name, value }: &Named
         ("owner", _)
         | ("encoding", "utf8" | "utf-8" | "unicode")
         | ("template", "template0" | "template1")
-        | ("locale_provider", "libc")
+        | (
+            "locale" | "lc_collate" | "lc_ctype" | "locale_provider" | "icu_locale" | "collation_version",
+            _,
+        )
         | ("tablespace", "pg_default")
         | ("strategy", "wal_log" | "file_copy") => {}
         ("is_template", _) if !is_true()? => {}
@@ -33,12 +36,6 @@ fn set_option(database: &mut DatabaseAccess, NamedOption { name, value }: &Named
             };
             database.connection_limit = Some(limit.parse().map_err(invalid)?);
         }
-        ("locale", _) if is_bytewise(value) => {
-            database.locale.0.get_or_insert_with(|| value.clone());
-            database.locale.1.get_or_insert_with(|| value.clone());
-        }
-        ("lc_collate", _) if is_bytewise(value) => database.locale.0 = Some(value.clone()),
-        ("lc_ctype", _) if is_bytewise(value) => database.locale.1 = Some(value.clone()),
         _ => return Err(SqlError::unsupported(format!("a database with {} {value}", name.to_uppercase()))),
     }
     Ok(())
@@ -58,6 +55,7 @@ impl Schema<'_> {
         self.require_createdb("create database")?;
         let mut database = DatabaseAccess::default();
         options.iter().try_for_each(|option| set_option(&mut database, option))?;
+        set_database_locale(&mut database, options)?;
         let name = name.to_owned();
         let is_there = self.has_database(&name);
         if is_there && if_not_exists {
@@ -103,6 +101,14 @@ impl Schema<'_> {
         let options = match action {
             AlterDatabase::Setting(change) => return editor.alter_setting(None, Some(name), change).await,
             AlterDatabase::Options(options) => options,
+            AlterDatabase::RefreshCollation => {
+                let key = editor.owned_database(&name.name)?;
+                let mut database = editor.database_access(key);
+                let notice = refresh_version(database.collation.as_deref_mut());
+                editor.put_database(key, database);
+                self.notices.push(notice);
+                return Ok(());
+            }
         };
         let key = editor.owned_database(&name.name)?;
         let mut database = editor.database_access(key);

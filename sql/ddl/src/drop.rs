@@ -25,6 +25,7 @@ impl Schema<'_> {
                 ObjectKind::Type | ObjectKind::Domain => {
                     objects.extend(self.type_to_drop(name, kind == ObjectKind::Domain, if_exists)?)
                 }
+                ObjectKind::Collation => objects.extend(self.collation_to_drop(name, if_exists)?),
                 ObjectKind::Schema => self.drop_schema(name, if_exists, cascade).await?,
                 ObjectKind::Database => self.drop_database(name, if_exists).await?,
                 _ => match self.relation_to_drop(kind, name, if_exists)? {

@@ -159,6 +159,7 @@ impl Schema<'_> {
                     format!("foreign key \"{}\" has no unique index to refer to", key.name),
                 )
             })?;
+        table.check_collation_version()?;
         let (mut unindexed, mut next) = (BTreeSet::new(), index.is_building.then(Bytes::new));
         while let Some(rows) = self.next_rows(&table, &mut next, Reading::Checked).await? {
             for row in rows {

@@ -11,6 +11,7 @@ mod alter;
 mod alter_column;
 mod analyze;
 mod cascade;
+mod collation;
 mod column;
 mod column_definition;
 mod column_types;
@@ -208,6 +209,7 @@ impl Schema<'_> {
         }
         if let Object::Table(table) = &mut object {
             Arc::make_mut(table).prune_dependencies();
+            self.record_collation_version(Arc::make_mut(table));
         }
         self.changed.insert(object.id());
         self.catalog.put(object);

@@ -9,13 +9,6 @@ use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{AlterTableAction, Like, LikeOption, QualifiedName, SequenceOption};
 use trandb_sql_types::types::{Modifier, Type};
 
-fn numbered(columns: impl Iterator<Item = (String, Type, Modifier)>) -> Vec<Column> {
-    (1..)
-        .zip(columns)
-        .map(|(id, (name, ty, modifier))| Column { id, ..plain_column(name, ty, modifier) })
-        .collect()
-}
-
 fn copy_comment(like: &Like, (source, old): (&Table, u32), (table, new): (&mut Table, u32)) {
     let comments = source
         .comments
@@ -25,6 +18,19 @@ fn copy_comment(like: &Like, (source, old): (&Table, u32), (table, new): (&mut T
 }
 
 impl Schema<'_> {
+    fn numbered<'c>(
+        &self,
+        columns: impl Iterator<Item = (&'c str, Type, Modifier, Option<ObjectId>)>,
+    ) -> Vec<Column> {
+        let mut all = Vec::new();
+        for (id, (name, ty, modifier, collation)) in (1..).zip(columns) {
+            let mut column = Column { id, ..plain_column(name.to_owned(), ty, modifier) };
+            self.set_collation(&mut column, collation);
+            all.push(column);
+        }
+        all
+    }
+
     /// Returns the table that `LIKE` names. For a view or a composite type, it has only columns.
     pub(super) fn like_source(&self, like: &Like) -> Result<Table> {
         let name = self.catalog.object_name(&like.table)?;
@@ -33,12 +39,14 @@ impl Schema<'_> {
             Some(Relation::Sequence(_)) => {
                 return wrong_object(format!("relation \"{name}\" is invalid in LIKE clause"));
             }
-            Some(Relation::System(table)) => {
-                numbered(table.declared_columns().map(|(name, ty, domain)| (name.to_owned(), ty, domain)))
+            Some(Relation::System(table)) => self.numbered(
+                table.declared_columns().map(|(name, ty, domain)| (name, ty, domain, table.collation(ty))),
+            ),
+            Some(Relation::View(view)) => {
+                self.numbered((1..).zip(&view.columns).filter_map(|(number, (name, ty, modifier))| {
+                    Some((&**name, self.catalog.type_of(*ty)?, Modifier(*modifier), view.collation(number)))
+                }))
             }
-            Some(Relation::View(view)) => numbered(view.columns.iter().filter_map(|(name, ty, modifier)| {
-                Some((name.clone(), self.catalog.type_of(*ty)?, Modifier(*modifier)))
-            })),
             None => self.type_columns(&like.table).map_err(|_| missing_relation(name))?.1,
         };
         Ok(Table { columns, ..Table::default() })
@@ -127,7 +135,9 @@ impl Schema<'_> {
         };
         Ok((
             ty.oid(),
-            numbered(attributes.iter().map(|field| (field.name.clone(), field.ty, field.modifier))),
+            self.numbered(
+                attributes.iter().map(|field| (&*field.name, field.ty, field.modifier, field.collation)),
+            ),
         ))
     }
 

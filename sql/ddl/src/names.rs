@@ -117,6 +117,7 @@ impl Schema<'_> {
         let id = match kind {
             ObjectKind::Database => return self.change_database_owner(name.name(), owner).await,
             ObjectKind::Type | ObjectKind::Domain => self.user_type_named(name)?.id,
+            ObjectKind::Collation => self.own_collation(name)?.id,
             ObjectKind::Schema => {
                 self.catalog.schema(name.name()).ok_or_else(|| missing_schema(name.name()))?
             }
@@ -142,6 +143,7 @@ impl Schema<'_> {
     ) -> Result<()> {
         match kind {
             ObjectKind::Type | ObjectKind::Domain => self.rename_type(name, &to.name).await,
+            ObjectKind::Collation => self.move_collation(name, None, &to.name),
             ObjectKind::Schema => self.rename_schema(name.name(), &to.name),
             ObjectKind::Database => self.rename_database(name.name(), &to.name).await,
             _ => match self.target(
@@ -166,6 +168,9 @@ impl Schema<'_> {
     ) -> Result<()> {
         if matches!(kind, ObjectKind::Type | ObjectKind::Domain) {
             return self.set_type_schema(name, to).await;
+        }
+        if kind == ObjectKind::Collation {
+            return self.move_collation(name, Some(to), name.name());
         }
         let object = match self.target(kind, name, if_exists)? {
             Some(Target::Relation(Object::Sequence(sequence))) if sequence.owner.is_some() => {

@@ -9,9 +9,10 @@ use super::errors::{fail, invalid_table, mismatch, wrong_object};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{ObjectId, PartitionKey, PartitionStrategy, Table, is_hashable};
 use trandb_sql_catalog::store::Reading;
-use trandb_sql_planner::bind::{Stored, check_collation, columns_in, of_row, partition_constraint_in};
+use trandb_sql_planner::bind::{Stored, columns_in, of_row, partition_constraint_in};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};
+use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
 /// As in PostgreSQL.
@@ -54,8 +55,12 @@ impl Schema<'_> {
         strategy: PartitionStrategy,
     ) -> Result<u32> {
         let mut expr = key.sort.expr.without_parens();
-        if let ast::Expr::Collate { operand, collation } = expr {
-            check_collation(collation)?;
+        if let ast::Expr::Collate { operand, collation } = expr
+            && self
+                .written_collation(Some(&**collation), Type::Text)?
+                .is_some_and(|id| self.catalog.is_legacy_order(id))
+            && table.columns.iter().all(|column| column.collator.is_none())
+        {
             expr = operand.without_parens();
         }
         let text = Stored::OfRow(table).define(&expr.to_string(), self.environment)?;
@@ -89,7 +94,8 @@ impl Schema<'_> {
                 "cannot use a constant or a generated column as partition key",
             );
         }
-        match bound.as_column() {
+        let collator = self.catalog.collator(bound.collation.id(), bound.ty);
+        match bound.as_column().filter(|place| table.columns[*place].collator == collator) {
             Some(place) => Ok(table.columns[place].id),
             None => self.computed_column(table, expr),
         }
@@ -199,7 +205,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    async fn check_bounds(&mut self, table: &Table) -> Result<()> {
+    pub(super) async fn check_bounds(&mut self, table: &Table) -> Result<()> {
         let Some(constraint) = partition_constraint_in(&self.catalog, table, self.environment)? else {
             return Ok(());
         };

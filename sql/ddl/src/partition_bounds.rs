@@ -82,6 +82,7 @@ impl Schema<'_> {
     ) -> Result<PartitionBound<Value>> {
         use PartitionStrategy::{Hash, List, Range};
         let key = require_partitioned(parent)?;
+        parent.check_collation_version()?;
         let columns: Vec<&Column> = key.columns.iter().filter_map(|id| parent.column(*id)).collect();
         match (key.strategy, written) {
             (List | Range, ast::PartitionBound::Default) => Ok(PartitionBound::Default),
@@ -147,6 +148,6 @@ impl Schema<'_> {
             &[],
             self.environment,
         )?;
-        Ok((!value.is_null()).then_some(value))
+        Ok((!value.is_null()).then(|| value.collated(column.collator)))
     }
 }

@@ -26,7 +26,13 @@ pub(super) fn with_column_renamed(text: &str, old: &str, new: &str) -> String {
     let is_column = |at: usize| {
         let is_type =
             follows(at, [":", ":"]) || at >= 2 && tokens[at - 1].text == "." && follows(at - 2, [":", ":"]);
-        let is_other = is_type || follows(at, [")", "."]) || is_symbol(&tokens, Some(at + 1), &["(", "."]);
+        let name_start =
+            if is_symbol(&tokens, at.checked_sub(1), &["."]) { at.saturating_sub(2) } else { at };
+        let is_collation = is_symbol(&tokens, name_start.checked_sub(2), &["COLLATE"]);
+        let is_other = is_type
+            || is_collation
+            || follows(at, [")", "."])
+            || is_symbol(&tokens, Some(at + 1), &["(", "."]);
         tokens[at].name().as_deref() == Some(old) && !is_other
     };
     (0..tokens.len()).map(|at| if is_column(at) { &*new } else { tokens[at].text }).collect()

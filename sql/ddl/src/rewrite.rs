@@ -83,6 +83,10 @@ impl Schema<'_> {
     ) -> Result<()> {
         self.drop_automatic_indexes(table);
         self.record_rewrite(table);
+        // The version of a partitioned table stands for the rows of its partitions.
+        if !table.is_partitioned() {
+            table.collation_version = None;
+        }
         table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
         self.replace_batches(table).await?;
         self.copy_rows(before, table, new).await?;
@@ -251,7 +255,7 @@ impl Schema<'_> {
                 Some(Target::Relation(Object::Table(table)) | Target::Index(table, _))
                     if table.is_partitioned() =>
                 {
-                    self.catalog.members(table.id)
+                    self.catalog.descendants(table.id)
                 }
                 Some(Target::Relation(Object::Table(table)) | Target::Index(table, _)) => {
                     Vec::from_iter(self.catalog.table(table.id))
@@ -259,13 +263,21 @@ impl Schema<'_> {
                 _ => return wrong_object(format!("\"{name}\" is not a table or materialized view")),
             },
         };
-        for before in tables
-            .into_iter()
-            .filter(|table| table.indexes.iter().any(|index| !index.is_automatic))
-            .cloned()
-            .collect::<Vec<_>>()
-        {
-            self.move_rows(&before).await?;
+        let (parents, tables): (Vec<_>, Vec<_>) =
+            tables.into_iter().cloned().partition(|table| table.is_partitioned());
+        for before in tables.iter().filter(|table| {
+            table.has_stale_collation() || table.indexes.iter().any(|index| !index.is_automatic)
+        }) {
+            self.move_rows(before).await?;
+        }
+
+        // In another order, a row may belong to another partition.
+        let stale = Vec::from_iter(
+            parents.iter().filter(|parent| parent.has_stale_collation()).map(|parent| parent.id),
+        );
+        stale.iter().try_for_each(|id| self.edit_table(*id, |parent| parent.collation_version = None))?;
+        for member in Vec::from_iter(stale.iter().flat_map(|id| self.catalog.members(*id)).cloned()) {
+            self.check_bounds(&member).await?;
         }
         Ok(())
     }

@@ -6,7 +6,6 @@ use trandb_sql_catalog::catalog::{MaterializedView, Name, ObjectId};
 use trandb_sql_planner::bind::{Binder, Field, Stored, kept_query, settle};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl};
-use trandb_sql_types::types::{Modifier, Type};
 
 /// A table that the session still has to fill with the rows of a query.
 pub struct Fill {
@@ -80,6 +79,10 @@ impl Schema<'_> {
                 }
                 Ddl::CreateRange { name, attributes } => self.create_range(name, attributes).await,
 
+                Ddl::CreateCollation { name, if_not_exists, attributes } => {
+                    self.create_collation(name, *if_not_exists, attributes).await
+                }
+                Ddl::RefreshCollation(name) => self.refresh_collation(name),
                 Ddl::CreateFunction(create) => self.create_function(create).await,
                 Ddl::CreateAggregate(create) => self.create_aggregate(create).await,
                 Ddl::AlterFunction { kind, function, action } => {
@@ -145,11 +148,10 @@ impl Schema<'_> {
         if names.len() > fields.len() {
             return Err(SqlError::new(state::SYNTAX_ERROR, "too many column names were specified"));
         }
-        let column = |(at, field): (usize, &Field)| {
-            (names.get(at).unwrap_or(&field.name).clone(), field.ty, field.modifier)
-        };
-        let columns: Vec<(String, Type, Modifier)> = fields.iter().enumerate().map(column).collect();
-        let Some(schema) = self.table_for(table, &columns).await? else { return Ok(None) };
+        let column =
+            |(at, field): (usize, &Field)| self.column_for(names.get(at).unwrap_or(&field.name), field);
+        let columns = fields.iter().enumerate().map(column).collect::<Result<_>>()?;
+        let Some(schema) = self.table_for(table, columns).await? else { return Ok(None) };
 
         let stored = is_materialized_view
             .then(|| kept_query(query, table.name.name(), names, self.environment))

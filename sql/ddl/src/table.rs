@@ -97,12 +97,12 @@ impl Schema<'_> {
     pub(crate) async fn table_for(
         &mut self,
         create: &ast::CreateTable,
-        columns: &[(String, Type, Modifier)],
+        columns: Vec<Column>,
     ) -> Result<Option<ObjectId>> {
         let Some(mut table) = self.new_table(create).await? else { return Ok(None) };
-        for (name, ty, modifier) in columns {
-            check_column_type(name, *ty)?;
-            let column = Column { id: table.next_column_id(), ..plain_column(name.clone(), *ty, *modifier) };
+        for column in columns {
+            check_column_type(&column.name, column.ty())?;
+            let column = Column { id: table.next_column_id(), ..column };
             self.declare_column(&mut table, column)?;
         }
         let schema = table.schema;

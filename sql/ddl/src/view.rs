@@ -96,12 +96,38 @@ impl Schema<'_> {
                 "cannot change name or type of view columns",
             ));
         }
+        let mut collations = Vec::new();
+        for (number, field) in (1..).zip(&fields) {
+            collations.extend(self.column_for(&field.name, field)?.collation.map(|id| (number, id)));
+        }
+        if let Some(before) = &before {
+            let significant = |all: &[(u32, u32)]| {
+                Vec::from_iter(all.iter().copied().filter(|(number, id)| {
+                    *number as usize <= before.columns.len() && !self.catalog.is_legacy_order(*id)
+                }))
+            };
+            if significant(&before.collations) != significant(&collations) {
+                return Err(SqlError::new(
+                    state::INVALID_TABLE_DEFINITION,
+                    "cannot change collation of view columns",
+                ));
+            }
+        }
         let before = match before {
             Some(before) => Arc::unwrap_or_clone(before),
             None => View { id: self.next_id().await?, ..View::default() },
         };
-        let mut view =
-            View { schema, name, query, columns, needs, dependencies: None, options: Vec::new(), ..before };
+        let mut view = View {
+            schema,
+            name,
+            query,
+            columns,
+            collations,
+            needs,
+            dependencies: None,
+            options: Vec::new(),
+            ..before
+        };
         self.set_view_options(&mut view, &create.options)?;
         self.put(Object::View(Arc::new(view)));
         Ok(())

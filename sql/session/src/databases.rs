@@ -14,7 +14,9 @@ impl Session {
     pub fn enter<'f>(&'f mut self, database: &'f str) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             for now in [false, true] {
-                if self.shared.catalog(now).await?.databases().iter().any(|(_, name)| name == database) {
+                let catalog = self.shared.catalog(now).await?;
+                if let Some((key, _)) = catalog.databases().into_iter().find(|(_, name)| name == database) {
+                    self.settings.set_locale(catalog.database_access(key).locale);
                     self.database = Some(database.to_owned());
                     return Ok(());
                 }

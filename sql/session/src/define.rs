@@ -202,10 +202,13 @@ impl Session {
         };
         let shared = self.shared.clone();
         let mut schema = self.schema(&shared, &before, catalog)?;
-        let result = what
-            .apply(&mut schema)
-            .await
-            .and_then(|fill| schema.check_hypertables().and(schema.check_published_tables()).map(|()| fill));
+        let result = what.apply(&mut schema).await.and_then(|fill| {
+            schema
+                .check_hypertables()
+                .and(schema.check_published_tables())
+                .and(schema.check_collated_keys())
+                .map(|()| fill)
+        });
         let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
         // New keyspaces are dropped with the transaction, also after an error.
         let open = self.open.as_mut().ok_or_else(without_transaction)?;

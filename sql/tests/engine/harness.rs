@@ -77,6 +77,10 @@ pub(crate) fn check(name: &str, script: &str, answers: &str, disabled: &str) {
 /// The same with a memory limit for each statement.
 pub(crate) fn check_within(bytes_max: usize, (name, script, answers): (&str, &str, &str), disabled: &str) {
     let mut session = Session::new(Arc::new(shared(bytes_max)), "trandb", 1);
+    if let Some(options) = script.lines().next().and_then(|line| line.strip_prefix("-- database: ")) {
+        run(&mut session, &format!("CREATE DATABASE script {options}")).expect("has valid options");
+        now(session.enter("script")).expect("exists");
+    }
     run(&mut session, &format!("SET trandb.disabled_rules = '{disabled}'")).expect("names rules");
     session.keep_settings_as_defaults();
     // Before each answer stands the number of its statement.

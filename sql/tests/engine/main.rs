@@ -1,5 +1,6 @@
 //! Tests of the whole SQL engine, on an in-memory database.
 
+mod collations;
 mod dumps;
 mod explain;
 mod function_ids;

@@ -93,6 +93,21 @@ impl Default for Memory {
 }
 
 impl Memory {
+    /// Makes all tables look as if a release with other sort keys had written them. Only new nodes see that.
+    pub(crate) fn age_collations(&self) {
+        use trandb_sql::catalog::Object;
+
+        let mut state = self.state();
+        for record in Arc::make_mut(&mut state.values).values_mut() {
+            if let Ok(Object::Table(mut table)) = Object::decode(record)
+                && table.collation_version.is_some()
+            {
+                Arc::make_mut(&mut table).collation_version = Some("1.0".to_owned());
+                *record = Object::Table(table).encode().expect("was decoded").into();
+            }
+        }
+    }
+
     /// Replaces all counters with those of a cluster that has not used its sequences, as a standby's resync may.
     pub(crate) fn replace_counters(&self) {
         let mut state = self.state();

@@ -6,6 +6,7 @@
 //!
 //! A line that begins with `-- differs:` says why TranDB's result for the statement below it differs.
 //! The following `-- trandb:` lines hold that result.
+//! A first line `-- database: OPTIONS` runs the script in a database that is created with these options.
 
 use std::path::Path;
 
@@ -53,6 +54,7 @@ scripts! {
     deferrable_primary_keys exclusion extended_statistics role_renames
     hstore large_objects ltree money transaction_ids
     object_addresses system_information application_queries
+    collated_database collations
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
 }

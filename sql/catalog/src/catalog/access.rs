@@ -118,6 +118,9 @@ pub struct DatabaseAccess {
     pub connection_limit: Option<u32>,
     /// `LC_COLLATE` and `LC_CTYPE`, if the statement named them.
     pub locale: (Option<String>, Option<String>),
+    /// The default collation, unless that is one of the bytewise locales.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub collation: Option<Box<super::Locale>>,
 }
 
 /// The OID and SQL attributes of a user or role of the cluster. See `privileges/directory.rs`.

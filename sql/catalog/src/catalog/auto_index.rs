@@ -80,9 +80,8 @@ impl Index {
     /// A B-tree without an OID, a name or a keyspace.
     pub fn automatic(key: &[KeyColumn]) -> Self {
         let part = |&KeyColumn { column, descending }: &KeyColumn| IndexColumn {
-            column,
             descending,
-            moves_nulls: false,
+            ..IndexColumn::ascending(column)
         };
         Self { columns: key.iter().map(part).collect(), is_automatic: true, ..Self::default() }
     }

@@ -113,6 +113,12 @@ pub struct IndexColumn {
     /// It was declared `NULLS FIRST` or `DESC NULLS LAST`. Entries lie in the usual order all the same, and a query that wants this one sorts.
     #[serde(default)]
     pub moves_nulls: bool,
+    /// The declared collation, if that is not the column's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub collation: Option<ObjectId>,
+    /// It follows from the collation, the access method and the operator class.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub order: super::KeyOrder,
 }
 
 impl IndexColumn {

@@ -188,6 +188,7 @@ impl Catalog {
         let recorded = object.dependencies().unwrap_or_default().iter().map(|dependency| dependency.object);
         let mut required: Vec<ObjectId> = recorded.chain(object.needs().iter().copied()).collect();
         required.push(object.schema());
+        required.extend(object.declared_collations().into_iter().filter(|id| *id >= super::FIRST_ID));
         required.extend(self.member_definers(object));
         match object {
             Object::Table(table) => {

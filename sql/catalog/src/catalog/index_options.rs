@@ -158,7 +158,7 @@ pub enum OperatorClass {
     /// The whole value, by the comparison of its type.
     #[default]
     Scalar,
-    /// `text_pattern_ops`. Text is ordered by its bytes, so this and the next two behave like [`Self::Scalar`].
+    /// `text_pattern_ops`. This and the next two order text by its bytes, whatever its collation.
     TextPattern,
     /// `varchar_pattern_ops`
     VarcharPattern,

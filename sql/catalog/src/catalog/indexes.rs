@@ -24,6 +24,7 @@ pub enum Mark {
     /// See [`Table::has_dropped_values`].
     DroppedValues,
     Graph,
+    Collation,
     /// A range type.
     Multirange,
     /// The schema `public` of another database than the built-in one.
@@ -118,6 +119,7 @@ fn links(object: &Object) -> Vec<Link> {
     let mut links = Vec::from_iter((object.schema() != 0).then(|| Link::InSchema(object.schema())));
     let mut used: Vec<ObjectId> = object.needs().to_vec();
     used.extend(object.dependencies().unwrap_or_default().iter().map(|dependency| dependency.object));
+    used.extend(object.declared_collations());
     for trigger in object.triggers() {
         links.push(Link::HasPart(trigger.id));
         used.extend(trigger.referenced.into_iter().chain([trigger.function]));
@@ -147,6 +149,7 @@ fn links(object: &Object) -> Vec<Link> {
             ]);
         }
         Object::Sequence(sequence) => links.extend(sequence.owner.map(|(table, _)| Link::OwnedBy(table))),
+        Object::Collation(_) => marks.push((Mark::Collation, true)),
         Object::Function(routine) => used.extend(routine.type_ids().chain(routine.needs.iter().copied())),
         Object::Type(own) => match &own.kind {
             TypeKind::Composite { relation, .. } => links.push(Link::HasPart(*relation)),
@@ -193,6 +196,7 @@ fn names(object: &Object) -> Vec<NameEntry> {
         }
         Object::View(view) => entries.push(entry(&view.name)),
         Object::Sequence(sequence) => entries.push(entry(&sequence.name)),
+        Object::Collation(collation) => entries.push(entry(&collation.name)),
         Object::Function(routine) => entries.push(entry(&routine.name)),
         Object::Type(own) => {
             entries.push(entry(&own.name));
@@ -221,6 +225,7 @@ pub(super) fn long_names(object: &Object) -> Vec<&str> {
         }
         Object::Sequence(sequence) => names.push(&sequence.name),
         Object::Type(own) => names.push(&own.name),
+        Object::Collation(collation) => names.push(&collation.name),
         Object::Access(record) if let super::AccessData::Role(role) = &record.data => names.push(&role.name),
         Object::Function(_) | Object::Access(_) => {}
     }

@@ -6,6 +6,7 @@
 mod access;
 pub mod aggregates;
 pub mod auto_index;
+mod collations;
 mod constraints;
 pub mod continuous;
 mod dependencies;
@@ -42,6 +43,9 @@ mod triggers;
 mod types;
 mod version_gate;
 
+pub use collations::{
+    C_COLLATION, Collation, DEFAULT_COLLATION, KeyOrder, Locale, Provider, is_bytewise, is_legacy_collation,
+};
 pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, LoadState, OnChange};
 pub use dependencies::{Dependency, Dependent};
 pub use extended_statistics::{Combination, ExtendedStatistics, FunctionalDependency, KeySet, key_positions};

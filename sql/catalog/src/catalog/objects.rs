@@ -3,6 +3,7 @@
 use super::{Dependency, ObjectId, Table, Trigger, is_default};
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::Collator;
 
 /// A schema.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
@@ -58,9 +59,12 @@ pub struct Column {
     /// The table does not declare it itself, so it is dropped with the column of its last parent.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_only_inherited: bool,
-    /// The declared collation. All supported ones order by bytes.
+    /// Its collation, if that is not its type's.
+    #[serde(default, skip_serializing_if = "is_default", with = "super::collations::by_legacy_name")]
+    pub collation: Option<ObjectId>,
+    /// The order of its values in keys and statistics, which follows from its collation. None: by bytes.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub collation: Option<String>,
+    pub collator: Option<Collator>,
     /// The value of `SET STATISTICS`, which is only shown.
     #[serde(default, skip_serializing_if = "is_default")]
     pub statistics_target: Option<i32>,
@@ -145,6 +149,9 @@ pub struct View {
     pub query: String,
     /// Names of its columns, types and modifiers.
     pub columns: Vec<(String, u32, i32)>,
+    /// The collations that differ from those of the types, by column number.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub collations: Vec<(u32, ObjectId)>,
     /// Tables and views that it reads, and other objects that its query names.
     #[serde(default)]
     pub needs: Vec<ObjectId>,
@@ -166,6 +173,11 @@ pub struct View {
 }
 
 impl View {
+    /// See [`Column::collation`].
+    pub fn collation(&self, column: u32) -> Option<ObjectId> {
+        self.collations.iter().find(|(number, _)| *number == column).map(|(_, id)| *id)
+    }
+
     /// Returns the value of one of its options.
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.iter().find(|(known, _)| known == name).map(|(_, value)| &**value)

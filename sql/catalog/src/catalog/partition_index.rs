@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_collections::{SharedMap, SharedSet};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::{Value, compare, from_text};
+use trandb_sql_types::value::{Collator, Value, compare, from_text};
 
 type Bound = PartitionBound<Value>;
 
@@ -53,6 +53,8 @@ pub struct Partitions {
     by_value: SharedSet<ByValue>,
     /// The partition that lists NULL. While a change is being applied, there may be two.
     with_null: SharedSet<ObjectId>,
+    /// Those of the key columns. The values in the bounds are collated.
+    collators: Vec<Option<Collator>>,
 }
 
 fn listed(bound: &Bound) -> &[Option<Value>] {
@@ -62,7 +64,12 @@ fn listed(bound: &Bound) -> &[Option<Value>] {
 impl Partitions {
     fn insert(&mut self, parent: &Table, child: &Arc<Table>) -> Result<()> {
         let Some(bound) = &child.bound else { return Ok(()) };
-        let bound = Arc::new(bound.try_map(|at, text| from_text(text, parent.partition_type(at)))?);
+        self.collators =
+            (0..parent.partition_columns().len()).map(|at| parent.partition_collator(at)).collect();
+        let bound = Arc::new(
+            bound
+                .try_map(|at, text| Ok(self.comparable(at, &from_text(text, parent.partition_type(at))?)))?,
+        );
         for value in listed(&bound) {
             match value {
                 Some(value) => self.by_value.insert(ByValue(value.clone(), child.id)),
@@ -114,9 +121,18 @@ impl Partitions {
         self.last().filter(|(_, bound)| **bound == PartitionBound::Default).map(|(table, _)| table)
     }
 
+    /// Returns a value of the key column at a position in the form that the bounds have.
+    pub fn comparable(&self, position: usize, value: &Value) -> Value {
+        value.collated(self.collators.get(position).copied().flatten())
+    }
+
     /// Returns the partition that holds a key.
     pub fn find(&self, key: &[Value]) -> Option<&Arc<Table>> {
-        self.bounding(key).map(|id| self.entry(id).0).or_else(|| self.default_partition())
+        let collate = || Vec::from_iter(key.iter().enumerate().map(|(at, value)| self.comparable(at, value)));
+        let collated = self.collators.iter().any(Option::is_some).then(collate);
+        self.bounding(collated.as_deref().unwrap_or(key))
+            .map(|id| self.entry(id).0)
+            .or_else(|| self.default_partition())
     }
 
     /// The same without the default partition.
@@ -166,6 +182,8 @@ impl Partitions {
     /// The partitions that may have a key whose first column is between two inclusive limits. None for hash partitions.
     pub fn between(&self, lower: Option<&Value>, upper: Option<&Value>) -> Option<Vec<ObjectId>> {
         use PartitionBound::{Default, Hash, List, Range};
+        let limits = [lower, upper].map(|limit| limit.map(|value| self.comparable(0, value)));
+        let [lower, upper] = limits.each_ref().map(Option::as_ref);
         let mut found: Vec<ObjectId> = match *self.by_bound.last_where(|known| *known.0 != Default)?.0 {
             List(_) => {
                 let from =

@@ -1,6 +1,6 @@
 //! An object of the catalog, as it is stored.
 
-use super::{AccessRecord, ObjectId, Routine, Schema, Sequence, TEMPORARY, Table, UserType, View};
+use super::{AccessRecord, Collation, ObjectId, Routine, Schema, Sequence, TEMPORARY, Table, UserType, View};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -17,6 +17,8 @@ pub enum Object {
     Sequence(Arc<Sequence>),
     /// A type.
     Type(Arc<UserType>),
+    /// A collation.
+    Collation(Arc<Collation>),
     /// A function.
     Function(Arc<Routine>),
     /// Privileges, or a role.
@@ -44,6 +46,7 @@ impl Object {
             Self::View(view) => view.id,
             Self::Sequence(sequence) => sequence.id,
             Self::Type(own) => own.id,
+            Self::Collation(collation) => collation.id,
             Self::Function(routine) => routine.id,
             Self::Access(record) => record.id,
         }
@@ -57,6 +60,7 @@ impl Object {
             Self::View(view) => Some((view.schema, view.name.clone())),
             Self::Sequence(sequence) => Some((sequence.schema, sequence.name.clone())),
             Self::Type(own) => Some((own.schema, own.name.clone())),
+            Self::Collation(collation) => Some((collation.schema, Collation::unique_name(&collation.name))),
             Self::Function(routine) => Some((routine.schema, routine.unique_name())),
             Self::Access(record) => record.qualified_name(),
         }
@@ -70,6 +74,7 @@ impl Object {
             Self::View(view) => view.schema,
             Self::Sequence(sequence) => sequence.schema,
             Self::Type(own) => own.schema,
+            Self::Collation(collation) => collation.schema,
             Self::Function(routine) => routine.schema,
             Self::Access(record) => record.schema(),
         }
@@ -87,6 +92,7 @@ impl Object {
             (Self::View(one), Self::View(other)) => Arc::ptr_eq(one, other),
             (Self::Sequence(one), Self::Sequence(other)) => Arc::ptr_eq(one, other),
             (Self::Type(one), Self::Type(other)) => Arc::ptr_eq(one, other),
+            (Self::Collation(one), Self::Collation(other)) => Arc::ptr_eq(one, other),
             (Self::Function(one), Self::Function(other)) => Arc::ptr_eq(one, other),
             (Self::Access(one), Self::Access(other)) => Arc::ptr_eq(one, other),
             _ => false,
@@ -141,6 +147,7 @@ impl Object {
             Self::View(_) => "view",
             Self::Sequence(_) => "sequence",
             Self::Type(_) => "type",
+            Self::Collation(_) => "collation",
             Self::Function(_) => "function",
             Self::Access(_) => "access record",
         }

@@ -53,6 +53,10 @@ impl TableStatistics {
     pub fn new(table: &Table, sample: &[Row], rows: u64, at: i64) -> Self {
         let places = table.columns.iter().enumerate().filter(|(_, column)| !column.is_dropped);
         let columns = places.map(|(place, column)| {
+            if let Some(collator) = column.collator {
+                let collated: Row = sample.iter().map(|row| collator.collate(&row[place])).collect();
+                return ColumnStatistics::new(column.id, column.ty(), collated.iter().collect(), rows);
+            }
             ColumnStatistics::new(
                 column.id,
                 column.ty(),
@@ -80,8 +84,11 @@ impl ColumnStatistics {
         let size = sample.len().max(1) as f64;
         let mut values: Vec<&Value> = sample.into_iter().filter(|value| !value.is_null()).collect();
         let nulls = 1.0 - values.len() as f64 / size;
-        let bytes: usize =
-            values.iter().map(|value| unloaded_bytes(value).unwrap_or_else(|| value.weight())).sum();
+        let size_of_value = |value: &&Value| match value {
+            Value::Collated(collated) => collated.original.weight(),
+            _ => unloaded_bytes(value).unwrap_or_else(|| value.weight()),
+        };
+        let bytes: usize = values.iter().map(size_of_value).sum();
         let width = (bytes / values.len().max(1)).saturating_sub(size_of::<Value>() / 2) as u32;
         if matches!(ty, Type::Json | Type::Jsonb) {
             let distinct = rows as f64 * (1.0 - nulls);
@@ -181,7 +188,7 @@ pub(super) fn listed_text(value: &Value, ty: Type) -> Option<String> {
 
 /// How a listed value stands to another one; none if they cannot be compared any more.
 fn order(text: &str, value: &Value, ty: Type) -> Option<Ordering> {
-    let listed = from_text(text, ty).ok()?;
+    let listed = from_text(text, ty).ok()?.collated(value.collator());
     (discriminant(&listed) == discriminant(value)).then(|| compare(&listed, value))
 }
 

@@ -4,10 +4,9 @@ use super::{
     Check, Column, Dependency, ForeignKey, Index, IndexColumn, ObjectId, PartitionBound, PartitionKey,
     RowSecurity, TableStatistics, Trigger, is_default,
 };
-use crate::encoding::{Part, is_exact};
+use crate::encoding::Part;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
 /// A table.
@@ -26,6 +25,9 @@ pub struct Table {
     /// Its other indexes.
     #[serde(default)]
     pub indexes: Vec<Index>,
+    /// The version of the sort keys that its indexes or partition bounds depend on, if they do.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub collation_version: Option<String>,
     /// Its check constraints.
     #[serde(default)]
     pub checks: Vec<Check>,
@@ -339,13 +341,13 @@ impl Table {
     /// One of them.
     #[inline]
     pub fn part(&self, column: &IndexColumn) -> Part {
-        let ty = self.column(column.column).map_or(Type::Unknown, Column::ty);
-        Part { ty, descending: column.descending }
+        column.part(self.column(column.column))
     }
 
     /// Whether a column's value stands in the row's key alone.
     #[inline]
     pub fn is_in_key(&self, column: &Column) -> bool {
-        self.rows.columns.iter().any(|part| part.column == column.id) && is_exact(column.ty())
+        self.rows.columns.iter().any(|part| part.column == column.id)
+            && IndexColumn::ascending(column.id).part(Some(column)).is_exact()
     }
 }

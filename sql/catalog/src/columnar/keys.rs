@@ -31,7 +31,7 @@ pub type SeriesHash = u32;
 
 pub fn hash_of(value: &Value) -> SeriesHash {
     let mut key = KeyBuilder::default();
-    key.push(value, Part { ty: Type::Unknown, descending: false });
+    key.push(value, Part::bytewise(Type::Unknown));
     (&Sha256::digest(key.finish())[..]).get_u32()
 }
 

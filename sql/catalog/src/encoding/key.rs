@@ -14,7 +14,7 @@ use std::sync::Arc;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::range::cuts;
-use trandb_sql_types::value::{Array, Range, Value, without_blanks};
+use trandb_sql_types::value::{Array, Collator, Range, Value, without_blanks};
 
 /// What keyspaces of tables are told to place keys by.
 pub const SEPARATOR: u8 = b'/';
@@ -37,6 +37,8 @@ mod tag {
     pub(super) const ARRAY: u8 = 0x38;
     /// Bytes that only give the order of a value.
     pub(super) const OPAQUE: u8 = 0x39;
+    /// The sort key of a collated string.
+    pub(super) const COLLATED: u8 = 0x3a;
     pub(super) const NULL: u8 = 0xf0;
 }
 
@@ -47,6 +49,27 @@ pub struct Part {
     pub ty: Type,
     /// Greater values come first.
     pub descending: bool,
+    /// The order of its strings. None: by bytes. Fragments only decode keys, which does not need it.
+    #[serde(skip)]
+    pub collator: Option<Collator>,
+}
+
+impl Part {
+    /// An ascending column whose strings are ordered by their bytes.
+    pub const fn bytewise(ty: Type) -> Self {
+        Self { ty, descending: false, collator: None }
+    }
+
+    /// Whether a key holds the exact value of the column.
+    #[inline]
+    pub fn is_exact(&self) -> bool {
+        is_exact(self.ty) && self.collator.is_none_or(|collator| collator.is_deterministic)
+    }
+
+    /// Returns a value that equals another one exactly if their keys are equal.
+    pub fn comparable(&self, value: &Value) -> Value {
+        value.collated(self.collator.and_then(Collator::for_equality))
+    }
 }
 
 /// Whether a key tells the exact value of such a column, so that the row need not hold it again.
@@ -98,7 +121,10 @@ impl KeyBuilder {
         if start == 0 {
             self.bytes.reserve(USUAL_BYTES + value.as_text().map_or(0, str::len));
         }
-        encode(value, &mut self.bytes);
+        match part.collator {
+            Some(collator) => encode(&collator.collate(value), &mut self.bytes),
+            None => encode(value, &mut self.bytes),
+        }
         if part.descending {
             self.bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
         }
@@ -206,6 +232,11 @@ fn encode(value: &Value, out: &mut Vec<u8>) {
         }
         Value::Text(text) => encode_bytes(text.as_bytes(), out),
         Value::Character(text) => encode_bytes(without_blanks(text).as_bytes(), out),
+        Value::Collated(collated) => {
+            let start = out.len();
+            encode_bytes(&collated.key, out);
+            out[start] = tag::COLLATED;
+        }
         Value::Bytes(bytes) => encode_bytes(bytes, out),
         Value::Numeric(number) => {
             let (weight, groups) = number.groups();
@@ -372,6 +403,13 @@ impl Reader<'_> {
                     Value::Bytes(bytes.into())
                 } else {
                     Value::text(String::from_utf8(bytes).ok()?)
+                }
+            }
+            tag::COLLATED => {
+                let key = self.bytes()?;
+                match memchr::memchr(0, &key) {
+                    Some(end) => Value::text(std::str::from_utf8(&key[end + 1..]).ok()?),
+                    None => Value::Null,
                 }
             }
             tag::OPAQUE => self.bytes().map(|_| Value::Null)?,

@@ -2,21 +2,23 @@
 
 use super::kind::{Entry, IndexKind, IndexedRow};
 use crate::catalog::{Index, Table};
-use crate::encoding::{Cell, KeyBuilder, Part};
+use crate::encoding::{KeyBuilder, Part};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
 /// The only key column: 128 bits of the value's SHA-256.
-const DIGEST: Part = Part { ty: Type::Uuid, descending: false };
+const DIGEST: Part = Part::bytewise(Type::Uuid);
 
 pub(super) struct Hash;
 
 impl IndexKind for Hash {
     fn entries(&self, row: IndexedRow<'_>) -> Vec<Entry> {
         let mut key = KeyBuilder::default();
-        row.key_cells().for_each(|Cell { ty, value, .. }| key.push(value, Part { ty, descending: false }));
+        row.key_cells()
+            .zip(&row.index.columns)
+            .for_each(|(cell, column)| key.push(cell.value, row.table.part(column)));
         let mut key = self.search_key(key);
         key.push_row(row.key);
         vec![Entry::of_key(key.finish())]

@@ -3,7 +3,7 @@
 use super::ordered::stored_columns;
 use super::{IndexKind, kind_of, spatial};
 use crate::catalog::{Index, IndexColumn, Table};
-use crate::encoding::{Part, decode_columns, each_key_column, is_exact};
+use crate::encoding::{Part, decode_columns, each_key_column};
 use crate::stored::StoredRow;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;
@@ -47,7 +47,7 @@ impl EntryReader {
             // Tokens and digests do not tell the values.
             let mut parts = if index.options.method.is_ordered() { table.parts(index) } else { Vec::new() };
             let position = |(column, part): (&IndexColumn, &Part)| {
-                let ordinal = table.place(column.column).filter(|_| is_exact(part.ty))?;
+                let ordinal = table.place(column.column).filter(|_| part.is_exact())?;
                 let position = ordinals.binary_search(&ordinal).ok()?;
                 (!std::mem::replace(&mut is_read[position], true)).then_some(position)
             };

@@ -97,7 +97,7 @@ fn of_ltree(path: &Ltree) -> Vec<Token> {
 
 pub(super) fn of_scalar(value: &Value, ty: Type) -> Token {
     let mut key = KeyBuilder::default();
-    key.push(value, Part { ty, descending: false });
+    key.push(value, Part::bytewise(ty));
     PathHash::ROOT.add(0, &key.finish()).token()
 }
 

@@ -73,9 +73,11 @@ impl Check<'_> {
             Ddl::CreateSequence { name, is_temporary, .. } => self.creates(name, *is_temporary),
             Ddl::CreateEnum { name, .. }
             | Ddl::CreateComposite { name, .. }
+            | Ddl::CreateCollation { name, .. }
             | Ddl::CreateRange { name, .. } => self.creates(name, false),
             Ddl::CreateGraph { name, is_temporary, .. } => self.creates(name, *is_temporary),
             Ddl::AlterGraph { name, .. } => self.owns(ObjectKind::PropertyGraph, name),
+            Ddl::RefreshCollation(name) => self.owns(ObjectKind::Collation, name),
             Ddl::CreateDomain(domain) => self.creates(&domain.name, false),
             Ddl::CreateAggregate(aggregate) => self.creates(&aggregate.name, false),
             Ddl::CreateFunction(function) => {
@@ -152,6 +154,11 @@ impl Check<'_> {
         Ok(match kind {
             ObjectKind::Database => None,
             ObjectKind::Schema => catalog.schema(&name.name),
+            ObjectKind::Collation => catalog
+                .collation_named(&name, &self.environment.path)
+                .ok()
+                .and_then(|found| catalog.object(found.id))
+                .map(Object::id),
             ObjectKind::Index => index().or_else(|| object(false)),
             ObjectKind::Type | ObjectKind::Domain => object(true).or_else(|| object(false)),
             ObjectKind::Table

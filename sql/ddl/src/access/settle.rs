@@ -161,6 +161,7 @@ impl Editor<'_> {
         match (object.schema(), AclKind::of(object)) {
             (schema, _) if old.is_some_and(|old| old.schema() == schema) => {}
             (TEMPORARY, _) => authority.require_on_database(Privileges::TEMPORARY, before)?,
+            (schema, _) if matches!(object, Object::Collation(_)) => require(schema, Privileges::CREATE)?,
             (_, None | Some(AclKind::Schema)) => authority.require_on_database(Privileges::CREATE, before)?,
             (schema, _) => require(schema, Privileges::CREATE)?,
         }

@@ -4,11 +4,11 @@ use crate::errors::{fail, wrong_object};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::graph::{Element, End, Label};
-use trandb_sql_catalog::catalog::{Relation, Table};
+use trandb_sql_catalog::catalog::{Column, ObjectId, Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::graph::Term;
 use trandb_sql_planner::bind::{Binder, view_as_table};
-use trandb_sql_types::error::{Result, state};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     self, Accessor, AlterElement, AlterGraph, EdgeEnd, ElementKind, ElementTable, Ident, LabelDefinition,
     QualifiedName,
@@ -77,12 +77,21 @@ impl Draft<'_> {
 
     fn key(&self, name: &QualifiedName, columns: &[Ident]) -> Result<Vec<Term>> {
         let (table, mut seen) = (self.table(name)?, BTreeSet::new());
+        let catalog = &self.environment.catalog;
+        let is_nondeterministic = |column: &Column| {
+            catalog
+                .collator(catalog.column_collation(column), column.ty())
+                .is_some_and(|collator| !collator.is_deterministic)
+        };
         for Ident { name, .. } in columns {
             if table.column_named(name).is_none() {
                 return fail(
                     state::UNDEFINED_COLUMN,
                     format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
                 );
+            }
+            if table.column_named(name).is_some_and(is_nondeterministic) {
+                return Err(SqlError::unsupported("a graph key with a nondeterministic collation"));
             }
             if !seen.insert(name) {
                 return fail(state::DUPLICATE_COLUMN, format!("column \"{name}\" appears twice in a key"));
@@ -293,5 +302,24 @@ impl Draft<'_> {
             }
         }
         Ok(known.into_iter().map(|(name, (ty, modifier))| (name.clone(), ty.oid(), modifier.0)).collect())
+    }
+
+    /// The collations of the properties, numbered as in [`Self::property_types`].
+    pub(super) fn property_collations(&self) -> Result<Vec<(u32, ObjectId)>> {
+        let mut known = BTreeMap::new();
+        for (name, term) in self.elements.iter().flat_map(|element| &element.properties) {
+            let collation = term
+                .bind(self.environment)?
+                .collation
+                .unless_default()
+                .filter(|id| !self.environment.catalog.is_legacy_order(*id));
+            if *known.entry(name).or_insert(collation) != collation {
+                return fail(state::COLLATION_MISMATCH, format!("property \"{name}\" has two collations"));
+            }
+        }
+        Ok((1..)
+            .zip(known.into_values())
+            .filter_map(|(number, collation)| Some((number, collation?)))
+            .collect())
     }
 }

@@ -27,6 +27,7 @@ fn record_of(draft: &Draft<'_>, view: View) -> Result<View> {
         query,
         needs,
         columns: draft.property_types()?,
+        collations: draft.property_collations()?,
         dependencies: None,
         graph: Some(graph),
         ..view

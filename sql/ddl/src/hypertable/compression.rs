@@ -53,7 +53,7 @@ fn column_list(table: &Table, option: &NamedOption, has_order: bool) -> Result<V
             "nulls last" => descending,
             _ => return Err(invalid(option)),
         };
-        Ok(IndexColumn { column: column.id, descending, moves_nulls })
+        Ok(IndexColumn { descending, moves_nulls, ..IndexColumn::ascending(column.id) })
     };
     tokens.split(|token| token.text == ",").filter(|_| !tokens.is_empty()).map(column).collect()
 }

@@ -22,12 +22,12 @@ use super::{Schema, keyspace_name, next_id};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
-    Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, OperatorClass, Relation,
-    TEMPORARY, Table,
+    Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, ObjectId, OperatorClass,
+    Relation, TEMPORARY, Table,
 };
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_exec::kv::Database;
-use trandb_sql_planner::bind::{Stored, check_collation};
+use trandb_sql_planner::bind::Stored;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Expr};
 use trandb_sql_types::types::Type;
@@ -41,6 +41,7 @@ impl Schema<'_> {
         placement: Placement,
     ) -> Result<()> {
         check_index(table, &index)?;
+        table.check_collation_version()?;
         let placement = if index.options.is_spatial() { Placement::Range } else { placement };
         index.keyspace = self.keyspace(table, index.id, placement).await?;
         if self.is_own(table) {
@@ -117,6 +118,8 @@ impl Schema<'_> {
                 column,
                 descending,
                 moves_nulls: key.sort.nulls_first == Some(!descending),
+                collation: self.key_collation(table, column, &key.sort.expr)?,
+                ..IndexColumn::default()
             });
             add_name(name);
         }
@@ -132,6 +135,7 @@ impl Schema<'_> {
             }
         }
         index.options = self.options_of_index(table, &index, create)?;
+        self.set_key_orders(table, &mut index)?;
         Ok((index, names))
     }
 
@@ -180,13 +184,28 @@ impl Schema<'_> {
         })
     }
 
+    /// See [`IndexColumn::collation`].
+    fn key_collation(&self, table: &Table, column: u32, key: &Expr) -> Result<Option<ObjectId>> {
+        let (Expr::Collate { collation, .. }, Some(column)) = (key.without_parens(), table.column(column))
+        else {
+            return Ok(None);
+        };
+        Ok(self.stored_collation(
+            self.written_collation(Some(&**collation), column.ty())?,
+            self.catalog.column_collation(column),
+        ))
+    }
+
     /// The name and number of the column that holds a key.
     fn key_column<'e>(&self, table: &mut Table, key: &'e Expr) -> Result<(&'e str, u32)> {
         match key.without_parens() {
-            Expr::Collate { operand, collation } => {
-                self.catalog.object_name(collation).and_then(|_| check_collation(collation))?;
-                self.key_column(table, operand)
-            }
+            // The clause stays in an expression whose operands have conflicting collations.
+            Expr::Collate { operand, .. } => match self.key_column(table, operand) {
+                Err(error) if error.state() == state::INDETERMINATE_COLLATION => {
+                    Ok(("expr", self.computed_column(table, key)?))
+                }
+                found => found,
+            },
             key if let Some(name) = key.as_name() => Ok((name, column_number(table, name)?)),
             Expr::Call(call) => Ok((call.name.name(), self.computed_column(table, key)?)),
             _ => Ok(("expr", self.computed_column(table, key)?)),
@@ -212,12 +231,9 @@ impl Schema<'_> {
             return Err(not_immutable());
         }
         let id = table.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1;
-        table.columns.push(Column {
-            id,
-            generated: Some(text),
-            is_hidden: true,
-            ..plain_column(format!("?{id}"), bound.ty, bound.modifier)
-        });
+        let mut column = plain_column(format!("?{id}"), bound.ty, bound.modifier);
+        self.set_key_collation(&mut column, &bound)?;
+        table.columns.push(Column { id, generated: Some(text), is_hidden: true, ..column });
         Ok(id)
     }
 }

@@ -3,7 +3,6 @@
 use super::wrong_kind;
 use crate::Schema;
 use trandb_sql_catalog::catalog::{TypeKind, TypeReference, UserType};
-use trandb_sql_planner::bind::check_collation;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     AlterColumn, AlterTableAction, ColumnDef, Ident, QualifiedName, TypeName,
@@ -102,15 +101,12 @@ impl Schema<'_> {
         ty: &TypeName,
         collation: Option<&QualifiedName>,
     ) -> Result<TypeReference> {
-        collation
-            .map(|name| self.catalog.object_name(name).and_then(|_| check_collation(name)))
-            .transpose()?;
         match self.data_type(ty)? {
             (ty, _) if ty.is_pseudo() => Err(SqlError::new(
                 state::INVALID_TABLE_DEFINITION,
                 format!("column \"{}\" has pseudo-type {ty}", name.name),
             )),
-            declared => Ok(TypeReference::new(declared)),
+            declared => self.collated_type(declared, collation),
         }
     }
 }

@@ -6,9 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{Domain, DomainCheck, Table, TypeKind, TypeReference, UserType};
 use trandb_sql_catalog::store::{Range, Reading};
-use trandb_sql_planner::bind::{
-    Binder, Stored, check_collation, check_domain, domain_condition, kept_default,
-};
+use trandb_sql_planner::bind::{Binder, Stored, check_domain, domain_condition, kept_default};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     self, AlterDomain, Constraint, ConstraintKind, CreateDomain, QualifiedName,
@@ -47,13 +45,7 @@ impl Schema<'_> {
                 format!("\"{ty}\" is not a valid base type for a domain"),
             ));
         }
-        create
-            .collation
-            .as_ref()
-            .map(|name| self.catalog.object_name(name).and_then(|_| check_collation(name)))
-            .transpose()?;
-
-        let base = TypeReference::new((ty, modifier));
+        let base = self.collated_type((ty, modifier), create.collation.as_ref())?;
         let default = match &create.default {
             Some(default) => Some(self.domain_default(default, base)?),
             None => self.catalog.domain_default(modifier).map(str::to_owned),

@@ -1,8 +1,9 @@
 //! `CREATE TYPE … AS RANGE`.
 
 use crate::Schema;
-use trandb_sql_catalog::catalog::{TypeKind, TypeReference, UserType};
-use trandb_sql_planner::bind::check_collation;
+use crate::table::plain_column;
+use trandb_sql_catalog::catalog::{TypeKind, UserType};
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Attribute, QualifiedName};
 use trandb_sql_types::types::TypeIdentity;
@@ -24,6 +25,7 @@ impl Schema<'_> {
     ) -> Result<()> {
         let new = self.new_type(name).await?;
         let (mut subtype, mut place) = (None, (new.schema, multirange_name(&new.name)));
+        let mut collation = None;
         for attribute in attributes {
             match (&*attribute.option.name, &attribute.ty) {
                 ("subtype", Some(ty)) => subtype = Some(self.data_type(ty)?),
@@ -31,7 +33,7 @@ impl Schema<'_> {
                     place =
                         self.catalog.place(&self.catalog.object_name(&ty.name)?, &self.environment.path)?
                 }
-                ("collation", Some(collation)) => check_collation(&collation.name)?,
+                ("collation", Some(written)) => collation = Some(&written.name),
                 // A performance hint for GiST indexes.
                 ("subtype_diff", _) => {}
                 (name @ ("canonical" | "subtype_opclass"), _) => {
@@ -53,6 +55,15 @@ impl Schema<'_> {
         }
         trandb_sql_catalog::encoding::check_type(ty)?;
 
+        let subtype = self.collated_type((ty, modifier.only_domain()), collation)?;
+        let mut bound = plain_column(String::new(), ty, modifier);
+        self.set_collation(&mut bound, subtype.collation);
+        if bound.collator.is_some()
+            || Binder::new(self.environment, Vec::new()).has_collated_fields(&bound, true)
+        {
+            return Err(SqlError::unsupported("a range type with a linguistic collation")
+                .hint("Use COLLATION = \"C\"."));
+        }
         let (schema, name) = place;
         if schema != new.schema {
             return Err(SqlError::unsupported("a multirange type in another schema than its range type"));
@@ -60,10 +71,7 @@ impl Schema<'_> {
         self.check_type_name(schema, &name)?;
         let multirange =
             TypeIdentity { id: self.next_id().await?, array_id: self.next_id().await?, schema, name };
-        self.put_type(UserType {
-            kind: TypeKind::Range { subtype: TypeReference::new((ty, modifier.only_domain())), multirange },
-            ..new
-        });
+        self.put_type(UserType { kind: TypeKind::Range { subtype, multirange }, ..new });
         Ok(())
     }
 }

@@ -19,6 +19,10 @@ pub(super) fn sides(join: &Join) -> Option<Sides<'_>> {
         return None;
     }
     let (left, right) = (scan_keyed_by(&join.left, left_key)?, scan_keyed_by(&join.right, right_key)?);
+    let [first, second] = [left, right].map(|scan| scan.table.part(&scan.table.rows.columns[0]));
+    if first.collator != second.collator || !first.is_exact() {
+        return None;
+    }
     let is_parent = |scan: &Scan| {
         scan.table.rows.columns.len() == 1 && scan.access.lower.is_none() && scan.access.upper.is_none()
     };

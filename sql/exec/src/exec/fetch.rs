@@ -275,6 +275,9 @@ fn equals(column: Expr, value: &Value) -> Vec<Expr> {
         Expr::new(Kind::Compare { op, left: Box::new(left), right }, Type::Bool)
     };
     match value {
+        _ if let Some(collator) = value.collator() => {
+            vec![compare(Comparison::Equal, column.collated(Some(collator)), value.clone())]
+        }
         // Trailing spaces do not count. The range lets an index find the candidates: `!` follows the space.
         Value::Character(text) if ty != Type::Char => {
             let text = without_blanks(text);

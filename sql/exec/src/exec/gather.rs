@@ -72,3 +72,10 @@ impl<'p> Each<'p> {
         Ok(true)
     }
 }
+
+/// Removes the sort keys by which `DISTINCT` has compared the inputs of an aggregate.
+pub(super) fn uncollate(args: &mut [Value]) {
+    for arg in args.iter_mut().filter(|arg| arg.collator().is_some()) {
+        *arg = arg.uncollated();
+    }
+}

@@ -1,6 +1,6 @@
 //! Groups and their aggregates.
 
-use super::gather::{Each, compare_all};
+use super::gather::{Each, compare_all, uncollate};
 use super::pushdown::send_groups;
 use super::sent::Sent;
 use super::spill::Kept;
@@ -276,6 +276,7 @@ fn finish_waiting(gathered: &mut Gathered, aggregate: &Aggregate) -> Result<Valu
     if aggregate.distinct {
         waiting.sort_by(|(left, _), (right, _)| compare_all(left, right));
         waiting.dedup_by(|(left, _), (right, _)| equal(left, right));
+        waiting.iter_mut().for_each(|(args, _)| uncollate(args));
     }
     if !aggregate.order.is_empty() {
         waiting.sort_by(|(_, left), (_, right)| order(&aggregate.order, left, right));

@@ -46,6 +46,10 @@ fn needs_version_7(part: &Expr) -> bool {
     matches!(&part.kind, Kind::Call { function, .. } if is_version_7_name(function.name))
 }
 
+fn applies_collation(part: &Expr) -> bool {
+    matches!(&part.kind, Kind::Call { function, .. } if function.applies_collation())
+}
+
 /// Whether something can only be computed where the query runs.
 fn is_bound(part: &Expr) -> bool {
     part.ty.is_catalog_name()
@@ -103,6 +107,7 @@ pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
     let is_too_new = |part: &Expr| {
         !has_version_6 && is_extended(part)
             || !has_version_7 && needs_version_7(part)
+            || applies_collation(part) && !exec.database.has_version_11()
             || !has_version_11 && part.ty.contains(&Type::needs_version_11)
     };
     (!known.any(&mut |part| is_bound(part) || is_too_new(part))).then_some(known)

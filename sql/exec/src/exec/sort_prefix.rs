@@ -48,8 +48,10 @@ pub(super) fn sort_keyed(keys: &[SortKey], rows: &mut [(Row, Row)]) {
 fn is_encodable(rows: &[(Row, Row)], column: usize) -> bool {
     let mut values = rows.iter().map(|(values, _)| &values[column]).filter(|value| !value.is_null());
     values.next().is_some_and(|first| {
-        matches!(first, Value::Int(_) | Value::Timestamp(_) | Value::Date(_) | Value::Text(_))
-            && values.all(|value| discriminant(value) == discriminant(first))
+        matches!(
+            first,
+            Value::Int(_) | Value::Timestamp(_) | Value::Date(_) | Value::Text(_) | Value::Collated(_)
+        ) && values.all(|value| discriminant(value) == discriminant(first))
     })
 }
 
@@ -67,7 +69,7 @@ fn prefix_of(keys: &[SortKey], values: &[Value]) -> (u128, bool) {
         let (number, is_text) = match value {
             Value::Int(number) | Value::Timestamp(number) => (ordered(*number), false),
             Value::Date(days) => (ordered((*days).into()), false),
-            Value::Text(_) => ([0; 8], true),
+            Value::Text(_) | Value::Collated(_) => ([0; 8], true),
             _ => {
                 end += 1;
                 continue;
@@ -75,7 +77,10 @@ fn prefix_of(keys: &[SortKey], values: &[Value]) -> (u128, bool) {
         };
 
         // A text takes the rest, because it has no terminator.
-        let source = value.as_text().map_or(&number[..], str::as_bytes);
+        let source = match value {
+            Value::Collated(collated) => &collated.key[..],
+            _ => value.as_text().map_or(&number[..], str::as_bytes),
+        };
         let (copied, width) =
             (source.len().min(rest.len()), if is_text { rest.len() } else { rest.len().min(8) });
         rest[..copied].copy_from_slice(&source[..copied]);

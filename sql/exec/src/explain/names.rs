@@ -1,6 +1,7 @@
 //! Prints the expressions of a plan with the names of their columns.
 
 use trandb_sql_catalog::catalog::Table;
+use trandb_sql_expr::functions::collation::{COLLATE, UNCOLLATE};
 use trandb_sql_expr::plan::{Access, Expr, KeyValues, Kind, Plan, Test};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::to_text;
@@ -39,6 +40,13 @@ impl Names<'_> {
             Kind::Const(value) if expr.ty == Type::Bool => value.is_true().to_string(),
             Kind::Const(value) if expr.ty.is_number() => to_text(value, expr.ty),
             Kind::Const(value) => format!("'{}'", to_text(value, expr.ty)),
+            Kind::Call { .. } if let (operand, Some(collator)) = expr.split_collator() => {
+                format!("{} COLLATE \"{collator}\"", self.show(operand))
+            }
+            Kind::Call { function, args } if function.applies_collation() => match function.name {
+                COLLATE | UNCOLLATE => self.show(&args[0]),
+                name => format!("{}({})", name.trim_start_matches(':'), self.show(&args[0])),
+            },
             Kind::Param(number) => format!("${}", number + 1),
             Kind::Column { level, index } => self.column(*level, *index),
             Kind::Compare { op, left, right } => {

@@ -1,4 +1,4 @@
-//! `pg_attribute`, `pg_attrdef` and `pg_collation`.
+//! `pg_attribute` and `pg_attrdef`.
 
 use super::definition::{Definition, computed};
 use super::listing::Listing;
@@ -7,21 +7,11 @@ use super::relations::{Class, classes, last_column};
 use std::borrow::Cow;
 use trandb_sql_catalog::catalog::{Catalog, Column, Identity, Object, PG_CATALOG, TypeKind};
 use trandb_sql_expr::functions::access::column_acl_value;
-use trandb_sql_expr::functions::system::{OWNER, default_of, typed_default_of};
+use trandb_sql_expr::functions::system::{default_of, typed_default_of};
 use trandb_sql_types::parse::{ast, stored_expression};
 use trandb_sql_types::types::Type::{AnyArray, Bool, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Text};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Array, to_text};
-
-/// The collations that a column can name. All order by bytes.
-const COLLATIONS: [(u32, &str); 5] =
-    [(100, "default"), (950, "C"), (951, "POSIX"), (12_340, "ucs_basic"), (12_341, "C.utf8")];
-
-/// Returns the OID of a declared collation, or else of the type's.
-pub(super) fn collation_oid(ty: Type, declared: Option<&str>) -> u32 {
-    let known = COLLATIONS.iter().find(|(_, name)| Some(*name) == declared).unwrap_or(&COLLATIONS[0]);
-    if ty.element().unwrap_or(ty).category() == 'S' { known.0 } else { 0 }
-}
 
 /// How PostgreSQL would store long values of a type.
 pub(super) fn storage(ty: Type) -> char {
@@ -132,6 +122,27 @@ fn columns_of<'a>(class: Class<'a>, catalog: &Catalog) -> Vec<Cow<'a, Column>> {
     }
 }
 
+/// The collation of a column of any relation. Zero if it has none.
+pub(super) fn collation(class: Class<'_>, column: &Column, catalog: &Catalog) -> u32 {
+    let declared = match (class.object, class.index) {
+        _ if !column.ty().is_collatable() => None,
+        (Some(Object::Table(table)), Some(index)) => {
+            Some(index.columns.get(column.id as usize - 1).map_or(0, |key| catalog.key_collation(table, key)))
+        }
+        (Some(Object::Table(_)), None) => None,
+        (Some(object), _) => object
+            .type_members()
+            .iter()
+            .find(|member| member.0 == column.id)
+            .and_then(|member| member.2.collation),
+        (None, _) => catalog
+            .system_tables()
+            .find(|table| table.id == class.id)
+            .and_then(|table| table.collation(column.ty())),
+    };
+    declared.unwrap_or_else(|| catalog.column_collation(column))
+}
+
 pub(super) fn attributes<'a>(
     relations: impl Iterator<Item = Class<'a>>,
     catalog: &'a Catalog,
@@ -176,7 +187,7 @@ pub(super) const TABLES: &[Definition] = &[
         attisdropped: Bool = column.is_dropped,
         attislocal: Bool = !column.is_only_inherited,
         attinhcount: Int4 = class.table.map_or(0, |table| catalog.column_parents(table, &column.name)),
-        attcollation: Oid = collation_oid(column.ty(), column.collation.as_deref()),
+        attcollation: Oid = collation(class, &column, catalog),
         attacl: ACL =
             catalog.stored_access(class.id).map(|_| column_acl_value(class.id, column.id, environment)),
         attoptions: TEXTS = column.options,
@@ -191,20 +202,5 @@ pub(super) const TABLES: &[Definition] = &[
         adrelid: Oid = class.id,
         adnum: Int2 = column.id,
         adbin: NodeTree = typed_default_of(&column, environment),
-    },
-    computed! {
-        3456 PG_CATALOG.pg_collation(_, _)
-        for (id, name) in COLLATIONS;
-        oid: Oid = id,
-        collname: Name = name,
-        collnamespace: Oid = PG_CATALOG,
-        collowner: Oid = OWNER,
-        collprovider: OneChar = if name == "default" { 'd' } else { 'c' },
-        collisdeterministic: Bool = true,
-        collencoding: Int4 = -1,
-        collcollate: Text = "C",
-        collctype: Text = "C",
-        colliculocale: Text,
-        collversion: Text,
     },
 ];

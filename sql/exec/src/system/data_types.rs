@@ -1,6 +1,6 @@
 //! `pg_type`, `pg_enum`, `pg_range` and `pg_cast`.
 
-use super::attributes::{alignment, collation_oid, is_by_value, storage};
+use super::attributes::{alignment, is_by_value, storage};
 use super::definition::{Definition, computed};
 use super::indexes::operator_class;
 use super::listing::Listing;
@@ -13,7 +13,7 @@ use trandb_sql_expr::functions::system::{OWNER, typed_default};
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast};
 use trandb_sql_types::parse::truncated;
 use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Name, NodeTree, Oid, OneChar, Regproc, Text};
-use trandb_sql_types::types::{RangeType, Type, TypeIdentity};
+use trandb_sql_types::types::{Modifier, RangeType, Type, TypeIdentity};
 
 /// A row of `pg_type`.
 #[derive(Clone)]
@@ -199,6 +199,11 @@ fn casts(catalog: &Catalog) -> impl Iterator<Item = (Type, Type, char)> {
     })
 }
 
+fn range_collation(range: &RangeType, catalog: &Catalog) -> u32 {
+    let declared = catalog.object(range.identity.id).and_then(|object| object.declared_collations().pop());
+    declared.unwrap_or_else(|| catalog.type_collation(range.subtype, range.modifier))
+}
+
 pub(super) const TABLES: &[Definition] = &[
     computed! {
         1247 PG_CATALOG.pg_type(environment, _, listing)
@@ -232,7 +237,7 @@ pub(super) const TABLES: &[Definition] = &[
         typbasetype: Oid = entry.domain.map_or(0, |domain| domain.base.oid()),
         typtypmod: Int4 = entry.domain.map_or(-1, |domain| domain.base.modifier.typmod()),
         typndims: Int4 = i32::from(entry.domain.is_some() && entry.ty.element().is_some()),
-        typcollation: Oid = collation_oid(entry.ty, None),
+        typcollation: Oid = environment.catalog.type_collation(entry.ty, Modifier::of_domain(entry.identity.id)),
         typdefaultbin: NodeTree = entry.default(environment),
         typdefault: Text = entry.default(environment).map(|text| environment.shown_expression(&text, None, false)),
         typacl: ACL =
@@ -254,7 +259,7 @@ pub(super) const TABLES: &[Definition] = &[
         rngtypid: Oid = range.identity.id,
         rngsubtype: Oid = range.modifier.type_oid(range.subtype),
         rngmultitypid: Oid = range.multirange.id,
-        rngcollation: Oid = collation_oid(range.subtype, None),
+        rngcollation: Oid = range_collation(range, listing.catalog()),
         rngsubopc: Oid = operator_class(range.subtype).0,
         rngcanonical: Regproc = 0,
         rngsubdiff: Regproc = 0,

@@ -28,12 +28,14 @@ pub(super) fn each_database(
 
 fn databases(environment: &Environment) -> Vec<Row> {
     let row = |(number, name, database): (ObjectId, String, DatabaseAccess)| {
+        let locale = database.collation.as_deref();
+        let icu_name = locale.and_then(|locale| locale.icu_name());
         vec![
             id(number),
             text(name),
             id(database.access.owner),
             int(UTF8),
-            text("c"),
+            text(if icu_name.is_some() { "i" } else { "c" }),
             flag(false),
             flag(!database.refuses_connections),
             int(database.connection_limit.map_or(-1, i64::from)),
@@ -42,8 +44,8 @@ fn databases(environment: &Environment) -> Vec<Row> {
             id(DEFAULT_TABLESPACE),
             text(database.locale.0.as_deref().unwrap_or("C")),
             text(database.locale.1.as_deref().unwrap_or("C.UTF-8")),
-            Value::Null,
-            Value::Null,
+            icu_name.map_or(Value::Null, Value::from),
+            locale.and_then(|locale| locale.version.as_deref()).map_or(Value::Null, Value::from),
             shown_acl(database.access.acl.as_ref(), environment),
         ]
     };

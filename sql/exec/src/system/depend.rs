@@ -99,6 +99,9 @@ impl Dependencies<'_> {
 
     fn index(&mut self, table: &Table, index: &Index) {
         let mut place = (CLASS, index.id, 0);
+        for key in &index.columns {
+            self.add_object(place, self.environment.catalog.key_collation(table, key));
+        }
         if let Some(parent) = index.parent {
             self.add(place, (CLASS, parent, 0), Kind::Partition);
         }
@@ -216,7 +219,9 @@ impl Dependencies<'_> {
             self.add((CLASS, relation, 0), place, Kind::Internal);
         }
         for (number, _, ty) in object.type_members() {
-            self.add_type(if number == 0 { place } else { (CLASS, relation, number) }, ty.oid());
+            let member = if number == 0 { place } else { (CLASS, relation, number) };
+            self.add_type(member, ty.oid());
+            ty.collation.into_iter().for_each(|id| self.add_object(member, id));
         }
     }
 

@@ -1,12 +1,12 @@
 //! `pg_index`, `pg_indexes`, `pg_am`, `pg_opclass` and `pg_opfamily`. Each operator class is a family of its own.
 
-use super::attributes::collation_oid;
 use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::rows::{HEAP, vector};
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{
-    Column, Deferral, Index, IndexMethod, IndexOptions, OperatorClass, PG_CATALOG, ReplicaIdentity, Table,
+    Catalog, Column, Deferral, Index, IndexMethod, IndexOptions, OperatorClass, PG_CATALOG, ReplicaIdentity,
+    Table,
 };
 use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
 use trandb_sql_expr::functions::system::OWNER;
@@ -97,8 +97,8 @@ fn column_numbers(table: &Table, index: &Index) -> Value {
     vector(numbers.chain(index.options.include.iter().copied()).map(i64::from))
 }
 
-fn collations(table: &Table, index: &Index) -> Value {
-    vector(keys(table, index).map(|column| collation_oid(column.ty(), column.collation.as_deref()).into()))
+fn collations(table: &Table, index: &Index, catalog: &Catalog) -> Value {
+    vector(index.columns.iter().map(|key| catalog.key_collation(table, key).into()))
 }
 
 fn directions(index: &Index) -> Value {
@@ -142,7 +142,7 @@ pub(super) const TABLES: &[Definition] = &[
         indislive: Bool = true,
         indisreplident: Bool = table.replica_identity == ReplicaIdentity::Index(index.id),
         indkey: Int2Vector = column_numbers(table, index),
-        indcollation: OidVector = collations(table, index),
+        indcollation: OidVector = collations(table, index, listing.catalog()),
         indclass: OidVector = vector(key_classes(table, index).map(|class| class.id.into())),
         indoption: Int2Vector = directions(index),
         indexprs: NodeTree = expressions(table, index),

@@ -5,6 +5,7 @@ mod advisor;
 mod aggregates;
 mod attributes;
 mod code;
+mod collations;
 mod constraints;
 mod continuous;
 mod counters;
@@ -67,6 +68,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
     [
         relations::TABLES,
         attributes::TABLES,
+        collations::TABLES,
         indexes::TABLES,
         constraints::TABLES,
         data_types::TABLES,

@@ -8,8 +8,6 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::types::Type::{self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar};
 use trandb_sql_types::value::{Row, Value, from_text};
 
-const DEFAULT_COLLATION: u32 = 100;
-
 pub(super) const TABLES: &[Definition] = &[
     keyed(
         2611,
@@ -57,7 +55,7 @@ fn inherits(listing: Listing<'_>) -> Vec<Row> {
 fn partitioned(table: &Table, environment: &Environment) -> Option<Row> {
     let key = table.partition_key.as_ref()?;
     let columns = || key.columns.iter().filter_map(|id| table.column(*id));
-    let vector = |ty: Type, number: fn(&Column) -> u32| {
+    let vector = |ty: Type, number: &dyn Fn(&Column) -> u32| {
         from_text(&columns().map(|column| number(column).to_string()).collect::<Vec<_>>().join(" "), ty).ok()
     };
     Some(vec![
@@ -65,9 +63,9 @@ fn partitioned(table: &Table, environment: &Environment) -> Option<Row> {
         text(&key.strategy.name()[..1]),
         Value::Int(key.columns.len() as i64),
         id(environment.catalog.partitions(table).ok()?.default_partition().map_or(0, |default| default.id)),
-        vector(Int2Vector, |column| if column.is_visible() { column.id } else { 0 })?,
-        vector(OidVector, |column| operator_class(column.ty()).0)?,
-        vector(OidVector, |column| if column.ty().is_text() { DEFAULT_COLLATION } else { 0 })?,
+        vector(Int2Vector, &|column| if column.is_visible() { column.id } else { 0 })?,
+        vector(OidVector, &|column| operator_class(column.ty()).0)?,
+        vector(OidVector, &|column| environment.catalog.column_collation(column))?,
         optional(
             columns()
                 .filter_map(|column| column.generated.clone())

@@ -9,7 +9,7 @@ use trandb_sql_catalog::catalog::{
     AclItem, AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectAccess, ObjectId, RoleId,
 };
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::definitions::classes::STATISTICS;
+use trandb_sql_expr::functions::definitions::classes::{COLLATION, STATISTICS};
 use trandb_sql_types::types::Type::{Int4, Oid, OneChar};
 use trandb_sql_types::value::Row;
 
@@ -65,8 +65,11 @@ fn rows(environment: &Environment) -> Vec<Row> {
 
         let catalog = environment.catalog.of_database((number != BUILT_IN_DATABASE_OID).then_some(name));
         for object in catalog.objects().filter(|object| !object.is_temporary()) {
-            if let (Some(kind), Some(access)) = (AclKind::of(object), catalog.stored_access(object.id())) {
-                all.add([number, class_of(kind), object.id()], access);
+            let class = AclKind::of(object)
+                .map(class_of)
+                .or_else(|| catalog.collation(object.id()).map(|_| COLLATION));
+            if let (Some(class), Some(access)) = (class, catalog.stored_access(object.id())) {
+                all.add([number, class, object.id()], access);
             }
         }
         all.0.extend(

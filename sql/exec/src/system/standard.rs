@@ -1,6 +1,7 @@
 //! The views of `information_schema` about schemas, relations, columns and domains.
 
-use super::attributes::attributes;
+use super::attributes::{attributes, collation};
+use super::collations::{domain_collation, standard_name};
 use super::data_types::domain_default;
 use super::definition::{Definition, Rows, computed};
 use super::listing::Listing;
@@ -268,9 +269,9 @@ pub(super) const TABLES: &[Definition] = &[
         character_set_catalog: Name,
         character_set_schema: Name,
         character_set_name: Name,
-        collation_catalog: Name = column.collation.as_ref().map(|_| catalog.database_name()),
-        collation_schema: Name = column.collation.as_ref().map(|_| "pg_catalog"),
-        collation_name: Name = column.collation,
+        collation_catalog: Name = standard_name(collation(class, &column, catalog), 0, catalog),
+        collation_schema: Name = standard_name(collation(class, &column, catalog), 1, catalog),
+        collation_name: Name = standard_name(collation(class, &column, catalog), 2, catalog),
         domain_catalog: Name = ty.domain.map(|_| catalog.database_name()),
         domain_schema: Name = ty.domain.map(|own| catalog.schema_name(own.schema)),
         domain_name: Name = ty.domain.map(|own| &own.name),
@@ -340,9 +341,9 @@ pub(super) const TABLES: &[Definition] = &[
         character_set_catalog: Name,
         character_set_schema: Name,
         character_set_name: Name,
-        collation_catalog: Name,
-        collation_schema: Name,
-        collation_name: Name,
+        collation_catalog: Name = standard_name(domain_collation(own.id, catalog), 0, catalog),
+        collation_schema: Name = standard_name(domain_collation(own.id, catalog), 1, catalog),
+        collation_name: Name = standard_name(domain_collation(own.id, catalog), 2, catalog),
         numeric_precision: Int4 = ty.precision(),
         numeric_precision_radix: Int4 = ty.radix(),
         numeric_scale: Int4 = ty.scale(),
@@ -376,9 +377,9 @@ pub(super) const TABLES: &[Definition] = &[
         character_set_catalog: Name,
         character_set_schema: Name,
         character_set_name: Name,
-        collation_catalog: Name,
-        collation_schema: Name,
-        collation_name: Name,
+        collation_catalog: Name = standard_name(collation(class, &column, catalog), 0, catalog),
+        collation_schema: Name = standard_name(collation(class, &column, catalog), 1, catalog),
+        collation_name: Name = standard_name(collation(class, &column, catalog), 2, catalog),
         numeric_precision: Int4 = ty.precision(),
         numeric_precision_radix: Int4 = ty.radix(),
         numeric_scale: Int4 = ty.scale(),

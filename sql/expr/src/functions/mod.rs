@@ -7,7 +7,7 @@
 //! | `built_in` | the OIDs and signatures that the catalogs show |
 //! | `cast` | casts, type modifiers and domains |
 //! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
-//! | `text`, `format`, `like`, `pattern`, `regex`, `citext` | strings and patterns |
+//! | `text`, `format`, `like`, `pattern`, `regex`, `citext`, `collation` | strings and patterns |
 //! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time`, `money`, `lsn`, `transactions` | other scalar types |
 //! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
 //! | `json`, `trigram`, `tsvector_trigger` | documents and search |
@@ -27,6 +27,7 @@ pub mod built_in;
 mod bytes;
 mod cast;
 mod citext;
+pub mod collation;
 pub mod definitions;
 mod digits;
 mod enums;

@@ -108,6 +108,9 @@ fn look_up(text: &str, ty: Type, environment: Option<&Environment>, authorize: A
         Type::Regtype => {
             type_number(text, environment, authorize)?.map(i64::from).ok_or_else(|| missing("type"))
         }
+        Type::Regcollation => {
+            Ok(catalog.collation_named(&qualified_name(text, catalog)?, &environment.path)?.id.into())
+        }
         Type::Regnamespace => {
             let (databases, name) = name_parts(text)?;
             databases.iter().try_for_each(|database| catalog.check_database(database, &name))?;
@@ -176,6 +179,7 @@ pub(super) fn name_in_path(
             .declared_type(id)
             .map_or_else(plain, |(ty, modifier)| type_name(ty, modifier, catalog, path)),
 
+        Type::Regcollation => super::collation::collation_name(id, catalog, path).unwrap_or_else(plain),
         Type::Regnamespace => match catalog.schema_name(id) {
             name if name.is_empty() => plain(),
             name => quote_name(&name),

@@ -20,6 +20,7 @@ static BASIC: Tables = &[
     &[routines::FUNCTIONS, partition::FUNCTIONS],
     json::TABLES,
     super::information::TABLES,
+    &[super::collation::FUNCTIONS, super::collation::INTERNAL],
 ];
 
 static SPECIALIZED: Tables = &[

@@ -6,7 +6,7 @@ use super::text::quote_name;
 use super::variables::Declared;
 use super::{Environment, Function, f, int_at, stable};
 use trandb_sql_catalog::catalog::routines::{Language, Mode, Parameter};
-use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Routine, Volatility};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Modifier;
 use trandb_sql_types::types::Type::{self, Bool, Int4, Oid, Text};
@@ -15,6 +15,8 @@ use trandb_sql_types::value::Value;
 /// The actual types of a call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CallSignature {
+    /// The collation of the arguments, unless it is the default. Zero if it is indeterminate.
+    pub collation: Option<ObjectId>,
     /// Of the input and output parameters.
     pub parameters: Vec<Declared>,
     /// Of the result, or of each element of a set.
@@ -62,7 +64,7 @@ impl CallSignature {
         } else {
             actual(routine.returns)?
         };
-        Ok(Self { parameters, returns })
+        Ok(Self { collation: None, parameters, returns })
     }
 }
 

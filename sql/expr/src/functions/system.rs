@@ -134,10 +134,6 @@ fn schemas(environment: &Environment, with_implicit: bool) -> Result<Value> {
     Ok(Value::Array(Arc::new(Array::of(implicit.into_iter().chain(known).map(Value::text).collect()))))
 }
 
-pub(super) fn yes(_: &[Value], _: &Environment) -> Result<Value> {
-    Ok(Value::Bool(true))
-}
-
 fn pretty_size(args: &[Value], _: &Environment) -> Result<Value> {
     let bytes = if let Value::Numeric(number) = &args[0] { number.to_i64() } else { args[0].as_int() };
     let bytes = bytes.ok_or_else(|| super::invalid("size out of range"))?;
@@ -198,7 +194,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),
     f("pg_table_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regclass, environment)),
     f("pg_type_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regtype, environment)),
-    f("pg_collation_is_visible", &[Oid], Bool, yes),
     f("pg_get_serial_sequence", &[Text, Text], Text, |args, environment| {
         let table = number_of(text_at(args, 0), Regclass, Some(environment))?;
         let Some(Object::Table(table)) = object(table, environment) else { return Ok(Value::Null) };
@@ -223,6 +218,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("to_regoper", &[Text], Type::Regoper, |args, environment| find(args, Type::Regoper, environment)),
     f("to_regoperator", &[Text], Type::Regoperator, |args, environment| {
         find(args, Type::Regoperator, environment)
+    }),
+    f("to_regcollation", &[Text], Type::Regcollation, |args, environment| {
+        find(args, Type::Regcollation, environment)
     }),
     f("to_regnamespace", &[Text], Type::Regnamespace, |args, environment| {
         find(args, Type::Regnamespace, environment)

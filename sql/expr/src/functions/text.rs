@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{Bool, Bytea, Int4, Int8, Text};
+use trandb_sql_types::value::collation::CaseMapping;
 use trandb_sql_types::value::{Value, natural_type, size, to_text};
 use unicode_normalization::UnicodeNormalization;
 
@@ -95,19 +96,6 @@ pub fn quote_text(text: &str) -> String {
     if text.contains('\\') { format!("E'{}'", quoted.replace('\\', "\\\\")) } else { format!("'{quoted}'") }
 }
 
-fn initcap(text: &str) -> String {
-    let mut in_word = false;
-    let capital = |character: char| {
-        let was_in_word = std::mem::replace(&mut in_word, character.is_alphanumeric());
-        if was_in_word {
-            character.to_lowercase().collect::<String>()
-        } else {
-            character.to_uppercase().collect()
-        }
-    };
-    text.chars().map(capital).collect()
-}
-
 fn joined(parts: impl Iterator<Item = impl AsRef<str>>, between: &str) -> Result<Value> {
     let mut out = String::new();
     for (number, part) in parts.enumerate() {
@@ -182,7 +170,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("bit_length", &[Text], Int4, |args, _| Ok(Value::Int(text_at(args, 0).len() as i64 * 8))),
     f("lower", &[Text], Text, |args, _| Ok(Value::text(text_at(args, 0).to_lowercase()))),
     f("upper", &[Text], Text, |args, _| Ok(Value::text(text_at(args, 0).to_uppercase()))),
-    f("initcap", &[Text], Text, |args, _| Ok(Value::text(initcap(text_at(args, 0))))),
+    f("initcap", &[Text], Text, |args, _| Ok(Value::text(CaseMapping::Full.initcap(text_at(args, 0))))),
     f("substring", &[Text, Int4], Text, |args, _| substring(text_at(args, 0), int_at(args, 1), None)),
     f("substring", &[Text, Int4, Int4], Text, |args, _| {
         substring(text_at(args, 0), int_at(args, 1), Some(int_at(args, 2)))

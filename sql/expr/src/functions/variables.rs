@@ -2,8 +2,9 @@
 
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_catalog::catalog::{ObjectId, Routine};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{Conflict, Name};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
@@ -21,6 +22,24 @@ pub struct Variables {
     pub constants: Option<Vec<Value>>,
     /// The function has a SQL-standard body, whose calls were resolved when it was created.
     pub is_stored: bool,
+    pub collations: VariableCollations,
+}
+
+/// The collations of variables that do not have their type's.
+#[derive(Debug, Default, Clone)]
+pub struct VariableCollations {
+    /// That of the call's arguments, which applies to every variable that declares none.
+    pub input: Option<ObjectId>,
+    /// By slot.
+    pub declared: Vec<(usize, DeclaredCollation)>,
+}
+
+#[derive(Debug, Clone)]
+pub enum DeclaredCollation {
+    /// `COLLATE name`
+    Named(QualifiedName),
+    /// `table.column%TYPE`
+    OfColumn(QualifiedName),
 }
 
 /// The rows of one transition table, which may be on disk.
@@ -52,7 +71,7 @@ pub struct Frame {
     pub variables: Option<Arc<Variables>>,
     pub transitions: Option<Arc<TransitionTables>>,
     /// For `WHERE CURRENT OF`: the table that the cursor scans, and the key of its current row.
-    pub cursor_row: Option<(Option<trandb_sql_catalog::catalog::ObjectId>, Value)>,
+    pub cursor_row: Option<(Option<ObjectId>, Value)>,
 }
 
 /// The names and numbers by which a SQL function refers to its inputs.

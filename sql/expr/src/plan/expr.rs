@@ -1,6 +1,6 @@
 //! Expressions whose names are resolved and whose types are known.
 
-use super::{Aggregate, Fold, LockFunction, Plan, RoutineCall, RowsCall, WindowCall};
+use super::{Aggregate, Derivation, Fold, LockFunction, Plan, RoutineCall, RowsCall, WindowCall};
 use crate::functions::Function;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -17,6 +17,9 @@ pub struct Expr {
     pub ty: Type,
     /// Its type's modifier.
     pub modifier: Modifier,
+    /// Only the binder reads it.
+    #[serde(skip)]
+    pub collation: Derivation,
 }
 
 /// What is asked of each element of an array, or of each row of a subquery.
@@ -255,7 +258,12 @@ impl Expr {
     /// An expression of a type without a modifier.
     #[inline]
     pub fn new(kind: Kind, ty: Type) -> Self {
-        Self { kind, ty, modifier: Modifier::NONE }
+        Self::with_modifier(kind, ty, Modifier::NONE)
+    }
+
+    #[inline]
+    pub fn with_modifier(kind: Kind, ty: Type, modifier: Modifier) -> Self {
+        Self { kind, ty, modifier, collation: Derivation::PENDING }
     }
 
     /// A value.
@@ -267,7 +275,7 @@ impl Expr {
     /// A column of the present row.
     #[inline]
     pub fn column(index: usize, ty: Type, modifier: Modifier) -> Self {
-        Self { kind: Kind::Column { level: 0, index }, ty, modifier }
+        Self::with_modifier(Kind::Column { level: 0, index }, ty, modifier)
     }
 
     /// All that must hold together for this to hold.

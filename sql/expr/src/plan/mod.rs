@@ -6,6 +6,7 @@
 mod advisory;
 mod aggregate;
 mod change;
+mod collation;
 mod expr;
 mod expr_walk;
 mod join;
@@ -22,6 +23,7 @@ mod window;
 pub use advisory::LockFunction;
 pub use aggregate::{Aggregate, AggregateKind, Fold, Ranking, Statistic, no_such_function};
 pub use change::*;
+pub use collation::Derivation;
 pub use expr::{Expr, Kind, SortKey, Subplan, SubplanKind, Test};
 pub use join::{Join, JoinKind, Lookup};
 pub use nested::RoutineCall;

@@ -93,6 +93,14 @@ pub enum Ddl {
         name: QualifiedName,
         action: AlterDomain,
     },
+    /// `FROM name` is the attribute `from`.
+    CreateCollation {
+        name: QualifiedName,
+        if_not_exists: bool,
+        attributes: Vec<Attribute>,
+    },
+    /// `ALTER COLLATION … REFRESH VERSION`
+    RefreshCollation(QualifiedName),
     /// The fields have only a name, a type and a collation.
     CreateComposite {
         name: QualifiedName,
@@ -212,6 +220,8 @@ impl Ddl {
             Self::DropPolicy { .. } => "DROP POLICY",
             Self::CreateDomain(_) => "CREATE DOMAIN",
             Self::AlterDomain { .. } => "ALTER DOMAIN",
+            Self::CreateCollation { .. } => "CREATE COLLATION",
+            Self::RefreshCollation(_) => "ALTER COLLATION",
             Self::CreateExtension { .. } => "CREATE EXTENSION",
             Self::UpdateExtension { .. } => "ALTER EXTENSION",
             Self::DropExtensions { .. } => "DROP EXTENSION",
@@ -319,4 +329,5 @@ pub enum AlterDomain {
 pub enum AlterDatabase {
     Options(Vec<NamedOption>),
     Setting(SettingChange),
+    RefreshCollation,
 }

@@ -125,6 +125,7 @@ pub enum ObjectKind {
     Index,
     Type,
     Domain,
+    Collation,
     Schema,
     Database,
 }
@@ -140,6 +141,7 @@ impl ObjectKind {
             Self::Index => "INDEX",
             Self::Type => "TYPE",
             Self::Domain => "DOMAIN",
+            Self::Collation => "COLLATION",
             Self::Schema => "SCHEMA",
             Self::Database => "DATABASE",
         }

@@ -15,8 +15,7 @@ impl Editor<'_> {
                 self.skip(self.len().wrapping_sub(3), "on cluster _");
             }
             "comment" => {
-                let on = self.skip(1, "if exists");
-                self.collation_as_constraint(on + 1);
+                self.skip(1, "if exists");
                 if self.follows(self.len(), "is _") && !self.follows(self.len(), "null") {
                     self.name_to_string(self.len() - 1);
                 }
@@ -38,15 +37,6 @@ impl Editor<'_> {
             "copy" if !self.matches(1, "(") => self.strings_to_names(self.after_name(1)),
             "grant" | "revoke" => self.grantees(),
             _ => {}
-        }
-    }
-
-    /// `COMMENT ON COLLATION t.c` was the comment on a constraint.
-    fn collation_as_constraint(&mut self, keyword: usize) {
-        if self.matches(keyword, "collation _ .") && !self.matches(keyword + 1, "pg_catalog") {
-            let last = self.after_name(keyword + 1) - 1;
-            self.replace(keyword, format!("CONSTRAINT {} ON", self.text(last)));
-            self.remove(last - 1..last + 1);
         }
     }
 

@@ -21,6 +21,7 @@ fn object_kind(node: Node<'_>) -> Result<ObjectKind> {
         SCHEMA_KW => ObjectKind::Schema,
         DATABASE_KW => ObjectKind::Database,
         DOMAIN_KW => ObjectKind::Domain,
+        COLLATION_KW => ObjectKind::Collation,
         _ => return Err(node.unsupported()),
     })
 }
@@ -58,6 +59,7 @@ impl Lowering<'_> {
             }
             (ObjectKind::Type, _) => self.alter_type(name, action)?,
             (ObjectKind::Domain, _) => Ddl::AlterDomain { name, action: self.domain_action(action)? },
+            (ObjectKind::Collation, _) => Ddl::RefreshCollation(name),
             (ObjectKind::Database, _) => {
                 Ddl::AlterDatabase { name: name.last, action: self.database_action(action)? }
             }
@@ -75,6 +77,7 @@ impl Lowering<'_> {
     fn database_action(&mut self, node: Node<'_>) -> Result<AlterDatabase> {
         match node.kind() {
             SET_CONFIG_PARAM | RESET_CONFIG_PARAM => self.setting_change(node).map(AlterDatabase::Setting),
+            REFRESH_COLLATION_VERSION => Ok(AlterDatabase::RefreshCollation),
             DATABASE_OPTION_LIST => self.database_options(node).map(AlterDatabase::Options),
             _ => Err(unsupported_in("ALTER DATABASE", node)),
         }

@@ -135,6 +135,7 @@ impl<'a> Lowering<'a> {
             CREATE_DATABASE => self.create_database(node)?,
             CREATE_TYPE => self.create_type(node)?,
             CREATE_DOMAIN => self.create_domain(node)?,
+            CREATE_COLLATION => self.create_collation(node)?,
             CREATE_FUNCTION | CREATE_PROCEDURE => self.create_function(node)?,
             CREATE_AGGREGATE => self.create_aggregate(node)?,
             ALTER_FUNCTION | ALTER_PROCEDURE | ALTER_ROUTINE | ALTER_AGGREGATE => {
@@ -153,6 +154,7 @@ impl<'a> Lowering<'a> {
             REINDEX => self.reindex(node)?,
             ALTER_TABLE
             | ALTER_DOMAIN
+            | ALTER_COLLATION
             | ALTER_VIEW
             | ALTER_PROPERTY_GRAPH
             | ALTER_MATERIALIZED_VIEW
@@ -169,6 +171,7 @@ impl<'a> Lowering<'a> {
             | DROP_INDEX
             | DROP_TYPE
             | DROP_DOMAIN
+            | DROP_COLLATION
             | DROP_SCHEMA
             | DROP_DATABASE => self.drop(node)?,
             CREATE_SUBSCRIPTION | ALTER_SUBSCRIPTION | DROP_SUBSCRIPTION => return self.subscription(node),

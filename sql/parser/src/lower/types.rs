@@ -1,9 +1,10 @@
-//! Enums, composite types, range types and domains.
+//! Enums, composite types, range types, domains and collations.
 
 use super::name::string;
 use super::{Lowering, unsupported_in};
 use crate::ast::{
-    AlterDomain, AlterEnum, AlterTableAction, ColumnDef, ColumnValue, CreateDomain, Ddl, QualifiedName,
+    AlterDomain, AlterEnum, AlterTableAction, Attribute, ColumnDef, ColumnValue, CreateDomain, Ddl,
+    NamedOption, QualifiedName, TypeName,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -87,6 +88,21 @@ impl Lowering<'_> {
             default,
             constraints,
         }))
+    }
+
+    pub(super) fn create_collation(&mut self, node: Node<'_>) -> Result<Ddl> {
+        let attributes = match node.child(COLLATION_FROM) {
+            Some(from) => vec![Attribute {
+                option: NamedOption { name: "from".to_owned(), value: None },
+                ty: Some(TypeName::named(self.name(from.single()?)?)),
+            }],
+            None => self.attributes(node.expect(ATTRIBUTE_LIST)?)?,
+        };
+        Ok(Ddl::CreateCollation {
+            name: self.name(node.expect(COLLATION)?)?,
+            if_not_exists: node.has(IF_NOT_EXISTS),
+            attributes,
+        })
     }
 
     pub(super) fn domain_action(&mut self, node: Node<'_>) -> Result<AlterDomain> {

@@ -144,12 +144,7 @@ impl Parser<'_> {
         }
 
         let (is_constant, ty) = (self.take("constant"), self.variable_type()?);
-        if self.take("collate") && !["C", "POSIX", "default"].contains(&&*self.name()?) {
-            return Err(crate::ParseError::unsupported(
-                "this collation of a variable",
-                self.previous().start,
-            ));
-        }
+        let collation = self.take("collate").then(|| self.collation()).transpose()?;
         let is_not_null = self.take("not") && self.expect("null").map(|()| true)?;
         let default = self.take_any(&[":=", "=", "default"]).map(|_| self.expression(&[])).transpose()?;
         if is_not_null && default.is_none() {
@@ -157,8 +152,22 @@ impl Parser<'_> {
                 format!("variable \"{name}\" must have a default value, since it's declared NOT NULL");
             return Err(self.error(NULL_VALUE_NOT_ALLOWED, message));
         }
-        self.declare(Variable { name, ty, is_constant, is_not_null, default, ..Variable::default() })
-            .map(Some)
+        self.declare(Variable {
+            name,
+            ty,
+            collation,
+            is_constant,
+            is_not_null,
+            default,
+            ..Variable::default()
+        })
+        .map(Some)
+    }
+
+    fn collation(&mut self) -> Result<QualifiedName> {
+        let mut qualifiers: Vec<Ident> = self.list(".", Self::name)?.into_iter().map(Ident::quoted).collect();
+        let last = qualifiers.pop().expect("a list is not empty");
+        Ok(QualifiedName { qualifiers, last })
     }
 
     pub(super) fn variable_type(&mut self) -> Result<VariableType> {

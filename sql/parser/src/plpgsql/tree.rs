@@ -29,6 +29,7 @@ pub enum Conflict {
 pub struct Variable {
     pub name: String,
     pub ty: VariableType,
+    pub collation: Option<QualifiedName>,
     pub is_constant: bool,
     pub is_not_null: bool,
     /// It hides an earlier variable of its name.

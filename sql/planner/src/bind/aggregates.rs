@@ -164,9 +164,20 @@ impl Binder<'_> {
         &self,
         call: &ast::Call,
         args: Vec<Expr>,
-        (initial, step, is_strict): (Expr, Expr, bool),
+        (mut initial, mut step, is_strict): (Expr, Expr, bool),
         scope: &Scope<'_>,
     ) -> Result<Expr> {
+        let args = args.into_iter().map(|arg| self.derived(arg)).collect::<Result<Vec<_>>>()?;
+        let collation = self.common_collation(&args)?;
+        step.replace(0, &mut |part, _| {
+            (part.as_column().is_some() && part.ty.is_collatable())
+                .then(|| Expr { collation, ..part.clone() })
+        });
+        self.derive_collations(&mut step)?;
+        if initial.ty.is_collatable() {
+            initial.collation = collation;
+        }
+
         let (row, ty) = (Expr::new(Kind::Row(args), Type::Record), initial.ty);
         let inputs =
             self.with_clauses(call, (AggregateKind::Collect, Type::Array(&Type::Record)), vec![row], scope)?;
@@ -215,7 +226,8 @@ impl Binder<'_> {
                     && let Some((ranking, ty)) = Ranking::named(name) =>
             {
                 for (arg, key) in args.iter_mut().zip(keys) {
-                    let (mut pair, _) = self.unify(vec![key.expr.clone(), arg.clone()], "WITHIN GROUP")?;
+                    let (mut pair, _) =
+                        self.unify(vec![key.expr.uncollated().clone(), arg.clone()], "WITHIN GROUP")?;
                     (key.expr, *arg) = (pair.remove(0), pair.remove(0));
                 }
                 (AggregateKind::Hypothetical(ranking), ty)

@@ -1,5 +1,6 @@
 //! Calls: of functions, aggregates and sequences.
 
+use super::collation::Purpose;
 use super::{Binder, Field, Scope};
 use trandb_sql_catalog::catalog::SequenceFunction;
 use trandb_sql_catalog::store::Signal;
@@ -225,6 +226,10 @@ impl Binder<'_> {
                 name,
                 vec![self.coerce(args.remove(0), Type::Text, Modifier::NONE, CastKind::Explicit)?],
             ),
+            ("pg_collation_for", 1) if args[0].ty == Type::Unknown && !args[0].collation.is_explicit() => {
+                Ok(Expr::value(Value::Null, Type::Text))
+            }
+            ("pg_collation_for", 1) => self.call_bound(name, vec![self.settled(args.remove(0))?]),
             ("pg_typeof", 1) => {
                 Ok(Expr::value(Value::Int(args[0].modifier.type_oid(args[0].ty).into()), Type::Regtype))
             }
@@ -269,6 +274,7 @@ impl Binder<'_> {
         let descending = key.descending;
         let expr = self.settled(expr)?;
         expr.ty.check_ordering()?;
+        let expr = self.collated_key(expr, Purpose::Order)?;
         Ok(SortKey { expr, descending, nulls_first: key.nulls_first.unwrap_or(descending) })
     }
 

@@ -41,7 +41,7 @@ impl Binder<'_> {
             let is_implied =
                 || (ty == Type::Text || ty.is_number()) && can_cast(expr.ty, ty) == Some(CastKind::Implicit);
             let is_explicit = is_explicit && (modifier != Modifier::NONE || !is_implied());
-            Expr { kind: Kind::Cast { expr: Box::new(expr), is_explicit }, ty, modifier }
+            Expr::with_modifier(Kind::Cast { expr: Box::new(expr), is_explicit }, ty, modifier)
         };
         // Parameters are read without regard to the modifiers of fields.
         let is_unchecked = || {
@@ -58,6 +58,7 @@ impl Binder<'_> {
 
         // A domain is checked during execution, as the value may never be needed.
         let base = self.environment.catalog.base_modifier(modifier);
+        let collation = expr.collation.for_literal(ty);
         let converted = match (&expr.kind, expr.ty, ty) {
             (Kind::Const(literal), Type::Unknown, _) => {
                 let value = self.literal_value(literal, ty, base, is_explicit)?;
@@ -68,7 +69,12 @@ impl Binder<'_> {
                 Kind::Const(value)
             }
             (Kind::Param(number), Type::Unknown, _) => {
-                return self.coerce(self.infer_parameter(*number, ty)?, ty, modifier, kind);
+                return self.coerce(
+                    Expr { collation, ..self.infer_parameter(*number, ty)? },
+                    ty,
+                    modifier,
+                    kind,
+                );
             }
             // A constructor passes the type on to its parts.
             (Kind::Array(elements), from, Type::Array(&element)) if from != ty => {
@@ -93,7 +99,7 @@ impl Binder<'_> {
                     .hint("You will need to rewrite or cast the expression."));
             }
         };
-        let converted = Expr { kind: converted, ty, modifier: base };
+        let converted = Expr { kind: converted, ty, modifier: base, collation };
         Ok(if base == modifier { converted } else { cast_of(converted) })
     }
 

@@ -128,8 +128,10 @@ impl Binder<'_> {
                 found.expansions.push((expr.to_string(), fields.join(", ")));
             });
         }
-        let column =
-            |(name, expr): (String, Expr)| Ok((self.copy(&expr)?, Field::new(name, expr.ty, expr.modifier)));
+        let column = |(name, expr): (String, Expr)| {
+            let expr = self.derived(expr)?;
+            Ok((self.copy(&expr)?, Field::of(name, &expr)))
+        };
         self.record_fields(&record)?.into_iter().map(column).collect::<Result<_>>().map(Some)
     }
 
@@ -147,7 +149,9 @@ impl Binder<'_> {
                             |field: &&Field| !field.is_hidden && field.table.as_deref() == Some(table.name());
                         self.mention_columns(span, || owner.fields.iter().filter(is_own));
                     }
-                    list.extend(columns.into_iter().map(|(expr, _)| expr));
+                    for (column, _) in columns {
+                        list.push(self.derived(column)?);
+                    }
                     super::bounds::check_columns(list.len())?;
                 }
                 None => list.push(self.expr(expr, scope)?),

@@ -182,6 +182,7 @@ impl Binder<'_> {
                 field.modifier = Modifier::NONE;
             }
         }
+        self.check_recursive_collations(name, (&start.fields, &step.fields), all)?;
         let step =
             self.continue_search(cte, self.conform(step, &start.fields, name)?, &start.fields, width)?;
         Ok(Query {

@@ -2,7 +2,7 @@
 
 use super::parameters::untyped_parameter;
 use super::records::is_null;
-use super::{Binder, Query, Scope, check_collation, offset, unknown};
+use super::{Binder, Query, Scope, offset, unknown};
 use std::sync::Arc;
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind, Plan, Subplan, SubplanKind, Test, returns_sets};
@@ -18,7 +18,7 @@ impl Binder<'_> {
     /// Those of names, types and what is not supported.
     pub fn expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         let bind = || self.legacy_expr(expr, scope).unwrap_or_else(|| self.any_expr(expr, scope));
-        self.or_as_release(|| self.operands(bind)).map(|bound| self.with_row_type(bound))
+        self.or_as_release(|| self.operands(bind)).and_then(|bound| self.derived(self.with_row_type(bound)))
     }
 
     pub(super) fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -95,10 +95,7 @@ impl Binder<'_> {
             E::AtTimeZone { operand, zone } => {
                 self.call_bound("timezone", vec![bind(zone)?, bind(operand)?])?
             }
-            E::Collate { operand, collation } => {
-                self.check_database(collation)?;
-                check_collation(collation).and_then(|()| bind(operand))?
-            }
+            E::Collate { operand, collation } => self.with_collation(bind(operand)?, collation)?,
             E::Cast { operand, ty: written, .. } => {
                 let (ty, modifier) = self.data_type(written)?;
                 self.mention_type(written);
@@ -139,8 +136,8 @@ impl Binder<'_> {
                 let [field] = &query.fields[..] else {
                     return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
                 };
-                let (ty, modifier) = (field.ty, field.modifier);
-                self.subplan(SubplanKind::Scalar(query.plan), ty, modifier)
+                let Expr { ty, modifier, collation, .. } = field.column(0);
+                Expr { collation, ..self.subplan(SubplanKind::Scalar(query.plan), ty, modifier) }
             }
             E::Indirection { base, accessors } => self.subscripts(bind(base)?, accessors, scope)?,
         })
@@ -239,7 +236,11 @@ impl Binder<'_> {
             );
         }
         let row = Expr::new(Kind::Row(super::scope::columns(&fields)), Type::Record);
-        plan = plan.project(vec![self.binary(operator, left.deeper(), self.with_row_type(row))?]);
+        plan = plan.project(vec![self.derived(self.binary(
+            operator,
+            left.deeper(),
+            self.with_row_type(row),
+        )?)?]);
         Ok(self.subplan(SubplanKind::Scalar(plan), Type::Bool, Modifier::NONE))
     }
 
@@ -322,7 +323,7 @@ impl Binder<'_> {
     fn quantified(
         &self,
         left: Expr,
-        test: Test,
+        mut test: Test,
         subquery: &ast::Query,
         all: bool,
         scope: &Scope<'_>,
@@ -344,9 +345,11 @@ impl Binder<'_> {
         }
         let (mut wanted, mut found) = (Vec::new(), Vec::new());
         for (index, (left, field)) in left.into_iter().zip(&query.fields).enumerate() {
-            let column = Expr::column(index, field.ty, field.modifier);
+            let column = field.column(index);
             let (pair, _) = self.unify_for_comparison(vec![left, column])?;
             let [left, column]: [Expr; 2] = pair.try_into().unwrap_or_else(|_| unreachable!("two went in"));
+            let (mut left, mut column) = (self.derived(left)?, self.derived(column)?);
+            self.collate_test(&mut test, &mut left, &mut column)?;
             wanted.push(left);
             found.push(column);
         }
@@ -384,11 +387,11 @@ impl Binder<'_> {
             | SubplanKind::Signal { .. }
             | SubplanKind::Lock { .. } => true,
         };
-        Expr {
-            kind: Kind::Subplan(Arc::new(Subplan { slot: self.number(), is_correlated, what })),
+        Expr::with_modifier(
+            Kind::Subplan(Arc::new(Subplan { slot: self.number(), is_correlated, what })),
             ty,
             modifier,
-        }
+        )
     }
 }
 

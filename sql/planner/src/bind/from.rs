@@ -5,7 +5,7 @@ use super::scope::Origin;
 use super::select::refuse_aggregates;
 use super::{Binder, Field, Query, Scope, settle};
 use trandb_sql_catalog::catalog::Table;
-use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan};
+use trandb_sql_expr::plan::{Derivation, Expr, Join, JoinKind, Kind, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     self, Alias, Ident, JoinCondition, JoinTree, LockingClause, QueryBody, TableRef,
@@ -19,6 +19,7 @@ pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
         source: Some((table.id, column.id)),
         is_hidden: !column.is_visible(),
         origin: Origin::Table,
+        collation: Derivation::declared(column.collation),
         row_type: Some(table.id),
         ..Field::new(column.name.clone(), column.ty(), column.modifier())
     };
@@ -232,8 +233,8 @@ impl Binder<'_> {
                 })
             };
             let (at, other) = (find(0, left_width)?, find(left_width, left_width + right_width)?);
-            let column = |at: usize| Expr::column(at, joined.fields[at].ty, joined.fields[at].modifier);
-            conditions.push(self.compare(Comparison::Equal, column(at), column(other))?);
+            let column = |at: usize| joined.fields[at].column(at);
+            conditions.push(self.derived(self.compare(Comparison::Equal, column(at), column(other))?)?);
             for field in [&joined.fields[at], &joined.fields[other]] {
                 field.check_readable()?;
                 self.refer_to_column(0, field);
@@ -254,20 +255,20 @@ impl Binder<'_> {
         let mut exprs: Vec<Expr> = Vec::new();
         let mut shown = Vec::new();
         for &(at, other) in &merged {
-            let column = |at: usize| Expr::column(at, fields[at].ty, fields[at].modifier);
+            let column = |at: usize| fields[at].column(at);
             let expr = match kind {
                 JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti => column(at),
                 JoinKind::Right => column(other),
                 JoinKind::Full => {
                     let (both, ty) = self.unify(vec![column(at), column(other)], "JOIN/USING")?;
-                    Expr::new(Kind::Coalesce(both), ty)
+                    self.derived(Expr::new(Kind::Coalesce(both), ty))?
                 }
             };
             shown.push(Field {
                 source: fields[at].source,
                 original_offset: expr.as_column().map_or(0, |original| merged.len() - shown.len() + original),
                 table: using_alias.map(|alias| alias.name.clone()),
-                ..Field::new(fields[at].name.clone(), expr.ty, expr.modifier)
+                ..Field::of(fields[at].name.clone(), &expr)
             });
             exprs.push(expr);
         }

@@ -119,8 +119,11 @@ impl Binder<'_> {
                 (None, None) => (self.settled(self.expr(item, names)?)?, None),
             };
             super::select::refuse_combining(&expr, "GROUP BY")?;
+            let expr = self.derived(expr)?;
             let output = output.or_else(|| outputs.iter().position(|other| *other == expr));
-            let is_same = |(other, name): (&Expr, &Option<usize>)| *other == expr && *name == output;
+            let is_same = |(other, name): (&Expr, &Option<usize>)| {
+                *other == expr && *name == output && other.collation.id() == expr.collation.id()
+            };
             let at = exprs.iter().zip(&named).position(is_same).unwrap_or(exprs.len());
             if at == exprs.len() {
                 exprs.push(expr);
@@ -252,7 +255,7 @@ if aggregate.args.iter().chain(aggregate.filter.as_deref()).any(has_aggregate) {
         super::select::lift_rows(input, &mut Vec::from_iter(&mut groups.exprs), fields.len());
         let below = std::mem::replace(input, Plan::Nothing);
         let grouping = Grouping { input: below, groups: groups.exprs, sets: groups.sets, aggregates };
-        *input = Plan::Aggregate(Box::new(grouping));
+        *input = self.grouped(grouping, Plan::Aggregate)?;
         if let Some(condition) = having {
             let below = std::mem::replace(input, Plan::Nothing);
             *input = Plan::Filter { input: Box::new(below), condition };

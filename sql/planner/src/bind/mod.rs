@@ -7,6 +7,7 @@
 //! | `query.rs`, `select.rs`, `sets.rs`, `cte.rs`, `from.rs`, `relation.rs`, `group.rs` | queries |
 //! | `time_series.rs`, `gapfill.rs`, `continuous.rs` | time buckets, gap filling and continuous aggregates |
 //! | `change/` | statements that change rows |
+//! | `collation/` | the collations of expressions |
 //! | `hints.rs` | the types of parameters, from their values |
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
@@ -23,6 +24,7 @@ mod bounds;
 mod calls;
 mod change;
 mod coerce;
+mod collation;
 mod column_name;
 mod column_refs;
 pub mod continuous;
@@ -89,7 +91,6 @@ pub use statistics::statistics_keys;
 pub use stored::{
     Stored, edited, function_ids, is_valid, kept_default, kept_query, with_absolute_times, with_new_names,
 };
-pub use type_name::{check_collation, is_bytewise};
 pub use window::Windows;
 
 use std::cell::{Cell, RefCell};

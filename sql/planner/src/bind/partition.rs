@@ -1,5 +1,6 @@
 //! Reads of a table with its descendants, and the expressions of partition keys and partition constraints.
 
+use super::collation::guard_version;
 use super::relation::scan_table;
 use super::system_columns::target_fields;
 use super::{Binder, Query, of_row};
@@ -18,6 +19,7 @@ fn column_of(table: &Table, place: usize) -> Expr {
 
 /// Returns the partition key of a table, as expressions on its row.
 pub fn partition_key(table: &Table, environment: &Environment) -> Result<Vec<Expr>> {
+    table.check_collation_version()?;
     let key = |place: usize| match &table.columns[place].generated {
         Some(text) => of_row(table, text, None, environment),
         None => Ok(column_of(table, place)),
@@ -43,8 +45,10 @@ pub fn partition_constraint_in(
     for parent in catalog.ancestors(table) {
         let (partitions, places) = (catalog.partitions(parent)?, parent.places_in(table));
         let key = partition_key(parent, environment)?;
-        let key: Vec<Expr> =
-            key.iter().map(|expr| expr.moved(&|place| places[place].unwrap_or(place))).collect();
+        let comparable = |(at, expr): (usize, &Expr)| {
+            expr.moved(&|place| places[place].unwrap_or(place)).collated(parent.partition_collator(at))
+        };
+        let key: Vec<Expr> = key.iter().enumerate().map(comparable).collect();
         conditions.extend(partitions.bound_of(child).map(|bound| within(&key, bound, &partitions)));
         child = parent.id;
     }
@@ -129,7 +133,10 @@ impl Binder<'_> {
     pub(super) fn scan_tree(&self, table: &Arc<Table>) -> Result<Plan> {
         let catalog = &self.environment.catalog;
         if table.is_partitioned() && catalog.child_ids(table.id).nth(1).is_some() {
-            return Ok(Plan::Partitioned(Box::new(PartitionedScan::new(table.clone(), scan_members))));
+            return Ok(guard_version(
+                table,
+                Plan::Partitioned(Box::new(PartitionedScan::new(table.clone(), scan_members))),
+            ));
         }
         scan_members(table, &catalog.members(table.id), self.environment)
     }

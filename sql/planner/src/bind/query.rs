@@ -118,10 +118,12 @@ impl Binder<'_> {
         let mut fields = Vec::with_capacity(width);
         let mut rows = vec![Vec::with_capacity(width); count];
         for (number, column) in columns.into_iter().enumerate() {
+            let collation = self.common_collation(&column)?.as_implicit();
             // Literals alone stay open: an `INSERT` gives them the types of its columns.
             let is_open = column.iter().all(|expr| expr.ty == Type::Unknown);
             let (column, ty) = if is_open { (column, Type::Unknown) } else { self.unify(column, "VALUES")? };
-            fields.push(Field::new(format!("column{}", number + 1), ty, Modifier::NONE));
+            fields
+                .push(Field { collation, ..Field::new(format!("column{}", number + 1), ty, Modifier::NONE) });
             rows.iter_mut().zip(column).for_each(|(row, expr)| row.push(expr));
         }
         Ok(Query { plan: Plan::Values(rows), fields })
@@ -133,12 +135,7 @@ impl Binder<'_> {
             return Ok(query);
         }
         let names = Names { fields: query.fields.clone(), ..scope.clone() };
-        let outputs: Vec<Expr> = query
-            .fields
-            .iter()
-            .enumerate()
-            .map(|(at, field)| Expr::column(at, field.ty, field.modifier))
-            .collect();
+        let outputs = scope::columns(&query.fields);
         let mut keys = Vec::new();
         for key in order {
             let expr = match self.output_named(&key.expr, &query.fields)? {

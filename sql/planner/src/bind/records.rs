@@ -2,20 +2,14 @@
 
 use super::subscripts::integer;
 use super::{Binder, Field, Scope};
-use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_expr::plan::{Derivation, Expr, Kind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Attribute, Modifier, Type};
 use trandb_sql_types::value::Value;
 
-fn anonymous(fields: impl Iterator<Item = (String, Type)>) -> Type {
-    Type::record(
-        fields.map(|(name, ty)| (name, if ty == Type::Unknown { Type::Text } else { ty }, Modifier::NONE)),
-    )
-}
-
 fn select(record: Expr, (number, attribute): (i64, &Attribute)) -> Expr {
     let kind = Kind::Subscript { array: Box::new(record), numbers: vec![integer(number)] };
-    Expr { kind, ty: attribute.ty, modifier: attribute.modifier }
+    Expr::with_modifier(kind, attribute.ty, attribute.modifier)
 }
 
 fn attribute_named(ty: Type, name: &str) -> Option<(i64, &'static Attribute)> {
@@ -27,10 +21,19 @@ pub(super) fn is_null(expr: Expr) -> Expr {
 }
 
 impl Binder<'_> {
+    fn anonymous(&self, fields: impl Iterator<Item = (String, Type, Derivation)>) -> Type {
+        Type::collated_record(fields.map(|(name, ty, collation)| {
+            let ty = if ty == Type::Unknown { Type::Text } else { ty };
+            (name, ty, Modifier::NONE, self.attribute_collation(ty, collation))
+        }))
+    }
+
     /// Gives a row constructor its type.
     pub(super) fn with_row_type(&self, mut expr: Expr) -> Expr {
         if let (Kind::Row(fields), Type::Record) = (&expr.kind, expr.ty) {
-            expr.ty = anonymous((1..).zip(fields).map(|(number, field)| (format!("f{number}"), field.ty)));
+            expr.ty = self.anonymous(
+                (1..).zip(fields).map(|(number, field)| (format!("f{number}"), field.ty, field.collation)),
+            );
         }
         expr
     }
@@ -42,11 +45,7 @@ impl Binder<'_> {
         let (level, scope) = scopes.enumerate().find(|(_, scope)| scope.fields.iter().any(is_of))?;
         let all = || scope.fields.iter().enumerate().filter(|(_, field)| is_of(field));
         let visible = || all().filter(|(_, field)| !field.is_hidden);
-        let column = |(index, field): (usize, &Field)| Expr {
-            kind: Kind::Column { level, index },
-            ty: field.ty,
-            modifier: field.modifier,
-        };
+        let column = |(index, field): (usize, &Field)| field.outer_column(level, index);
 
         self.refer_to_whole_row(all().map(|(_, field)| field));
         let ty = self.whole_row_type(&visible().map(|(_, field)| field).collect::<Vec<_>>());
@@ -67,9 +66,11 @@ impl Binder<'_> {
             let attributes = ty.attributes().unwrap_or_default().iter();
             attributes.map(|own| (&own.name, own.ty)).eq(fields.iter().map(|field| (&field.name, field.ty)))
         };
-        named
-            .filter(has_them)
-            .unwrap_or_else(|| anonymous(fields.iter().map(|field| (field.name.clone(), field.ty))))
+        named.filter(has_them).unwrap_or_else(|| {
+            self.anonymous(
+                fields.iter().map(|field| (field.name.clone(), field.ty, self.field_collation(field))),
+            )
+        })
     }
 
     /// A field of a record, if it has one of that name.

@@ -1,5 +1,6 @@
 //! Named relations in `FROM`: tables, views, CTEs and system tables.
 
+use super::collation::guard_version;
 use super::from::rename;
 use super::lock::{inheriting, mark_inherited};
 use super::scope::{Origin, columns};
@@ -18,7 +19,10 @@ use trandb_sql_types::types::{Modifier, Type};
 pub(super) fn scan_table(table: Arc<Table>, environment: &Environment) -> Result<Plan> {
     let computed = super::computed(&table, environment)?.into();
     let statistics_keys = super::statistics::keys_for_scan(&table, environment);
-    Ok(Plan::Scan(Scan { has_version: true, statistics_keys, ..Scan::new(table, computed) }))
+    Ok(guard_version(
+        &table,
+        Plan::Scan(Scan { has_version: true, statistics_keys, ..Scan::new(table.clone(), computed) }),
+    ))
 }
 
 impl Binder<'_> {

@@ -2,9 +2,9 @@
 
 use super::window::Windows;
 use std::rc::Rc;
-use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_expr::plan::{Derivation, Expr, Kind};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::{Modifier, ObjectId, Type};
+use trandb_sql_types::types::{Attribute, Modifier, ObjectId, Type};
 
 /// The column of each table of the catalog that holds the number of that table.
 pub(super) const TABLE_NUMBER: &str = "tableoid";
@@ -20,6 +20,8 @@ pub struct Field {
     pub ty: Type,
     /// Its type's modifier.
     pub modifier: Modifier,
+    /// Pending if it is that of the type.
+    pub collation: Derivation,
     /// The catalog's number of the table that it comes from, and its number there.
     pub source: Option<(u32, u32)>,
     /// It can be named with its table only, and `*` leaves it out: another one stands for both sides of a `USING`.
@@ -61,6 +63,7 @@ impl Field {
             name: name.into(),
             ty,
             modifier,
+            collation: Derivation::PENDING,
             source: None,
             is_merged: false,
             is_hidden: false,
@@ -71,6 +74,33 @@ impl Field {
             is_whole_row: false,
             row_type: None,
             denied: None,
+        }
+    }
+
+    /// The column that an expression computes.
+    pub(super) fn of(name: impl Into<String>, expr: &Expr) -> Self {
+        Self { collation: expr.collation, ..Self::new(name, expr.ty, expr.modifier) }
+    }
+
+    pub(super) fn of_attribute(attribute: &Attribute) -> Self {
+        Self {
+            collation: Derivation::declared(attribute.collation),
+            ..Self::new(&attribute.name, attribute.ty, attribute.modifier)
+        }
+    }
+
+    /// A reference to it at a position of the current row.
+    pub(super) fn column(&self, index: usize) -> Expr {
+        self.outer_column(0, index)
+    }
+
+    /// The same in the row of an enclosing query.
+    pub(super) fn outer_column(&self, level: usize, index: usize) -> Expr {
+        Expr {
+            kind: Kind::Column { level, index },
+            ty: self.ty,
+            modifier: self.modifier,
+            collation: self.collation.as_implicit(),
         }
     }
 
@@ -133,11 +163,7 @@ impl<'a> Scope<'a> {
                     return Err(SqlError::new(state::AMBIGUOUS_COLUMN, message));
                 }
                 field.check_readable()?;
-                return Ok(Expr {
-                    kind: Kind::Column { level, index: index + field.original_offset },
-                    ty: field.ty,
-                    modifier: field.modifier,
-                });
+                return Ok(field.outer_column(level, index + field.original_offset));
             }
             scope = here.parent;
             level += 1;
@@ -172,5 +198,5 @@ impl<'a> Scope<'a> {
 
 /// References to all of these columns.
 pub(super) fn columns(fields: &[Field]) -> Vec<Expr> {
-    fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty, field.modifier)).collect()
+    fields.iter().enumerate().map(|(at, field)| field.column(at)).collect()
 }

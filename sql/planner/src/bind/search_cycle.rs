@@ -65,7 +65,8 @@ impl Binder<'_> {
             let ((in_cycle, otherwise), key) =
                 (self.elsewhere(|| self.cycle_marks(cycle))?, key(None, &cycle.columns, fields)?);
             step = step.filter(vec![self.binary("<>", mark.clone(), in_cycle.clone())?]);
-            let position = self.call_bound("array_position", vec![path.clone(), key.clone()])?;
+            let position =
+                self.derived(self.call_bound("array_position", vec![path.clone(), key.clone()])?)?;
             let is_new = Expr::new(Kind::IsNull(Box::new(position)), Type::Bool);
             mark.kind =
                 Kind::Case { branches: vec![(is_new, otherwise)], otherwise: Some(Box::new(in_cycle)) };
@@ -105,9 +106,12 @@ fn key(depth: Option<Expr>, names: &[Ident], fields: &[Field]) -> Result<Expr> {
                 format!("column \"{name}\" specified more than once"),
             ));
         }
-        parts.push((name, Expr::column(at, fields[at].ty, fields[at].modifier)));
+        parts.push((name, fields[at].column(at)));
     }
-    let ty = Type::record(parts.iter().map(|(name, expr)| ((*name).to_owned(), expr.ty, expr.modifier)));
+    let ty =
+        Type::collated_record(parts.iter().map(|(name, expr)| {
+            ((*name).to_owned(), expr.ty, expr.modifier, expr.collation.unless_default())
+        }));
     Ok(Expr::new(Kind::Row(parts.into_iter().map(|(_, expr)| expr).collect()), ty))
 }
 

@@ -1,5 +1,6 @@
 //! `SELECT`.
 
+use super::collation::Purpose;
 use super::column_name::name_of;
 
 use super::lock::{lock, refuse_combined_rows};
@@ -87,10 +88,11 @@ impl Binder<'_> {
             for expr in exprs {
                 let output = self.output_named(expr, &selected.fields)?;
                 origins.push(output);
-                on.push(match output {
+                let key = match output {
                     Some(at) => self.copy(&selected.outputs[at])?,
                     None => self.settled(self.expr(expr, &names)?)?,
-                });
+                };
+                on.push(self.collated_key(key, Purpose::Order)?);
             }
         }
         let having = select
@@ -103,7 +105,7 @@ impl Binder<'_> {
             return Err(SqlError::new(state::WINDOWING_ERROR, "window functions are not allowed in HAVING"));
         }
         let groups = self.group_exprs(select, &selected.outputs, &selected.fields, &names)?;
-        let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
+        let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on).map(Expr::uncollated_mut);
         let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
         let repeated = take_repeated_keys(&mut all, &origins, selected.fields.len());
         let mut grouped =
@@ -115,7 +117,7 @@ impl Binder<'_> {
             let is_distinct = select.distinct != Distinct::All;
             refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
             selected.input = lock(selected.input, keys, locks, &names.fields)?;
-            return finish(selected, Vec::new(), on, false);
+            return finish(self, selected, Vec::new(), on, false);
         }
         let mut width = grouped.unwrap_or(selected.scope_fields.len());
         width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
@@ -127,11 +129,11 @@ impl Binder<'_> {
         let expands_last =
             outputs.iter().any(|expr| has_set(expr)) && !others.iter().any(|expr| has_set(expr));
         if expands_last && !order.is_empty() && matches!(select.distinct, Distinct::On(_)) {
-            return expand_after_distinct(selected, keys, on);
+            return expand_after_distinct(self, selected, keys, on);
         }
         lift_rows(&mut selected.input, &mut all, width);
         let is_distinct = select.distinct == Distinct::Rows;
-        finish(selected, keys, on, is_distinct)
+        finish(self, selected, keys, on, is_distinct)
     }
 
     /// Binds a select list, with `*` expanded.
@@ -146,10 +148,7 @@ impl Binder<'_> {
                     let bound = self.expr(expr, names)?;
                     let name = alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone());
                     self.refer_to_output(expr, alias.is_some(), &name);
-                    let field = Field {
-                        source: source_of(&bound, names),
-                        ..Field::new(name, bound.ty, bound.modifier)
-                    };
+                    let field = Field { source: source_of(&bound, names), ..Field::of(name, &bound) };
                     all.extend([(bound, field)]);
                 }
                 SelectItem::Star { table: None, span } => {
@@ -184,33 +183,39 @@ impl Binder<'_> {
         let column = |(index, field): (usize, &Field)| {
             field.check_readable()?;
             self.refer_to_column(level, field);
-            let Field { ty, modifier, source, .. } = *field;
-            Ok((
-                Expr { kind: Kind::Column { level, index: index + field.original_offset }, ty, modifier },
-                Field { source, ..Field::new(&field.name, ty, modifier) },
-            ))
+            let column = field.outer_column(level, index + field.original_offset);
+            let output = Field { source: field.source, ..Field::of(&field.name, &column) };
+            Ok((column, output))
         };
         scope.fields.iter().enumerate().filter(|(_, field)| is_in_star(field, table)).map(column).collect()
     }
 }
 
 /// Sorts, and keeps what was selected.
-fn finish(selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>, is_distinct: bool) -> Result<Query> {
+fn finish(
+    binder: &Binder<'_>,
+    selected: Selected,
+    keys: Vec<SortKey>,
+    on: Vec<Expr>,
+    is_distinct: bool,
+) -> Result<Query> {
     let Selected { input, outputs, fields, .. } = selected;
     if !is_distinct && on.is_empty() && !keys.is_empty() && !outputs.iter().all(Expr::is_movable) {
         return Ok(Query { plan: project_after_sort(input, outputs, keys), fields });
     }
     let width = outputs.len();
     let mut exprs = outputs;
-    let mut place = |expr: Expr| {
+    let mut place = |mut key: Expr| {
+        let expr = key.uncollated_mut();
         // Literals that are selected may have no type yet.
-        let is_same = |other: &Expr| *other == expr || other.ty == Type::Unknown && other.kind == expr.kind;
+        let is_same = |other: &Expr| *other == *expr || other.ty == Type::Unknown && other.kind == expr.kind;
         let at = exprs.iter().position(is_same).unwrap_or(exprs.len());
         let column = Expr::column(at, expr.ty, expr.modifier);
+        let expr = std::mem::replace(expr, column);
         if at == exprs.len() {
             exprs.push(expr);
         }
-        column
+        key
     };
     let mut keys: Vec<SortKey> =
         keys.into_iter().map(|key| SortKey { expr: place(key.expr), ..key }).collect();
@@ -233,10 +238,9 @@ fn finish(selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>, is_distinct: bo
     let total = exprs.len();
     let mut plan = Plan::Project { input: Box::new(input), exprs };
     if is_distinct && !fields.is_empty() {
-        let column = |(at, field): (usize, &Field)| Expr::column(at, field.ty, field.modifier);
-        let groups = fields.iter().enumerate().map(column).collect();
-        plan =
-            Plan::Aggregate(Box::new(Grouping { input: plan, groups, sets: None, aggregates: Vec::new() }));
+        let grouping =
+            Grouping { input: plan, groups: scope::columns(&fields), sets: None, aggregates: Vec::new() };
+        plan = binder.grouped(grouping, Plan::Aggregate)?;
     }
     plan = plan.sort(keys);
     if !on.is_empty() {
@@ -254,10 +258,10 @@ fn finish(selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>, is_distinct: bo
 /// that are sort keys run once, before the sort.
 fn project_after_sort(input: Plan, mut outputs: Vec<Expr>, mut keys: Vec<SortKey>) -> Plan {
     let mut before = pass_through(0..input.width());
-    for key in keys.iter_mut().filter(|key| !key.expr.is_movable()) {
-        let column = Expr::column(before.len(), key.expr.ty, key.expr.modifier);
-        outputs.iter_mut().filter(|output| **output == key.expr).for_each(|output| *output = column.clone());
-        before.push(std::mem::replace(&mut key.expr, column));
+    for key in keys.iter_mut().map(|key| key.expr.uncollated_mut()).filter(|key| !key.is_movable()) {
+        let column = Expr::column(before.len(), key.ty, key.modifier);
+        outputs.iter_mut().filter(|output| **output == *key).for_each(|output| *output = column.clone());
+        before.push(std::mem::replace(key, column));
     }
     input.project(before).sort(keys).project(outputs)
 }
@@ -275,7 +279,7 @@ pub(super) fn lift_rows(input: &mut Plan, exprs: &mut [&mut Expr], mut width: us
                 if at == calls.len() {
                     calls.push(expr.clone());
                 }
-                Some(Expr::column(width + at, expr.ty, expr.modifier))
+                Some(Expr { kind: Kind::Column { level: 0, index: width + at }, ..*expr })
             });
         }
         *input = input.take().project([pass_through(0..width), calls].concat());
@@ -288,12 +292,17 @@ fn has_set(expr: &Expr) -> bool {
 }
 
 /// With `ORDER BY`, set-returning functions that are no keys run after `DISTINCT ON`.
-fn expand_after_distinct(mut selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>) -> Result<Query> {
+fn expand_after_distinct(
+    binder: &Binder<'_>,
+    mut selected: Selected,
+    keys: Vec<SortKey>,
+    on: Vec<Expr>,
+) -> Result<Query> {
     let width = selected.input.width();
     let mut outputs = std::mem::replace(&mut selected.outputs, pass_through(0..width));
     let fields =
         std::mem::replace(&mut selected.fields, vec![Field::new("", Type::Unknown, Modifier::NONE); width]);
-    let mut plan = finish(selected, keys, on, false)?.plan;
+    let mut plan = finish(binder, selected, keys, on, false)?.plan;
     lift_rows(&mut plan, &mut Vec::from_iter(&mut outputs), width);
     Ok(Query { plan: plan.project(outputs), fields })
 }

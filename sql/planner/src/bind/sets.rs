@@ -2,7 +2,7 @@
 
 use super::scope::columns;
 use super::{Binder, Field, Query};
-use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan, SetOperation};
+use trandb_sql_expr::plan::{Aggregate, AggregateKind, Derivation, Expr, Grouping, Kind, Plan, SetOperation};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::SetOperator;
 use trandb_sql_types::types::{Modifier, Type};
@@ -46,21 +46,20 @@ impl Binder<'_> {
             } else {
                 Modifier::NONE
             };
-            fields.push(Field::new(left.name.clone(), ty, modifier));
+            let collation = self.combined(self.field_collation(left), self.field_collation(right))?;
+            let collation = if ty.is_collatable() { collation.as_implicit() } else { Derivation::DEFAULT };
+            fields.push(Field { collation, ..Field::new(left.name.clone(), ty, modifier) });
         }
         let groups: Vec<Expr> = columns(&fields);
         let plan = match operation {
-            None => union(all, cast(left.plan, lefts), cast(right.plan, rights), groups),
+            None => union(self, all, append(cast(left.plan, lefts), cast(right.plan, rights)), groups)?,
             Some(operation) => {
                 let input = append(marked(left.plan, lefts, true), marked(right.plan, rights, false));
                 let mark = Expr::column(groups.len(), Type::Bool, Modifier::NONE);
                 let is_second = Expr::new(Kind::Not(Box::new(mark.clone())), Type::Bool);
                 let aggregates = vec![count_where(mark), count_where(is_second)];
-                Plan::Set {
-                    operation,
-                    all,
-                    counts: Box::new(Grouping { input, groups, sets: None, aggregates }),
-                }
+                let counts = Grouping { input, groups, sets: None, aggregates };
+                self.grouped(counts, |counts| Plan::Set { operation, all, counts })?
             }
         };
         Ok(Query { plan, fields })
@@ -84,17 +83,16 @@ fn append(first: Plan, second: Plan) -> Plan {
     Plan::Append { first: Box::new(first), second: Box::new(second) }
 }
 
-fn union(all: bool, first: Plan, second: Plan, groups: Vec<Expr>) -> Plan {
-    let input = append(first, second);
+fn union(binder: &Binder<'_>, all: bool, input: Plan, groups: Vec<Expr>) -> Result<Plan> {
     if all {
-        return input;
+        return Ok(input);
     }
     if groups.is_empty() {
         // Rows without columns are all equal.
         let count = Some(Expr::value(Value::Int(1), Type::Int8));
-        return Plan::Limit { input: Box::new(input), count, skip: None };
+        return Ok(Plan::Limit { input: Box::new(input), count, skip: None });
     }
-    Plan::Aggregate(Box::new(Grouping { input, groups, sets: None, aggregates: Vec::new() }))
+    binder.grouped(Grouping { input, groups, sets: None, aggregates: Vec::new() }, Plan::Aggregate)
 }
 
 fn count_where(condition: Expr) -> Aggregate {

@@ -4,7 +4,7 @@
 //!
 //! | part | stored form |
 //! |---|---|
-//! | relation, type | with its schema |
+//! | relation, type, collation | with its schema |
 //! | sequence | its OID |
 //! | user-defined function | its OID (`function_ids.rs`); below cluster version 8, with its schema |
 //! | built-in function | without a schema, or with `pg_catalog` |
@@ -22,6 +22,7 @@ use super::{Binder, Field, Scope, settle};
 use mentions::{Mentioned, Reader};
 use std::ops::Range;
 use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine, Table};
+use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::{CastKind, Environment};
@@ -279,6 +280,7 @@ pub fn with_new_names(text: &str, kind: Stored<'_>, environment: &Environment, l
             mentions::declared_type_name(mention.id, later, &[])
         }
         Mentioned::Function { has_id: false, .. } => mentions::function_name(mention.id, later, &[]),
+        Mentioned::Collation => collation_name(mention.id, later, &[]),
         Mentioned::Relation if !is_left(mention.id) => relation_name(mention.id, later, &[]),
         Mentioned::Type | Mentioned::Relation | Mentioned::Columns(_) => None,
         _ => mention.name(Reader::Catalog, environment),

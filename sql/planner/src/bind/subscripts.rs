@@ -35,14 +35,21 @@ impl Binder<'_> {
         let [field] = &query.fields[..] else {
             return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
         };
+        let collation = field.collation.as_implicit();
         if let Type::Array(_) = field.ty {
             return self.call_bound(
                 "ARRAY()",
-                vec![self.subplan(SubplanKind::Array(query.plan), field.ty, Modifier::NONE)],
+                vec![Expr {
+                    collation,
+                    ..self.subplan(SubplanKind::Array(query.plan), field.ty, Modifier::NONE)
+                }],
             );
         }
         let modifier = self.environment.catalog.array_modifier(field.modifier);
-        Ok(self.subplan(SubplanKind::Array(query.plan), array_type(field.ty)?, modifier))
+        Ok(Expr {
+            collation,
+            ..self.subplan(SubplanKind::Array(query.plan), array_type(field.ty)?, modifier)
+        })
     }
 
     /// `ARRAY[…]`
@@ -61,7 +68,7 @@ impl Binder<'_> {
         let domain = Some(elements[0].modifier.only_domain())
             .filter(|first| elements.iter().all(|element| element.modifier == *first));
         let modifier = self.environment.catalog.array_modifier(domain.unwrap_or(Modifier::NONE));
-        Ok(Expr { kind: Kind::Array(elements), ty: array_type(ty)?, modifier })
+        Ok(Expr::with_modifier(Kind::Array(elements), array_type(ty)?, modifier))
     }
 
     /// The operand of a cast. The elements of `ARRAY[…]` are cast one by one, and need no common type.
@@ -161,7 +168,7 @@ impl Binder<'_> {
                 )));
             }
         };
-        Ok(Expr { kind: Kind::Subscript { array: Box::new(value), numbers }, ty, modifier })
+        Ok(Expr::with_modifier(Kind::Subscript { array: Box::new(value), numbers }, ty, modifier))
     }
 
     fn slice(&self, array: Expr, step: &[Accessor], scope: &Scope<'_>) -> Result<Expr> {
@@ -181,6 +188,6 @@ impl Binder<'_> {
             }
             Err(bounds) => self.call_bound("[:]", std::iter::once(array).chain(bounds).collect())?.kind,
         };
-        Ok(Expr { kind, ty, modifier })
+        Ok(Expr::with_modifier(kind, ty, modifier))
     }
 }

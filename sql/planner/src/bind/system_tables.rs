@@ -5,7 +5,7 @@ use super::{Binder, Field, Query, settle};
 use std::rc::Rc;
 use trandb_sql_catalog::catalog::SystemTable;
 use trandb_sql_expr::functions::CastKind;
-use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_expr::plan::{Derivation, Expr, Plan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
@@ -15,6 +15,7 @@ impl Binder<'_> {
         let fields = (1..).zip(table.declared_columns()).map(|(number, (name, ty, domain))| Field {
             source: Some((table.id, number)),
             origin: Origin::Derived,
+            collation: Derivation::declared(table.collation(ty)),
             ..Field::new(name, ty, domain)
         });
         let number = Field { is_hidden: true, ..Field::new(TABLE_NUMBER, Type::Oid, Modifier::NONE) };

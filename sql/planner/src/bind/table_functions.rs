@@ -113,7 +113,7 @@ impl Binder<'_> {
         let args = call.args.iter().map(|arg| self.expr(arg, scope)).collect::<Result<Vec<_>>>()?;
         let is_split = call.name.name() == "unnest" && args.len() > 1 && call.is_plain();
         let lists = if is_split { args.into_iter().map(|arg| vec![arg]).collect() } else { vec![args] };
-        lists.into_iter().map(|args| self.call_with(call, args, defined, scope)).collect()
+        lists.into_iter().map(|args| self.derived(self.call_with(call, args, defined, scope)?)).collect()
     }
 
     fn column_definitions(&self, definitions: &[(Ident, TypeName)]) -> Result<Option<Vec<Field>>> {
@@ -158,7 +158,7 @@ pub(super) fn as_table(
     column: &str,
     defined: Option<&[Field]>,
 ) -> Result<(RowsCall, Vec<Field>)> {
-    let scalar = Field::new(output_name(&result).unwrap_or(column), result.ty, result.modifier);
+    let scalar = Field::of(output_name(&result).unwrap_or(column), &result);
     let mut call = match result.kind {
         Kind::Rows(call) => *call,
         _ => RowsCall::new(RowsSource::Scalar(name.to_owned()), vec![result]),
@@ -181,8 +181,5 @@ pub(super) fn as_table(
 
     let Some(attributes) = ty.attributes() else { return Ok((call, vec![scalar])) };
     call.expansion = (!has_columns).then_some((scalar.ty, ty));
-    Ok((
-        call,
-        attributes.iter().map(|field| Field::new(field.name.clone(), field.ty, field.modifier)).collect(),
-    ))
+    Ok((call, attributes.iter().map(Field::of_attribute).collect()))
 }

@@ -1,4 +1,4 @@
-//! Resolves type names and collations.
+//! Resolves type names.
 
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_expr::functions::overload::array_type;
@@ -139,17 +139,4 @@ fn numeric(precision: i64, scale: i64) -> Result<Modifier> {
         return Err(invalid(format!("NUMERIC scale {scale} must be between -1000 and 1000")));
     }
     Ok(Modifier::digits(precision as u16, scale as i16))
-}
-
-/// Whether a collation or a locale sorts by code point, as all text does here.
-pub fn is_bytewise(collation: &str) -> bool {
-    matches!(collation, "default" | "C" | "POSIX" | "c" | "posix" | "ucs_basic" | "C.UTF-8" | "C.utf8")
-}
-
-pub fn check_collation(collation: &QualifiedName) -> Result<()> {
-    if is_bytewise(collation.name()) {
-        return Ok(());
-    }
-    let message = format!("collation \"{}\" for encoding \"UTF8\" does not exist", collation.name());
-    Err(SqlError::new(state::UNDEFINED_OBJECT, message).hint("Text is sorted by the collation \"C\"."))
 }

@@ -1,6 +1,7 @@
 //! Window functions, and the windows that they look through.
 
 use super::aggregates::undefined;
+use super::collation::Purpose;
 use super::{Binder, Scope, unknown};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Frame, FrameBound, FrameUnit, Kind, SortKey, WindowCall, WindowFunction};
@@ -136,7 +137,7 @@ impl Binder<'_> {
         let partition = spec
             .partition_by
             .iter()
-            .map(|expr| self.settled(self.expr(expr, scope)?))
+            .map(|expr| self.collated_key(self.settled(self.expr(expr, scope)?)?, Purpose::Equality))
             .collect::<Result<_>>()?;
         let mut order = self.order_keys(&spec.order_by, scope)?;
         let frame =

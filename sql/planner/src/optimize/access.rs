@@ -2,7 +2,7 @@
 
 use super::estimate::{Estimator, cost, scan_column, table_column, table_rows};
 use super::predicate::{implies, is_row_independent, rejects_nulls};
-use super::restriction::{Keys, Restriction, key_column, restrictions};
+use super::restriction::{ComparedColumn, Keys, Restriction, compared_column, key_column, restrictions};
 use super::search::search;
 use super::selectivity::array_length;
 use trandb_sql_catalog::catalog::{Index, IndexColumn, IndexMethod};
@@ -92,7 +92,8 @@ impl<'a> Paths<'a> {
             .retain(|restriction| !matches!(restriction.keys, Keys::Values(KeyValues::Subquery(_))));
         let restriction = |(key, value): &(Expr, &Expr)| {
             let keys = Keys::Values(KeyValues::One((*value).clone()));
-            Some(Restriction { column: key_column(self.scan, key)?, keys, source: None })
+            let (column, collator) = compared_column(self.scan, key)?;
+            Some(Restriction { column, keys, collator, source: None })
         };
         // In front, they take precedence over a constant for the same column.
         let of_join: Vec<_> = keys.iter().filter_map(restriction).collect();
@@ -112,12 +113,17 @@ impl<'a> Paths<'a> {
 
     /// Whether an expression has one value in all rows of the scan.
     pub(super) fn is_constant(&self, expr: &Expr) -> bool {
-        is_row_independent(expr) || key_column(self.scan, expr).is_some_and(|column| self.is_fixed(column))
+        is_row_independent(expr)
+            || compared_column(self.scan, expr).is_some_and(|column| self.is_fixed(column))
     }
 
-    fn is_fixed(&self, column: usize) -> bool {
+    fn is_fixed(&self, (column, collator): ComparedColumn) -> bool {
         let fixes = |keys: &Keys| matches!(keys, Keys::Values(values) if !values.is_many());
-        self.restrictions.iter().any(|restriction| restriction.column == column && fixes(&restriction.keys))
+        self.restrictions.iter().any(|restriction| {
+            restriction.column == column
+                && fixes(&restriction.keys)
+                && (restriction.collator.is_none() || restriction.collator == collator)
+        })
     }
 
     /// The secondary indexes that contain all rows of the scan, with their positions.
@@ -177,15 +183,23 @@ impl<'a> Paths<'a> {
         paths.filter(move |path| !path.used.is_empty() || is_partial(path))
     }
 
+    fn stored(&self, part: &IndexColumn) -> Option<ComparedColumn> {
+        Some((self.scan.table.place(part.column)?, self.scan.table.part(part).collator))
+    }
+
     fn path(&self, position: Option<usize>) -> Path {
         let (mut access, mut used) = (Access { index: position, ..Access::default() }, Vec::new());
         let Index { columns, options, .. } = access.index_of(&self.scan.table);
         for (number, part) in columns.iter().enumerate() {
-            let column = self.scan.table.place(part.column);
+            let stored = self.stored(part);
             let of_column = || {
                 let all = self.restrictions.iter().enumerate();
-                all.filter(move |(_, restriction)| Some(restriction.column) == column)
-                    .map(|(at, found)| (at, &found.keys))
+                all.filter(move |(_, restriction)| {
+                    stored.is_some_and(|(column, collator)| {
+                        restriction.column == column && restriction.fits(collator)
+                    })
+                })
+                .map(|(at, found)| (at, &found.keys))
             };
             let values = |is_many: bool| {
                 of_column().find_map(|(at, keys)| match keys {
@@ -221,9 +235,9 @@ impl<'a> Paths<'a> {
     }
 
     /// Cuts the bound of a row comparison down to the columns that follow each other in the index, in one direction.
-    fn truncate(&self, bound: &Bound, further: &[usize], columns: &[IndexColumn]) -> Bound {
-        let follows = |(column, part): &(&usize, &IndexColumn)| {
-            self.scan.table.place(part.column) == Some(**column) && part.descending == columns[0].descending
+    fn truncate(&self, bound: &Bound, further: &[ComparedColumn], columns: &[IndexColumn]) -> Bound {
+        let follows = |(column, part): &(&ComparedColumn, &IndexColumn)| {
+            self.stored(part) == Some(**column) && part.descending == columns[0].descending
         };
         let count = 1 + further.iter().zip(&columns[1..]).take_while(follows).count();
         Bound {
@@ -250,7 +264,7 @@ impl<'a> Paths<'a> {
         }
 
         let (mut selectivity, mut sources) = (1.0, Vec::<&Expr>::new());
-        for Restriction { column, keys, source } in used.iter().map(|at| &self.restrictions[*at]) {
+        for Restriction { column, keys, source, .. } in used.iter().map(|at| &self.restrictions[*at]) {
             let equal = || table_column(table, *column).equal(None, table.columns[*column].ty());
             match (keys, source) {
                 (Keys::Values(values @ KeyValues::Subquery(_)), _) => {
@@ -339,12 +353,11 @@ impl<'a> Paths<'a> {
         }
         // An entry of a secondary index ends with the primary key, unless it is unique without.
         let own = position.iter().flat_map(|position| &table.indexes[*position].columns);
-        let mut parts =
-            own.chain(&table.rows.columns).map(|part| (table.place(part.column), part.descending));
+        let mut parts = own.chain(&table.rows.columns).map(|part| (self.stored(part), part.descending));
         let (mut direction, mut sorted) = (None, Vec::new());
         let mut provides = |key: &SortKey| {
-            let is_settled = |column: &usize| self.is_fixed(*column) || sorted.contains(column);
-            let column = key_column(self.scan, &key.expr);
+            let is_settled = |column: &ComparedColumn| self.is_fixed(*column) || sorted.contains(column);
+            let column = compared_column(self.scan, &key.expr);
             if is_row_independent(&key.expr) || column.as_ref().is_some_and(is_settled) {
                 return true;
             }
@@ -360,11 +373,11 @@ impl<'a> Paths<'a> {
                 return false;
             };
             // Compressed rows can only be merged in by time.
-            if table.compression().is_some() && table.time_place() != Some(column) {
+            if table.compression().is_some() && table.time_place() != Some(column.0) {
                 return false;
             }
             let can_scan = needed == Direction::Forward || self.estimator.options.can_scan_backward;
-            if !can_scan || key.nulls_first != key.descending && self.may_be_null(column) {
+            if !can_scan || key.nulls_first != key.descending && self.may_be_null(column.0) {
                 return false;
             }
             direction = Some(needed);

@@ -48,6 +48,7 @@ fn ordered_keys(scan: &Scan, predicates: &[&Expr], estimator: &Estimator<'_>) ->
             && check_type(column.ty()).is_ok()
             && !matches!(restriction.keys, Keys::NotNull)
     });
+    found.retain(|restriction| restriction.fits(scan.table.columns[restriction.column].collator));
     found.sort_by_key(|restriction| matches!(restriction.keys, Keys::Range { .. }));
 
     let (mut ordinals, mut sources, mut is_closed) = (Vec::new(), Vec::new(), false);

@@ -7,7 +7,7 @@ use trandb_sql_expr::plan::{Expr, Kind, Plan, Test};
 /// Whether an expression can neither fail nor have an effect because of the row that it is evaluated for.
 pub(super) fn is_leakproof(expr: &Expr) -> bool {
     // Even an expression without columns would reveal a row if it failed only when the conjuncts before it pass.
-    let expr = strip_casts(expr);
+    let expr = strip_casts(expr.uncollated());
     match &expr.kind {
         Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => true,
         Kind::Compare { left, right, .. }

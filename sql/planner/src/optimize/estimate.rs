@@ -70,12 +70,14 @@ pub(super) fn table_column(table: &Table, ordinal: usize) -> ColumnInfo<'_> {
 fn operand(expr: &Expr) -> &Expr {
     match &expr.kind {
         Kind::Cast { expr, is_explicit: false } => operand(expr),
+        _ if expr.is_collated() => operand(expr.uncollated()),
         _ => strip_casts(expr),
     }
 }
 
 /// Returns the statistics of an expression over a scan's rows.
 pub(super) fn scan_column<'p>(scan: &'p Scan, expr: &Expr) -> Option<ColumnInfo<'p>> {
+    let expr = expr.uncollated();
     if let Some(statistics) = multivariate::of_expression(scan, expr) {
         return Some(ColumnInfo {
             statistics: Some(statistics),

@@ -6,7 +6,7 @@ use super::predicate::{
 use std::sync::Arc;
 use trandb_sql_expr::plan::{Bound, Expr, KeyValues, Kind, Scan, Subplan, SubplanKind, Test};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{Comparison, Value};
+use trandb_sql_types::value::{Collator, Comparison, Value};
 
 /// The deepest nesting of subqueries in a key. A key is a copy, so each level doubles the plan.
 const SUBQUERY_DEPTH_MAX: usize = 3;
@@ -17,9 +17,25 @@ pub struct Restriction<'a> {
     /// The ordinal of the column.
     pub column: usize,
     pub keys: Keys,
+    /// The collator of the comparison. The values of the keys are collated by it.
+    pub(super) collator: Option<Collator>,
     /// None for the key of a join.
     pub(super) source: Option<&'a Expr>,
 }
+
+impl Restriction<'_> {
+    /// Whether it can narrow a search among values that are stored in the order of a collator, or of their bytes.
+    pub fn fits(&self, stored: Option<Collator>) -> bool {
+        match self.keys {
+            Keys::NotNull | Keys::Values(KeyValues::Null) => true,
+            Keys::Values(_) => self.collator == stored.and_then(Collator::for_equality),
+            Keys::Range { .. } => self.collator == stored,
+        }
+    }
+}
+
+/// The ordinal of a column, and the collator by which it is compared.
+pub(super) type ComparedColumn = (usize, Option<Collator>);
 
 #[derive(Clone)]
 pub enum Keys {
@@ -28,7 +44,7 @@ pub enum Keys {
     Range {
         is_lower: bool,
         bound: Bound,
-        further: Vec<usize>,
+        further: Vec<ComparedColumn>,
     },
     NotNull,
 }
@@ -55,6 +71,12 @@ pub(super) fn key_column(scan: &Scan, expr: &Expr) -> Option<usize> {
     }
 }
 
+/// [`key_column`] for an expression that may be collated.
+pub(super) fn compared_column(scan: &Scan, expr: &Expr) -> Option<ComparedColumn> {
+    let (operand, collator) = expr.split_collator();
+    Some((key_column(scan, operand)?, collator))
+}
+
 pub(super) fn is_key(expr: &Expr) -> bool {
     is_row_independent(expr) && !has_subqueries(expr, SUBQUERY_DEPTH_MAX)
 }
@@ -72,11 +94,16 @@ fn is_volatile_key(expr: &Expr) -> bool {
 /// The restrictions that follow from a predicate.
 pub fn restrictions<'a>(scan: &Scan, predicate: &'a Expr) -> impl Iterator<Item = Restriction<'a>> + use<'a> {
     let found = restrict(scan, predicate).unwrap_or_default();
-    found.into_iter().map(|(column, keys)| Restriction { column, keys, source: Some(predicate) })
+    found.into_iter().map(|((column, collator), keys)| Restriction {
+        column,
+        keys,
+        collator,
+        source: Some(predicate),
+    })
 }
 
-fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(usize, Keys)>> {
-    let values = |tested: &Expr, values| Some(vec![(key_column(scan, tested)?, Keys::Values(values))]);
+fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(ComparedColumn, Keys)>> {
+    let values = |tested: &Expr, values| Some(vec![(compared_column(scan, tested)?, Keys::Values(values))]);
     let boolean = |value| KeyValues::One(Expr::value(Value::Bool(value), Type::Bool));
     match &predicate.kind {
         Kind::Compare { op: Comparison::Equal, left, right }
@@ -115,7 +142,7 @@ fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(usize, Keys)>> {
         Kind::IsNull(tested) if !tested.ty.is_record() => values(tested, KeyValues::Null),
         Kind::Not(inner) => match &inner.kind {
             Kind::IsNull(tested) if !tested.ty.is_record() => {
-                Some(vec![(key_column(scan, tested)?, Keys::NotNull)])
+                Some(vec![(compared_column(scan, tested)?, Keys::NotNull)])
             }
             _ => values(inner, boolean(false)),
         },
@@ -128,7 +155,7 @@ fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(usize, Keys)>> {
         Kind::Call { .. } if let Some((tested, prefix, is_whole)) = like_prefix(predicate) => {
             // A pattern sees the trailing spaces of a `character`.
             let column =
-                key_column(scan, tested).filter(|_| tested.ty == Type::Text && !prefix.is_empty())?;
+                compared_column(scan, tested).filter(|_| tested.ty == Type::Text && !prefix.is_empty())?;
             let text = |text: String| Expr::value(Value::text(text), Type::Text);
             if is_whole {
                 return values(tested, KeyValues::One(text(prefix)));
@@ -154,18 +181,18 @@ fn range(op: Comparison, value: &Expr) -> Keys {
     }
 }
 
-fn compared(scan: &Scan, tested: &Expr, op: Comparison, value: &Expr) -> Option<Vec<(usize, Keys)>> {
+fn compared(scan: &Scan, tested: &Expr, op: Comparison, value: &Expr) -> Option<Vec<(ComparedColumn, Keys)>> {
     if op == Comparison::NotEqual {
         return None;
     }
     if let (Kind::Row(fields), Kind::Row(values)) = (&tested.kind, &value.kind) {
-        let mut columns = fields.iter().map_while(|field| key_column(scan, field));
+        let mut columns = fields.iter().map_while(|field| compared_column(scan, field));
         let first = columns.next().filter(|_| op != Comparison::Equal)?;
         let Keys::Range { is_lower, bound, .. } = range(op, &values[0]) else { return None };
         let bound = Bound { exprs: values.clone(), ..bound };
         return Some(vec![(first, Keys::Range { is_lower, bound, further: columns.collect() })]);
     }
-    if let Some(column) = key_column(scan, tested) {
+    if let Some(column) = compared_column(scan, tested) {
         let keys = if op == Comparison::Equal {
             Keys::Values(KeyValues::One(value.clone()))
         } else {
@@ -181,7 +208,7 @@ fn compared(scan: &Scan, tested: &Expr, op: Comparison, value: &Expr) -> Option<
         (Type::Date, Type::Timestamp, Modifier::NONE)
             | (Type::Date | Type::Timestamp, Type::Timestamptz, Modifier::NONE)
     );
-    let column = key_column(scan, inner).filter(|_| is_local_time && value.ty == tested.ty)?;
+    let column = compared_column(scan, inner).filter(|_| is_local_time && value.ty == tested.ty)?;
     let ops = if op == Comparison::Equal {
         &[Comparison::GreaterOrEqual, Comparison::LessOrEqual]
     } else {
@@ -191,15 +218,25 @@ fn compared(scan: &Scan, tested: &Expr, op: Comparison, value: &Expr) -> Option<
 }
 
 /// The bound of keyset pagination: `a > x OR a = x AND b > y` implies `a >= x`.
-fn common_bound(scan: &Scan, branches: &[Expr]) -> Option<Vec<(usize, Keys)>> {
+fn common_bound(scan: &Scan, branches: &[Expr]) -> Option<Vec<(ComparedColumn, Keys)>> {
     let comparisons = |branch| Expr::conjuncts_of(Some(branch)).into_iter().filter_map(against_value);
     let (tested, op, value) = branches.iter().take(4).flat_map(comparisons).find(|(tested, op, value)| {
         let fits = |other: (&Expr, Comparison, &Expr)| {
             (other.0, other.2) == (*tested, *value) && (other.1 == *op || other.1 == Comparison::Equal)
+                || other.1 == Comparison::Equal
+                    && is_collated_form(tested, other.0)
+                    && is_collated_form(value, other.2)
         };
         matches!(op, Comparison::Less | Comparison::Greater)
             && branches.iter().all(|branch| comparisons(branch).any(fits))
     })?;
     let op = if op == Comparison::Less { Comparison::LessOrEqual } else { Comparison::GreaterOrEqual };
     compared(scan, tested, op, value).filter(|_| is_key(value))
+}
+
+fn is_collated_form(collated: &Expr, plain: &Expr) -> bool {
+    match (collated.as_const(), plain.as_const()) {
+        (Some(collated), Some(plain)) => collated.uncollated() == *plain,
+        _ => collated.uncollated() == plain,
+    }
 }

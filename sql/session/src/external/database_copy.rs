@@ -226,6 +226,7 @@ impl DatabaseCopy {
                 let view = Arc::make_mut(view);
                 self.map_schema(&mut view.schema);
                 view.columns.iter_mut().for_each(|(_, ty, modifier)| self.map_type(ty, modifier));
+                view.collations.iter_mut().for_each(|(_, id)| self.map(id));
                 self.map_triggers(&mut view.triggers);
                 view.needs.iter_mut().chain([&mut view.id]).for_each(|id| self.map(id));
                 self.map_dependencies(view.dependencies.as_mut());
@@ -236,6 +237,11 @@ impl DatabaseCopy {
                 let owner = sequence.owner.as_mut().map(|(table, _)| table);
                 let ids = [&mut sequence.id, &mut sequence.changed, &mut sequence.counter];
                 ids.into_iter().chain(owner).for_each(|id| self.map(id));
+            }
+            Object::Collation(collation) => {
+                let collation = Arc::make_mut(collation);
+                self.map_schema(&mut collation.schema);
+                self.map(&mut collation.id);
             }
             Object::Type(definition) => self.renumber_type(Arc::make_mut(definition)),
             Object::Function(routine) => {
@@ -264,7 +270,10 @@ impl DatabaseCopy {
             }
         };
         ids.into_iter().chain([&mut definition.id, &mut definition.array_id]).for_each(|id| self.map(id));
-        types.into_iter().for_each(|ty| self.map_type(&mut ty.type_id, &mut ty.modifier.0));
+        for ty in types {
+            self.map_type(&mut ty.type_id, &mut ty.modifier.0);
+            ty.collation.iter_mut().for_each(|id| self.map(id));
+        }
     }
 
     fn renumber_table(&mut self, table: &mut Table) {
@@ -284,6 +293,7 @@ impl DatabaseCopy {
         self.map_dependencies(table.dependencies.as_mut());
         for column in &mut table.columns {
             self.map_type(&mut column.type_id, &mut column.modifier);
+            column.collation.iter_mut().for_each(|id| self.map(id));
         }
         for index in std::iter::once(&mut table.rows).chain(&mut table.indexes) {
             self.renumber_index(index);
@@ -334,6 +344,7 @@ impl DatabaseCopy {
 
     fn renumber_index(&mut self, index: &mut Index) {
         self.map(&mut index.id);
+        index.columns.iter_mut().flat_map(|key| &mut key.collation).for_each(|id| self.map(id));
         index.parent.iter_mut().for_each(|id| self.map(id));
         self.renumber_keyspace(&mut index.keyspace);
     }

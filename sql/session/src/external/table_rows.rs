@@ -6,8 +6,7 @@ use std::fmt::{self, Write};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, Column, Object, Relation, Table, has_lost_attributes};
 use trandb_sql_catalog::encoding::{
-    Loaded, decode_key, has_pointers, is_exact, missing_value, requests, resolve, wanted_pointers,
-    without_values,
+    Loaded, decode_key, has_pointers, missing_value, requests, resolve, wanted_pointers, without_values,
 };
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_catalog::stored::read_row;
@@ -162,7 +161,7 @@ impl TableRows {
 
     /// Whether a stored key alone gives the values of the primary key.
     pub fn has_exact_keys(&self) -> bool {
-        self.table.parts(&self.table.rows).iter().all(|part| is_exact(part.ty))
+        self.table.parts(&self.table.rows).iter().all(|part| part.is_exact())
     }
 
     /// The primary key of a row. A table without one has the hidden column `row id`.

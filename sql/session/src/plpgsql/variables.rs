@@ -91,7 +91,12 @@ pub(crate) fn check_declarations(
     environment: &Environment,
 ) -> Result<()> {
     for variable in &program.variables {
-        declared_type(variable, environment)?;
+        let (ty, _) = declared_type(variable, environment)?;
+        if let Some(collation) = &variable.collation {
+            // The type of another variable is not known yet.
+            Binder::new(environment, Vec::new())
+                .collation_for(collation, if ty == Type::Record { Type::Text } else { ty })?;
+        }
         if variable.shadows && !matches!(variable.ty, VariableType::Implicit | VariableType::Record) {
             let message = format!("variable \"{}\" shadows a previously defined variable", variable.name);
             session.extra_check("shadowed_variables", SqlError::new(state::DUPLICATE_ALIAS, message))?;
@@ -270,7 +275,7 @@ impl Interpreter<'_> {
             let new =
                 Expr { kind: Kind::Const(convert(value, (old.ty, old.modifier), &environment)?), ..old };
             binder.assign_into(
-                Expr { kind: Kind::Param(slot), ty, modifier },
+                Expr::with_modifier(Kind::Param(slot), ty, modifier),
                 accessors,
                 new,
                 &Scope::default(),

@@ -7,11 +7,12 @@ use trandb_sql_catalog::catalog::routines::{Language, Mode};
 use trandb_sql_catalog::catalog::{ObjectId, Routine};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::identity;
-use trandb_sql_expr::functions::variables::{Declared, Variables};
+use trandb_sql_expr::functions::variables::{Declared, DeclaredCollation, VariableCollations, Variables};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{Binder, Scope};
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{self, Conflict, Header, Name, Program, Returns, Sql};
 use trandb_sql_types::types::Type;
 
@@ -51,6 +52,7 @@ pub(crate) struct Code {
     pub(crate) modes: Vec<Mode>,
     pub(super) body: Body,
     pub(super) conflict: Conflict,
+    collations: VariableCollations,
     pub(super) plans: PlanCache,
 }
 
@@ -108,6 +110,17 @@ fn default_conflict(routine: &Routine, environment: &Environment) -> Conflict {
     }
 }
 
+fn declared_collation(variables: &[plpgsql::Variable], slot: usize) -> Option<DeclaredCollation> {
+    match (&variables[slot].collation, &variables[slot].ty) {
+        (Some(name), _) => Some(DeclaredCollation::Named(name.clone())),
+        (None, plpgsql::VariableType::OfColumn(name)) => {
+            Some(DeclaredCollation::OfColumn(QualifiedName::clone(name)))
+        }
+        (None, plpgsql::VariableType::OfVariable(other)) => declared_collation(variables, *other),
+        _ => None,
+    }
+}
+
 impl Code {
     pub(super) fn new(routine: &Arc<Routine>, environment: &Environment) -> Result<Self> {
         let title = match routine.language {
@@ -125,6 +138,10 @@ impl Code {
         } else {
             (Conflict::UseColumn, Body::Sql(parse_sql(routine).map_err(located)?))
         };
+        let variables = if let Body::PlPgSql(program) = &body { &program.variables[..] } else { &[] };
+        let declared = (0..variables.len())
+            .filter_map(|slot| Some((slot, declared_collation(variables, slot)?)))
+            .collect();
         let modes = routine.all_parameters().iter().map(|parameter| parameter.mode).collect();
         Ok(Self {
             routine: routine.clone(),
@@ -132,6 +149,7 @@ impl Code {
             modes,
             body,
             conflict,
+            collations: VariableCollations { input: None, declared },
             plans: PlanCache::default(),
         })
     }
@@ -161,6 +179,7 @@ impl Code {
             names,
             conflict: self.conflict,
             constants: None,
+            collations: self.collations.clone(),
             is_stored: self.routine.has_standard_body(),
         }
     }
@@ -168,22 +187,32 @@ impl Code {
 
 #[derive(Default)]
 pub(crate) struct CodeCache {
-    by_id: BTreeMap<ObjectId, Arc<Code>>,
+    /// A body is bound once for each collation of its arguments.
+    by_id: BTreeMap<(ObjectId, Option<ObjectId>), Arc<Code>>,
     bytes: usize,
 }
 
 impl CodeCache {
-    pub(super) fn get(&mut self, routine: &Arc<Routine>, environment: &Environment) -> Result<Arc<Code>> {
-        if let Some(code) = self.by_id.get(&routine.id).filter(|code| Arc::ptr_eq(&code.routine, routine)) {
+    pub(super) fn get(
+        &mut self,
+        routine: &Arc<Routine>,
+        collation: Option<ObjectId>,
+        environment: &Environment,
+    ) -> Result<Arc<Code>> {
+        if let Some(code) =
+            self.by_id.get(&(routine.id, collation)).filter(|code| Arc::ptr_eq(&code.routine, routine))
+        {
             return Ok(code.clone());
         }
-        let code = Arc::new(Code::new(routine, environment)?);
+        let mut code = Code::new(routine, environment)?;
+        code.collations.input = collation;
+        let code = Arc::new(code);
         if !routine.is_anonymous() {
             if self.bytes > CACHED_BYTES_MAX {
                 *self = Self::default();
             }
             self.bytes += routine.body.len().max(ENTRY_BYTES);
-            self.by_id.insert(routine.id, code.clone());
+            self.by_id.insert((routine.id, collation), code.clone());
         }
         Ok(code)
     }

@@ -11,7 +11,11 @@ use trandb_sql_types::value::{Value, natural_type};
 
 /// The type of a query's rows.
 pub(crate) fn record_of(fields: &[Field]) -> Result<Type> {
-    match Type::record(fields.iter().map(|field| (field.name.clone(), field.ty, field.modifier))) {
+    match Type::collated_record(
+        fields
+            .iter()
+            .map(|field| (field.name.clone(), field.ty, field.modifier, field.collation.unless_default())),
+    ) {
         Type::Record => {
             Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "too many or too complex row types"))
         }

@@ -141,8 +141,12 @@ impl Session {
         if needs_frame {
             return None;
         }
-        let code =
-            self.routines.cache.get(routine, caller).ok().filter(|code| only_expression(code).is_some())?;
+        let code = self
+            .routines
+            .cache
+            .get(routine, call.types.collation, caller)
+            .ok()
+            .filter(|code| only_expression(code).is_some())?;
         let acting = caller.authority.for_call(routine.id, false, &caller.catalog);
         acting.is_none_or(|acting| Arc::ptr_eq(&acting, &caller.authority)).then_some(code)
     }

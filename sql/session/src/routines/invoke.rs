@@ -53,7 +53,9 @@ impl Session {
             }
         }
         self.nest(invocation, caller)?;
-        let code = self.routines.cache.get(routine, caller)?;
+        let collation =
+            if let Invocation::Function(call, _) = invocation { call.types.collation } else { None };
+        let code = self.routines.cache.get(routine, collation, caller)?;
 
         let acting = authority.for_call(routine.id, routine.is_security_definer, catalog);
         let outside = acting.map(|acting| self.acting.replace(acting));

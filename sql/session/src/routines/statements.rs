@@ -93,8 +93,13 @@ impl Session {
             )
         };
         let names = params.iter().enumerate().map(name).collect();
-        let variables =
-            Arc::new(Variables { names, conflict: Conflict::UseColumn, constants: None, is_stored: false });
+        let variables = Arc::new(Variables {
+            names,
+            conflict: Conflict::UseColumn,
+            constants: None,
+            is_stored: false,
+            collations: Default::default(),
+        });
         let values: Row = params.into_iter().map(|(value, _)| value).collect();
 
         let mut outcome = Outcome::default();

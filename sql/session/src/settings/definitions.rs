@@ -212,9 +212,8 @@ impl Values {
         let parsed = match self {
             Text | Special => Some(value.to_owned()),
             Fixed => (same(value, default) || switch(value) == Some(default)).then(|| default.to_owned()),
-            Locale => {
-                (value.is_empty() || trandb_sql_planner::bind::is_bytewise(value)).then(|| value.to_owned())
-            }
+            Locale => (value.is_empty() || trandb_sql_catalog::catalog::is_bytewise(value))
+                .then(|| value.to_owned()),
             Switch => switch(value).map(str::to_owned),
             OneOf(names) => {
                 names.iter().find(|name| name.eq_ignore_ascii_case(value)).map(|&name| name.to_owned())

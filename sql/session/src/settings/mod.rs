@@ -237,6 +237,15 @@ impl Settings {
         self.known = Arc::new(Known::of(&self.all));
     }
 
+    /// Shows the `LC_COLLATE` and `LC_CTYPE` of the session's database.
+    pub(super) fn set_locale(&mut self, (collate, ctype): (Option<String>, Option<String>)) {
+        for (name, value) in [("lc_collate", collate), ("lc_ctype", ctype)] {
+            let Some(value) = value else { continue };
+            Arc::make_mut(&mut self.defaults).insert(name.to_owned(), value.clone());
+            self.change(|all| drop(all.insert(name.to_owned(), value)));
+        }
+    }
+
     /// Sets `is_superuser`, and returns whether that changed it.
     pub(super) fn set_superuser(&mut self, is_superuser: bool) -> bool {
         let value = if is_superuser { "on" } else { "off" };

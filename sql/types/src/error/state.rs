@@ -60,6 +60,8 @@ pub const INVALID_TABLE_DEFINITION: &str = "42P16";
 pub const INVALID_COLUMN_DEFINITION: &str = "42611";
 /// Two collations conflict.
 pub const COLLATION_MISMATCH: &str = "42P21";
+/// An operation needs a collation, and those of its inputs conflict.
+pub const INDETERMINATE_COLLATION: &str = "42P22";
 /// A row is not visible in the view that it was written through.
 pub const WITH_CHECK_OPTION_VIOLATION: &str = "44000";
 /// A trigger has changed a row that its statement is about to change.

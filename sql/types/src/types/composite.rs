@@ -24,6 +24,8 @@ pub struct Attribute {
     pub ty: Type,
     /// Its type modifier or domain.
     pub modifier: Modifier,
+    /// Its collation, if that is not its type's.
+    pub collation: Option<ObjectId>,
 }
 
 /// A record type with known fields.
@@ -62,8 +64,8 @@ impl Composite {
 
     fn pool_key(&self) -> String {
         let mut key = format!("c{:?}{}", self.identity, self.last_id);
-        for Attribute { id, name, ty, modifier } in &self.attributes {
-            write!(key, "{:?}", (id, name, pool::identity(*ty), modifier.0)).unwrap_or_default();
+        for Attribute { id, name, ty, modifier, collation } in &self.attributes {
+            write!(key, "{:?}", (id, name, pool::identity(*ty), modifier.0, collation)).unwrap_or_default();
         }
         key
     }
@@ -87,8 +89,20 @@ impl Type {
 
     /// The anonymous record type with these fields, or [`Type::Record`] if that would exceed a limit.
     pub fn record(fields: impl IntoIterator<Item = (String, Type, Modifier)>) -> Self {
-        let attributes =
-            (1..).zip(fields).map(|(id, (name, ty, modifier))| Attribute { id, name, ty, modifier });
+        Self::collated_record(fields.into_iter().map(|(name, ty, modifier)| (name, ty, modifier, None)))
+    }
+
+    /// The same with an [`Attribute::collation`] for each field.
+    pub fn collated_record(
+        fields: impl IntoIterator<Item = (String, Type, Modifier, Option<ObjectId>)>,
+    ) -> Self {
+        let attributes = (1..).zip(fields).map(|(id, (name, ty, modifier, collation))| Attribute {
+            id,
+            name,
+            ty,
+            modifier,
+            collation,
+        });
         let composite =
             Composite::new(TypeIdentity::built_in(RECORD, RECORD_ARRAY, "record"), attributes.collect());
         let key = composite.pool_key();

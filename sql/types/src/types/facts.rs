@@ -61,6 +61,7 @@ types! {
     Tsvector 3614 3643 -1 'U' ["tsvector"];
     Tsquery 3615 3645 -1 'U' ["tsquery"];
     Jsonpath 4072 4073 -1 'U' ["jsonpath"];
+    Regcollation 4191 4192 4 'N' ["regcollation"];
     Regconfig 3734 3735 4 'N' ["regconfig"];
     Regdictionary 3769 3770 4 'N' ["regdictionary"];
     Inet 869 1041 -1 'I' ["inet"];

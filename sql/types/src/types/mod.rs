@@ -112,6 +112,8 @@ pub enum Type {
     Tsquery,
     /// `jsonpath`
     Jsonpath,
+    /// `regcollation`
+    Regcollation,
     /// `regconfig`
     Regconfig,
     /// `regdictionary`
@@ -388,6 +390,13 @@ impl Type {
         matches!(self, Self::Aclitem | Self::AnyArray) || (Self::NodeTree..=Self::McvList).contains(&self)
     }
 
+    /// Whether it or its element type has a collation.
+    #[inline]
+    pub fn is_collatable(self) -> bool {
+        let ty = if let Self::Array(element) = self { *element } else { self };
+        matches!(ty, Self::Text | Self::Varchar | Self::Char | Self::Name | Self::Citext)
+    }
+
     /// Whether its values are OIDs whose text is a name in the catalog.
     #[inline]
     pub fn is_catalog_name(self) -> bool {
@@ -405,6 +414,7 @@ impl Type {
                 | Self::Regprocedure
                 | Self::Regoper
                 | Self::Regoperator
+                | Self::Regcollation
                 | Self::Regnamespace
                 | Self::Regrole
                 | Self::Regconfig

@@ -227,7 +227,7 @@ pub fn to_binary(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         (Value::Multirange(ranges), Type::Multirange(own)) => {
             range::binary::write_multirange(ranges, own, out)?
         }
-        (Value::Null | Value::Range(_) | Value::Multirange(_), _) => {
+        (Value::Null | Value::Collated(_) | Value::Range(_) | Value::Multirange(_), _) => {
             return Err(SqlError::unsupported(format!("binary output of type {ty}")));
         }
     }

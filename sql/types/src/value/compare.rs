@@ -22,6 +22,7 @@ pub fn compare(left: &Value, right: &Value) -> Ordering {
         (Value::Character(left) | Value::Text(left), Value::Character(right) | Value::Text(right)) => {
             without_blanks(left).cmp(without_blanks(right))
         }
+        (Value::Collated(left), Value::Collated(right)) => left.key.cmp(&right.key),
         (Value::Bytes(left), Value::Bytes(right)) => left.cmp(right),
         (Value::Date(left), Value::Date(right)) => left.cmp(right),
         (Value::Time(left), Value::Time(right)) | (Value::Timestamp(left), Value::Timestamp(right)) => {
@@ -71,7 +72,8 @@ impl Value {
             Self::Scalar(_) => 14,
             Self::Range(_) => 15,
             Self::Multirange(_) => 16,
-            Self::Null => 17,
+            Self::Collated(_) => 17,
+            Self::Null => 18,
         }
     }
 }
@@ -134,6 +136,7 @@ pub fn hash_into(value: &Value, hasher: &mut impl Hasher) {
             hasher.write(without_blanks(text).as_bytes());
             hasher.write_u8(0xff);
         }
+        Value::Collated(collated) => hasher.write(&collated.key),
         Value::Bytes(bytes) => hasher.write(bytes),
         Value::Date(days) => hasher.write_i32(*days),
         Value::Interval(interval) => hasher.write_i128(interval.length()),

@@ -5,6 +5,7 @@ mod array_assign;
 mod array_text;
 mod binary;
 mod bytes;
+pub mod collation;
 mod compare;
 mod date_order;
 pub mod datetime;
@@ -29,6 +30,7 @@ pub mod zone;
 
 pub use array::Array;
 pub use binary::{from_binary, to_binary};
+pub use collation::Collator;
 pub use compare::{Comparison, as_in_column, compare, equal, hash_into, without_blanks};
 pub use date_order::DateOrder;
 pub use datetime::{DateParts, date_of, days_from_civil, timestamp_text};
@@ -64,6 +66,8 @@ pub enum Value {
     Text(Arc<str>),
     /// Of `character(n)`, with the blanks at its end. They do not count where it is compared.
     Character(Arc<str>),
+    /// A string that compares by a collation.
+    Collated(Arc<collation::Collated>),
     /// Of `bytea`.
     Bytes(Arc<[u8]>),
     /// Days since 2000-01-01.
@@ -150,6 +154,7 @@ impl Value {
             Self::Bytes(bytes) => bytes.len() + 16,
             Self::Numeric(number) => number.weight(),
             Self::Uuid(_) => 32,
+            Self::Collated(collated) => 64 + collated.key.capacity() + collated.original.weight(),
             Self::Scalar(scalar) => 16 + scalar.memory_bytes(),
             Self::Range(ranges) | Self::Multirange(ranges) => {
                 16 + range::cuts(ranges)

@@ -1,5 +1,6 @@
 //! Values as bytes that say themselves what they are, for rows that leave memory for a while.
 
+use super::collation::{Collated, Collator};
 use super::scalar::Input;
 use super::scalars::{CallTypes, Unloaded, input};
 use super::{Array, Cut, Decimal, Interval, Json, Range, Value};
@@ -116,6 +117,12 @@ fn pack_one(value: &Value, out: &mut Vec<u8>) {
             tagged(18, scalar.sql_type().oid().into(), out);
             put_bytes(&scalar.to_binary(), out);
         }
+        Value::Collated(collated) => {
+            out.push(21);
+            put_bytes(&collated.key, out);
+            pack_one(&collated.original, out);
+            put_bytes(&collated.collator.to_bytes(), out);
+        }
         Value::Range(ranges) => pack_ranges(19, ranges, out),
         Value::Multirange(ranges) => pack_ranges(20, ranges, out),
     }
@@ -208,6 +215,11 @@ fn unpack_one(from: &mut &[u8]) -> Result<Value> {
         18 => unpack_scalar(from)?,
         19 => Value::Range(unpack_ranges(from)?),
         20 => Value::Multirange(unpack_ranges(from)?),
+        21 => Value::Collated(Arc::new(Collated {
+            key: take_bytes(from)?.to_vec(),
+            original: unpack_one(from)?,
+            collator: Collator::from_bytes(take_bytes(from)?)?,
+        })),
         _ => return Err(corrupt()),
     })
 }

@@ -68,6 +68,7 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
         | Type::Regprocedure
         | Type::Regoper
         | Type::Regoperator
+        | Type::Regcollation
         | Type::Regnamespace
         | Type::Regrole => {
             // Names are looked up where the catalog is known.
@@ -241,6 +242,7 @@ pub fn to_text(value: &Value, ty: Type) -> String {
         Value::Record(fields) => record::text(fields, ty),
         Value::Scalar(scalar) => scalar.to_text(),
         Value::Range(ranges) => range::text::range_text(ranges.first(), ty),
+        Value::Collated(collated) => to_text(&collated.original, ty),
         Value::Multirange(ranges) => range::text::multirange_text(ranges, ty),
     }
 }
@@ -269,6 +271,7 @@ pub fn natural_type(value: &Value) -> Type {
         Value::Record(_) => Type::Record,
         Value::Scalar(scalar) => scalar.sql_type(),
         Value::Range(_) => Type::AnyRange,
+        Value::Collated(collated) => natural_type(&collated.original),
         Value::Multirange(_) => Type::AnyMultirange,
     }
 }

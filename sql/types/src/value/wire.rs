@@ -51,7 +51,8 @@ impl<'de> Deserialize<'de> for Type {
                 element.array().ok_or_else(|| D::Error::custom("there is no array type"))
             }
             TypeOnWire::Composite(identity, fields, last_id) => {
-                let attribute = |(id, name, ty)| Attribute { id, name, ty, modifier: Modifier::NONE };
+                let attribute =
+                    |(id, name, ty)| Attribute { id, name, ty, modifier: Modifier::NONE, collation: None };
                 Ok(Self::composite(identity, fields.into_iter().map(attribute).collect(), last_id))
             }
             TypeOnWire::Range(identity, multirange, subtype, is_multirange) => {

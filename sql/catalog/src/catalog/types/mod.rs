@@ -117,8 +117,14 @@ impl Catalog {
             },
             _ => object.row_type_identity()?,
         };
-        let attribute = |(id, name, TypeReference { type_id, modifier }): (u32, &str, _)| {
-            Some(Attribute { id, name: name.to_owned(), ty: self.resolve_type(type_id, cache)?, modifier })
+        let attribute = |(id, name, TypeReference { type_id, modifier, collation }): (u32, &str, _)| {
+            Some(Attribute {
+                id,
+                name: name.to_owned(),
+                ty: self.resolve_type(type_id, cache)?,
+                modifier,
+                collation,
+            })
         };
         Some(Type::composite(
             identity,
@@ -282,17 +288,26 @@ impl Object {
 
     /// The number, name and type of each visible column or attribute. A base type or subtype has the number zero.
     pub fn type_members(&self) -> Vec<(u32, &str, TypeReference)> {
-        let reference = |type_id, modifier| TypeReference { type_id, modifier: Modifier(modifier) };
+        let reference =
+            |type_id, modifier, collation| TypeReference { type_id, modifier: Modifier(modifier), collation };
         match self {
             Self::Table(table) => {
                 let visible = table.columns.iter().filter(|column| column.is_visible());
                 visible
-                    .map(|column| (column.id, &*column.name, reference(column.type_id, column.modifier)))
+                    .map(|column| {
+                        (
+                            column.id,
+                            &*column.name,
+                            reference(column.type_id, column.modifier, column.collation),
+                        )
+                    })
                     .collect()
             }
             Self::View(view) => (1..)
                 .zip(&view.columns)
-                .map(|(id, (name, ty, modifier))| (id, &**name, reference(*ty, *modifier)))
+                .map(|(id, (name, ty, modifier))| {
+                    (id, &**name, reference(*ty, *modifier, view.collation(id)))
+                })
                 .collect(),
             Self::Type(own) => match &own.kind {
                 TypeKind::Enum => Vec::new(),

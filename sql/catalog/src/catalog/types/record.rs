@@ -64,11 +64,14 @@ pub struct TypeReference {
     pub type_id: u32,
     /// The modifier or domain.
     pub modifier: Modifier,
+    /// The collation, if that is not the type's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub collation: Option<ObjectId>,
 }
 
 impl TypeReference {
     pub fn new((ty, modifier): (Type, Modifier)) -> Self {
-        Self { type_id: ty.oid(), modifier }
+        Self { type_id: ty.oid(), modifier, collation: None }
     }
 
     /// The OID of the domain, or else of the type.

@@ -59,7 +59,7 @@ fn keys_are_in_the_order_of_their_values() {
     for (ty, texts) in texts {
         let values: Vec<Value> = texts.iter().map(|text| from_text(text, ty).expect(text)).collect();
         for descending in [false, true] {
-            let part = Part { ty, descending };
+            let part = Part { descending, ..Part::bytewise(ty) };
             for pair in values.windows(2) {
                 assert!(compare(&pair[0], &pair[1]).is_lt());
                 // As the first column, and behind another one.
@@ -81,7 +81,7 @@ fn exact_columns_lead_back() {
         (Type::Timestamptz, "2024-01-01"),
     ];
     for descending in [false, true] {
-        let parts = columns.map(|(ty, _)| Part { ty, descending });
+        let parts = columns.map(|(ty, _)| Part { descending, ..Part::bytewise(ty) });
         let values =
             columns.map(
                 |(ty, text)| {
@@ -96,8 +96,5 @@ fn exact_columns_lead_back() {
             assert!(!is_exact(part.ty) || value == decoded, "{value:?} {decoded:?}");
         }
     }
-    assert_eq!(
-        decode_key(b"x", &[Part { ty: Type::Int4, descending: false }]).expect_err("is none").state(),
-        "XX001"
-    );
+    assert_eq!(decode_key(b"x", &[Part::bytewise(Type::Int4)]).expect_err("is none").state(), "XX001");
 }

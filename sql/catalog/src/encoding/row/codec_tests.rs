@@ -13,7 +13,8 @@ fn samples() -> Vec<(Type, &'static str)> {
     let words = Type::Range(
         RangeType::new(identity(20_000), identity(20_002), Type::Text, Modifier::NONE).interned(),
     );
-    let attribute = |id, ty| Attribute { id, name: format!("a{id}"), ty, modifier: Modifier::NONE };
+    let attribute =
+        |id, ty| Attribute { id, name: format!("a{id}"), ty, modifier: Modifier::NONE, collation: None };
     let pair = Type::composite(identity(20_004), vec![attribute(1, Type::Int4), attribute(3, words)], 3);
     vec![
         (Type::Inet, "10.1.2.3/12"),
@@ -63,7 +64,7 @@ fn binary(value: &Value, ty: Type) -> Vec<u8> {
 }
 
 fn key(value: &Value, ty: Type) -> Bytes {
-    let (mut builder, part) = (KeyBuilder::default(), Part { ty, descending: false });
+    let (mut builder, part) = (KeyBuilder::default(), Part::bytewise(ty));
     builder.push(&Value::Null, part);
     builder.push(value, part);
     let key = builder.finish();
@@ -122,8 +123,13 @@ fn damaged_binary_input_does_not_panic() {
 fn outdated_composite_definition_does_not_drop_a_new_attribute() {
     let version = |ids: &[u32], last_id| {
         let identity = TypeIdentity { id: 20_010, array_id: 20_011, schema: 2200, name: "t".to_owned() };
-        let attribute =
-            |&id| Attribute { id, name: format!("a{id}"), ty: Type::Int4, modifier: Modifier::NONE };
+        let attribute = |&id| Attribute {
+            id,
+            name: format!("a{id}"),
+            ty: Type::Int4,
+            modifier: Modifier::NONE,
+            collation: None,
+        };
         Type::composite(identity, ids.iter().map(attribute).collect(), last_id)
     };
     let (ty, value) = (version(&[1, 2], 2), &Value::Record([Value::Int(1), Value::Int(2)].into()));

@@ -45,7 +45,7 @@ impl Selection {
     pub(super) async fn of_scan(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Self> {
         let mut selection = Self::all(&scan.table);
         for predicate in Expr::conjuncts_of(scan.filter.as_ref()) {
-            for restriction in restrictions(scan, predicate) {
+            for restriction in restrictions(scan, predicate).filter(|restriction| restriction.fits(None)) {
                 selection.restrict(&scan.table, restriction, outer, exec).await?;
             }
         }

@@ -59,7 +59,7 @@ impl Batch<'_> {
 
     fn key(&self, time: i64) -> bytes::Bytes {
         let mut key = KeyBuilder::default();
-        key.push(&value_at(time, self.ty), Part { ty: self.ty, descending: false });
+        key.push(&value_at(time, self.ty), Part::bytewise(self.ty));
         key.finish()
     }
 

@@ -25,7 +25,7 @@ use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{HashIndex, hash};
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::{Value, equal};
+use trandb_sql_types::value::{Collator, Value, equal};
 
 /// Fewer keys never repay a scan of a table that has an index for them.
 const SCANNED_KEYS_MIN: usize = 64;
@@ -153,6 +153,8 @@ struct Child {
 struct Search {
     table: Arc<Table>,
     columns: Arc<[u32]>,
+    /// The nondeterministic collators of the referenced columns, by which children match.
+    collators: Vec<Option<Collator>>,
     method: Method,
     /// An index exists, but the table seems small enough for a scan to be cheaper.
     tries_scan: bool,
@@ -204,7 +206,11 @@ impl Search {
         let is_small =
             keys >= SCANNED_KEYS_MIN && rows.is_none_or(|rows| rows <= (ROWS_PER_SEARCH * keys) as u64);
         let may_help = |index: &Index| index.columns.first().is_some_and(|part| ids.contains(&part.column));
-        let method = if !is_batchable(table, &ids, key, &exec.environment.catalog) {
+        let parent = exec.environment.catalog.table(key.to);
+        let collators = Vec::from_iter(key.to_columns.iter().map(|id| parent?.equality_collator(*id)));
+        let method = if collators.iter().any(Option::is_some)
+            || !is_batchable(table, &ids, key, &exec.environment.catalog)
+        {
             Method::Singly
         } else if begins_with(&table.rows, &ids) {
             Method::Index(None)
@@ -218,6 +224,7 @@ impl Search {
         Self {
             table: table.clone(),
             columns: ids.into(),
+            collators,
             method,
             // A serializable transaction would conflict with every writer of the table.
             tries_scan: is_small && !exec.store.has_single_snapshot(),
@@ -237,6 +244,7 @@ impl Search {
     }
 
     async fn begin(&mut self, keys: &Keys<'_>, number: usize, exec: &mut Exec<'_>) -> Result<()> {
+        self.table.check_collation_version()?;
         (self.begun, self.cursor, self.queried) = (number + 1, None, Vec::new().into_iter());
         if self.is_stale(exec) {
             self.method = Method::Singly;
@@ -352,7 +360,10 @@ impl Search {
                 if !std::mem::take(&mut self.needs_query) {
                     return Ok(None);
                 }
-                self.queried = rows_with(exec, table, ids, values).await?.into_iter();
+                let values = Vec::from_iter(
+                    values.iter().zip(&self.collators).map(|(value, collator)| value.collated(*collator)),
+                );
+                self.queried = rows_with(exec, table, ids, &values).await?.into_iter();
                 continue;
             };
             exec.release(values_bytes(&row.values));

@@ -149,10 +149,9 @@ pub(super) async fn find_unindexed(
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
     let ids: Vec<u32> = index.columns.iter().map(|part| part.column).collect();
-    let wanted = columns(table, &ids, wanted);
-    let matches = |row: &StoredRow| {
-        table.is_in(index, &row.values) && equal(&columns(table, &ids, &row.values), &wanted)
-    };
+    let key_of = |row: &[Value]| table.comparable_key(index, &columns(table, &ids, row));
+    let wanted = key_of(wanted);
+    let matches = |row: &StoredRow| table.is_in(index, &row.values) && equal(&key_of(&row.values), &wanted);
     // A row that changed while its lock was awaited may be back under another key.
     while let Some(row) = rows_with(exec, table, &ids, &wanted).await?.into_iter().find(matches) {
         let locked = lock(table, &row, mode, exec).await?;

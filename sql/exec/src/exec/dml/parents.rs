@@ -17,7 +17,11 @@ const KEY_SHARE: Lock = Lock::Present(LockMode::KeyShare);
 
 /// The unique index that a foreign key refers to.
 pub fn index_of<'a>(key: &ForeignKey, to: &'a Table) -> Option<&'a Index> {
-    to.all_indexes().filter(|index| is_key_of(index, &key.to_columns)).min_by_key(|index| index.is_building)
+    to.all_indexes()
+        .filter(|index| {
+            is_key_of(index, &key.to_columns) && index.columns.iter().all(|part| to.has_column_equality(part))
+        })
+        .min_by_key(|index| index.is_building)
 }
 
 /// Whether an index keeps exactly these columns unique among all rows, so that a foreign key can refer to them.
@@ -65,6 +69,7 @@ pub(super) fn to_member(key: &ForeignKey, to: &Table, partition: &Table) -> Fore
 pub fn to_partition(key: &ForeignKey, wanted: &[Value], catalog: &Catalog) -> Result<Option<ForeignKey>> {
     let mut key = key.clone();
     while let Some(to) = catalog.table(key.to).filter(|to| to.is_partitioned()) {
+        to.check_collation_version()?;
         let row = parent_row(&key, to, wanted);
         let values: Row =
             to.partition_columns().iter().filter_map(|id| Some(row[to.place(*id)?].clone())).collect();
@@ -121,6 +126,7 @@ async fn exist_in_table(key: &ForeignKey, wanted: &[&[Value]], exec: &mut Exec<'
     let Some((to, index)) = to.and_then(|to| Some((to, index_of(key, to)?))) else {
         return Ok(vec![false; wanted.len()]);
     };
+    to.check_collation_version()?;
     let all: Vec<Bytes> = wanted.iter().map(|wanted| entry_of(key, to, index, wanted)).collect();
     let mut entries = all.clone();
     entries.sort_unstable();

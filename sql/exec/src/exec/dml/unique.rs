@@ -130,8 +130,16 @@ pub(super) async fn find_duplicates(all: &[NewValues], exec: &mut Exec<'_>) -> R
             (next, count) = (page.next, count + page.entries.len());
         }
         if new.index().is_building {
-            count =
-                count.max(rows_with(exec, &new.table, &column_ids(new.index()), &new.values).await?.len());
+            count = count.max(
+                rows_with(
+                    exec,
+                    &new.table,
+                    &column_ids(new.index()),
+                    &new.table.comparable_key(new.index(), &new.values),
+                )
+                .await?
+                .len(),
+            );
         }
         duplicates.extend((count > 1).then_some(position));
     }

@@ -5,7 +5,7 @@ mod reader;
 mod search;
 mod walks;
 
-use super::gather::{Each, compare_all};
+use super::gather::{Each, compare_all, uncollate};
 use super::{BATCH, Exec, Operator, Outer};
 use crate::kv::Fault;
 use graph::{Aspect, VertexId};
@@ -208,6 +208,7 @@ impl<'p> Traverse<'p> {
         if aggregate.distinct {
             inputs.sort_by(|left, right| compare_all(left, right));
             inputs.dedup_by(|left, right| equal(left, right));
+            inputs.iter_mut().for_each(|args| uncollate(args));
         }
         let mut accumulator = Accumulator::of(aggregate);
         inputs.iter().try_for_each(|args| accumulator.add(args))?;

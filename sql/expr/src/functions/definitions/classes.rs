@@ -18,11 +18,13 @@ pub const PUBLICATION: u32 = 6104;
 pub const PUBLICATION_TABLE: u32 = 6106;
 pub const PUBLICATION_SCHEMA: u32 = 6237;
 pub const STATISTICS: u32 = 3381;
+pub const COLLATION: u32 = 3456;
 
 /// Returns the system table that lists an object.
 pub fn class_of(object: &Object) -> u32 {
     match object {
         Object::Type(_) => TYPE,
+        Object::Collation(_) => COLLATION,
         Object::Function(_) => FUNCTION,
         Object::Schema(_) => SCHEMA,
         _ => CLASS,

@@ -1,6 +1,7 @@
 //! The definitions of indexes.
 
 use crate::functions::Environment;
+use crate::functions::collation::collation_name;
 use crate::functions::names::{name_in, relation_name};
 use crate::functions::text::{quote_name, quote_text};
 use trandb_sql_catalog::catalog::{Index, OperatorClass, Table};
@@ -86,7 +87,14 @@ pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environme
             (true, false) => " DESC",
             (true, true) => " DESC NULLS LAST",
         };
-        Some(key_text(table, part.column, is_pretty, environment)? + &class.unwrap_or_default() + order)
+        let collation = part.collation.and_then(|id| collation_name(id, catalog, &environment.path));
+        let collation = collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default();
+        Some(
+            key_text(table, part.column, is_pretty, environment)?
+                + &collation
+                + &class.unwrap_or_default()
+                + order,
+        )
     });
     let relation = relation_name(table.id, catalog, if is_pretty { &environment.path[..] } else { &[] })
         .unwrap_or_default();

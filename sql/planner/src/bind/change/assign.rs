@@ -186,6 +186,6 @@ impl Binder<'_> {
         let (ty, modifier) = (value.ty, value.modifier);
         let plan = Plan::Project { input: Box::new(query.plan), exprs: vec![value] };
         let found = self.subplan(SubplanKind::Scalar(plan), ty, modifier);
-        Ok((places, Expr { kind: Kind::Coalesce(vec![found, nulls]), ty, modifier }))
+        Ok((places, Expr::with_modifier(Kind::Coalesce(vec![found, nulls]), ty, modifier)))
     }
 }

@@ -139,7 +139,7 @@ impl Binder<'_> {
         classes: &[Option<String>],
         predicate: Option<&Expr>,
     ) -> Result<Vec<&'t Index>> {
-        let expressions = computed(table, self.environment)?;
+        let (catalog, expressions) = (&self.environment.catalog, computed(table, self.environment)?);
         let value = |column: u32| -> Option<Expr> {
             let place = table.place(column)?;
             let expression = expressions.iter().find(|(at, _)| *at == place).map(|(_, expr)| expr.clone());
@@ -149,10 +149,19 @@ impl Binder<'_> {
         };
         let matches = |index: &&Index| {
             let parts: Vec<Expr> = index.columns.iter().filter_map(|part| value(part.column)).collect();
+            let has_key = |key: &Expr| {
+                parts.iter().zip(&index.columns).any(|(part, column)| {
+                    let ids = [key.collation.id(), catalog.key_collation(table, column)];
+                    part == key
+                        && (!key.collation.is_explicit()
+                            || ids[0] == ids[1]
+                            || ids.iter().all(|id| catalog.is_legacy_order(*id)))
+                })
+            };
             is_unique(index)
-                && (!table.is_partitioned() || self.environment.catalog.is_index_valid(table, index))
+                && (!table.is_partitioned() || catalog.is_index_valid(table, index))
                 && parts.iter().all(|part| keys.contains(part))
-                && keys.iter().all(|key| parts.contains(key))
+                && keys.iter().all(has_key)
                 && keys.iter().zip(classes).all(|(key, class)| {
                     class.as_ref().is_none_or(|class| has_class(index, &parts, key, class))
                 })

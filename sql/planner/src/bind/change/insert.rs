@@ -84,7 +84,7 @@ impl<'a> ColumnList<'a> {
 }
 
 fn null_of(column: &Column) -> Expr {
-    Expr { kind: Kind::Const(Value::Null), ty: column.ty(), modifier: column.modifier() }
+    Expr::with_modifier(Kind::Const(Value::Null), column.ty(), column.modifier())
 }
 
 /// Merges a single row of `VALUES` with the defaults if their order matters. PostgreSQL evaluates both in the order of the columns.
@@ -282,11 +282,11 @@ impl Binder<'_> {
             if column.modifier().domain().is_none() && !has_constrained_members(column.ty()) {
                 return value;
             }
-            Expr {
-                kind: Kind::Cast { expr: Box::new(value), is_explicit: false },
-                ty: column.ty(),
-                modifier: column.modifier(),
-            }
+            Expr::with_modifier(
+                Kind::Cast { expr: Box::new(value), is_explicit: false },
+                column.ty(),
+                column.modifier(),
+            )
         };
         let source = Plan::Named { id: input, width: places.len() }
             .project(places.iter().enumerate().map(value).collect());

@@ -43,6 +43,7 @@ pub fn rules(table: &Table, environment: &Environment) -> Result<Rules> {
 
 /// Binds the expressions that a write to the table evaluates. `has_new_rows` is false for a delete.
 pub fn write_rules(table: &Table, has_new_rows: bool, environment: &Environment) -> Result<Rules> {
+    table.check_collation_version()?;
     let mut all = Rules::default();
     if has_new_rows {
         all = Rules { partition: partition_constraint(table, environment)?, ..rules(table, environment)? };

@@ -52,7 +52,8 @@ impl ViewBase {
 pub fn view_as_table(view: &View, catalog: &Catalog) -> Table {
     let column = |(id, (name, ty, modifier)): (u32, &(String, u32, i32))| {
         let default = view.defaults.iter().find(|(column, _)| *column == id).map(|(_, text)| text.clone());
-        let mut column = Column { id, name: name.clone(), default, ..Column::default() };
+        let mut column =
+            Column { id, name: name.clone(), default, collation: view.collation(id), ..Column::default() };
         column.set_type(catalog.type_of(*ty).unwrap_or(Type::Text), Modifier(*modifier));
         column
     };

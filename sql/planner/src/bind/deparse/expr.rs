@@ -5,6 +5,7 @@ use super::term::{Class, Term, list};
 use super::{Printer, unsupported};
 use crate::bind::references::Meaning;
 use crate::bind::{Scope, Stored, unknown};
+use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
@@ -51,11 +52,11 @@ impl Printer<'_> {
             E::Collate { operand, collation } => {
                 let operand = self.settled(self.expr(operand)?)?;
                 let ty = operand.ty;
-                let doc = text![
-                    self.operand(operand, Class::Other, false),
-                    " COLLATE ",
-                    quote_name(collation.name())
-                ];
+                let (id, environment) =
+                    (self.binder.collation_for(collation, Type::Text)?, self.binder.environment);
+                let name = id.and_then(|id| collation_name(id, &environment.catalog, &environment.path));
+                let doc =
+                    text![self.operand(operand, Class::Other, false), " COLLATE ", name.unwrap_or_default()];
                 Ok(Term::new(self.grouped(doc), Class::Other, ty))
             }
             E::Cast { operand, ty, .. } => self.written_cast(operand, ty),

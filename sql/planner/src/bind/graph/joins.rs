@@ -78,7 +78,9 @@ impl Binder<'_> {
             };
             let pairs = key(hop.edge, &end.columns)?.into_iter().zip(key(vertex, &end.referenced)?);
             pairs
-                .map(|(column, referenced)| self.compare(Comparison::Equal, column, referenced))
+                .map(|(column, referenced)| {
+                    self.derived(self.compare(Comparison::Equal, column, referenced)?)
+                })
                 .collect::<Result<Vec<_>>>()
         };
 

@@ -2,7 +2,7 @@
 
 use super::pattern::{Pattern, Variable, VariableKind};
 use crate::bind::{Binder, Field, Scope};
-use trandb_sql_expr::plan::{Expr, Plan, Scan};
+use trandb_sql_expr::plan::{Derivation, Expr, Plan, Scan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
@@ -77,14 +77,15 @@ impl Binder<'_> {
         let mut fields = vec![Field { denied, ..Field::new(name, Type::Bool, Modifier::NONE) }];
 
         let exposed = pattern.properties(variable);
-        for (property, oid, modifier) in
-            pattern.graph.columns.iter().filter(|(property, ..)| exposed.contains(&**property))
+        for (number, (property, oid, modifier)) in
+            (1..).zip(&pattern.graph.columns).filter(|(_, (property, ..))| exposed.contains(&**property))
         {
             let ty = self.environment.catalog.type_of(*oid).unwrap_or(Type::Text);
             // A merged field needs its qualifier.
             fields.push(Field {
                 table: Some(name.to_owned()),
                 is_merged: true,
+                collation: Derivation::declared(pattern.graph.collation(number)),
                 ..Field::new(property, ty, Modifier(*modifier))
             });
         }

@@ -82,7 +82,7 @@ impl Binder<'_> {
         let operand = |expr: Expr| match untyped_parameter(&expr) {
             // PostgreSQL compares `varchar` as `text`. The values are the same.
             Some(number) if is_pair && ty == Type::Varchar => {
-                Ok(Expr { ty, ..self.infer_parameter(number, Type::Text)? })
+                Ok(Expr { ty, collation: expr.collation, ..self.infer_parameter(number, Type::Text)? })
             }
             _ => self.implicit(expr, ty),
         };

@@ -60,8 +60,13 @@ impl Binder<'_> {
         let types = CallSignature::new(routine, &routine.parameter_types(catalog), catalog)?.parameters;
         let names =
             parameter_names(routine).into_iter().map(|name| (name.clone(), types[name.slot])).collect();
-        let variables =
-            Variables { names, conflict: Conflict::UseColumn, constants: None, is_stored: !is_new };
+        let variables = Variables {
+            names,
+            conflict: Conflict::UseColumn,
+            constants: None,
+            is_stored: !is_new,
+            collations: Default::default(),
+        };
         self.body.variables = Some(Cow::Owned(variables));
 
         if routine.language == Language::SqlReturn {

@@ -344,11 +344,11 @@ impl<'a> Binder<'a> {
             return Ok(Some(self.subplan(SubplanKind::Routine(bound), ty, modifier)));
         }
         let args = std::mem::take(&mut bound.args);
-        Ok(Some(Expr {
-            kind: Kind::Rows(Box::new(RowsCall::new(RowsSource::Routine(bound), args))),
+        Ok(Some(Expr::with_modifier(
+            Kind::Rows(Box::new(RowsCall::new(RowsSource::Routine(bound), args))),
             ty,
             modifier,
-        }))
+        )))
     }
 
     /// Binds `CALL`. Also returns the argument of each output parameter, unless it is left out.
@@ -381,6 +381,8 @@ impl<'a> Binder<'a> {
             candidate.parameters.iter().enumerate().filter(|(_, parameter)| parameter.mode.is_output());
         let outputs =
             outputs.map(|(position, _)| candidate.positions.iter().position(|at| *at == position)).collect();
-        Ok((self.bound_call(&candidate, call, &args)?, outputs))
+        let mut bound = self.bound_call(&candidate, call, &args)?;
+        self.pass_collation(&mut bound.types, &args)?;
+        Ok((bound, outputs))
     }
 }

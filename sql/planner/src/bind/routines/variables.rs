@@ -4,20 +4,12 @@ use crate::bind::references::Meaning;
 use crate::bind::{Binder, Field, Query, dotted};
 use std::borrow::Cow;
 use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_expr::functions::variables::{Declared, TransitionTables, Variables};
-use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_expr::functions::variables::{Declared, DeclaredCollation, TransitionTables, Variables};
+use trandb_sql_expr::plan::{Derivation, Expr, Kind, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{Conflict, Name};
 use trandb_sql_types::types::Type;
-
-fn reference(variables: &Variables, (name, (ty, modifier)): &(Name, Declared)) -> Expr {
-    let kind = variables
-        .constants
-        .as_ref()
-        .map_or(Kind::Param(name.slot), |values| Kind::Const(values[name.slot].clone()));
-    Expr { kind, ty: *ty, modifier: *modifier }
-}
 
 /// The error for a field that a record variable of this type lacks.
 pub fn missing_field(record: &str, ty: Type, field: &str) -> SqlError {
@@ -43,6 +35,25 @@ impl<'a> Binder<'a> {
     pub fn seeing(mut self, variables: &'a Variables) -> Self {
         self.body.variables = Some(Cow::Borrowed(variables));
         self
+    }
+
+    fn reference(&self, variables: &Variables, (name, (ty, modifier)): &(Name, Declared)) -> Result<Expr> {
+        let kind = variables
+            .constants
+            .as_ref()
+            .map_or(Kind::Param(name.slot), |values| Kind::Const(values[name.slot].clone()));
+        let collation = match variables.collations.declared.iter().find(|(slot, _)| *slot == name.slot) {
+            _ if !ty.is_collatable() => None,
+            Some((_, DeclaredCollation::Named(written))) => self.collation_for(written, *ty)?,
+            Some((_, DeclaredCollation::OfColumn(column))) => {
+                let columns =
+                    column.parent().and_then(|table| self.row_type_named(&table).ok()?.attributes());
+                columns.and_then(|all| all.iter().find(|own| own.name == column.name())?.collation)
+            }
+            // A SQL-standard body was bound when it was created.
+            None => variables.collations.input.filter(|_| !variables.is_stored),
+        };
+        Ok(Expr { kind, ty: *ty, modifier: *modifier, collation: Derivation::declared(collation) })
     }
 
     /// Views, defaults and policies do not see them.
@@ -88,7 +99,7 @@ impl<'a> Binder<'a> {
             let select = |record: Expr, field: &&String| {
                 self.named_field(&record, field).ok_or_else(|| missing_field(&known.name, record.ty, field))
             };
-            Some(fields.iter().try_fold(reference(variables, variable), select))
+            Some(self.reference(variables, variable).and_then(|whole| fields.iter().try_fold(whole, select)))
         })
     }
 
@@ -115,14 +126,9 @@ impl<'a> Binder<'a> {
     /// `$n` in a function's body. None elsewhere.
     pub(in crate::bind) fn numbered_variable(&self, number: usize) -> Option<Result<Expr>> {
         let (variables, name) = (self.variables()?, format!("${number}"));
-        let found = variables
-            .names
-            .iter()
-            .find(|(known, _)| known.name == name)
-            .map(|variable| reference(variables, variable));
-        Some(found.ok_or_else(|| {
-            SqlError::new(state::UNDEFINED_PARAMETER, format!("there is no parameter {name}"))
-        }))
+        let found = variables.names.iter().find(|(known, _)| known.name == name);
+        let missing = || SqlError::new(state::UNDEFINED_PARAMETER, format!("there is no parameter {name}"));
+        Some(found.ok_or_else(missing).and_then(|variable| self.reference(variables, variable)))
     }
 
     pub(in crate::bind) fn transition_table(&self, name: &str) -> Option<Query> {
@@ -135,11 +141,5 @@ impl<'a> Binder<'a> {
 
 /// The fields of a row type, as the columns of a query.
 pub fn fields_of(row_type: Type) -> Option<Vec<Field>> {
-    Some(
-        row_type
-            .attributes()?
-            .iter()
-            .map(|field| Field::new(&*field.name, field.ty, field.modifier))
-            .collect(),
-    )
+    Some(row_type.attributes()?.iter().map(Field::of_attribute).collect())
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::extensions::extension_of;
 use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine};
+use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::names::{name_in, name_of, relation_name, type_name};
 use trandb_sql_expr::functions::text::{quote_name, quote_text};
 use trandb_sql_expr::functions::{Environment, with_names_in_path};
@@ -52,6 +53,8 @@ pub(in crate::bind) enum Mentioned {
     Relation,
     /// A user-defined type.
     Type,
+    /// A collation of cluster version 11.
+    Collation,
     /// A user-defined function, with the name that the text gives it.
     Function { name: String, has_id: bool },
     /// A `regproc` or `regprocedure` literal of a user-defined function.
@@ -103,6 +106,7 @@ impl Mention {
             Mentioned::Columns(columns) => Some(columns.clone()),
             Mentioned::Forms { stored, shown } => Some(if is_stored { stored } else { shown }.clone()),
             Mentioned::Relation => Some(relation()),
+            Mentioned::Collation => collation_name(self.id, catalog, path),
             Mentioned::Type => declared_type_name(self.id, catalog, path),
             Mentioned::Function { has_id: true, .. } if is_stored => None,
             Mentioned::Function { .. } => function_name(self.id, catalog, path),
@@ -145,6 +149,7 @@ impl Record {
     pub(in crate::bind) fn object_edits(&self, later: &Catalog) -> Vec<Edit> {
         self.edits(|mention| match mention.what {
             Mentioned::Type => declared_type_name(mention.id, later, &[]),
+            Mentioned::Collation => collation_name(mention.id, later, &[]),
             Mentioned::Relation if later.object(mention.id).is_some() => {
                 relation_name(mention.id, later, &[])
             }
@@ -214,6 +219,10 @@ impl Binder<'_> {
                 type_name(ty, modifier, catalog, path),
             );
         }
+    }
+
+    pub(in crate::bind) fn mention_collation(&self, name: &QualifiedName, id: ObjectId) {
+        self.mention(name.span(), id, Mentioned::Collation);
     }
 
     pub(in crate::bind) fn mention_function(&self, name: &QualifiedName, id: ObjectId) {

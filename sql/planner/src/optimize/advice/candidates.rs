@@ -79,10 +79,13 @@ impl Restricted {
             match restriction.keys {
                 _ if !is_indexable(&scan.table, &scan.table.columns[part.0])
                     || found.equal.contains(&part) => {}
+                _ if !restriction.fits(scan.table.columns[part.0].collator) => {}
                 Keys::Values(_) => found.equal.push(part),
                 Keys::Range { further, .. } => {
                     found.ranges.insert(
-                        std::iter::once(part).chain(further.iter().map(|column| (*column, false))).collect(),
+                        std::iter::once(part)
+                            .chain(further.iter().map(|(column, _)| (*column, false)))
+                            .collect(),
                     );
                 }
                 Keys::NotNull => found.ranges.extend([vec![part]]),

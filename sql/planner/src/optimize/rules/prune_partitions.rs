@@ -7,7 +7,7 @@
 
 use super::push_predicates::push;
 use crate::optimize::Context;
-use crate::optimize::restriction::{Keys, restrictions};
+use crate::optimize::restriction::{Keys, Restriction, restrictions};
 use std::cmp::Ordering;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, PartitionBound, Partitions, Table};
@@ -61,7 +61,9 @@ fn add_candidates<'a>(
     catalog: &'a Catalog,
     members: &mut Vec<&'a Arc<Table>>,
 ) {
-    let (Some(filter), Ok(partitions)) = (condition, catalog.partitions(table)) else {
+    let (Some(filter), Ok(partitions)) =
+        (condition.filter(|_| !table.has_stale_collation()), catalog.partitions(table))
+    else {
         return members.extend(catalog.members(table.id));
     };
     let places = table.places_in(&rows.table);
@@ -98,9 +100,10 @@ fn is_excluded(scan: &Scan, catalog: &Catalog) -> bool {
     catalog.ancestors(&scan.table).into_iter().any(|parent| {
         let (child, places) = (std::mem::replace(&mut next, parent.id), parent.places_in(&scan.table));
         let key = parent.partition_columns().iter().map(|id| places[parent.place(*id)?]).collect();
-        catalog
-            .partitions(parent)
-            .is_ok_and(|partitions| Level { scan, partitions: &partitions, child, key }.excludes(filter))
+        !parent.has_stale_collation()
+            && catalog
+                .partitions(parent)
+                .is_ok_and(|partitions| Level { scan, partitions: &partitions, child, key }.excludes(filter))
     })
 }
 
@@ -115,10 +118,16 @@ struct Level<'a> {
 }
 
 impl Level<'_> {
+    /// The restrictions that compare values as the bounds do.
+    fn restrictions<'e>(&self, conjuncts: &[&'e Expr]) -> Vec<Restriction<'e>> {
+        let all = conjuncts.iter().flat_map(|conjunct| restrictions(self.scan, conjunct));
+        all.filter(|one| one.fits(self.scan.table.columns[one.column].collator)).collect()
+    }
+
     /// The partitions that may have rows which satisfy a condition, in any order. None if it does not restrict the key.
     fn search(&self, condition: &Expr) -> Option<Vec<ObjectId>> {
         let conjuncts = Expr::conjuncts_of(Some(condition));
-        let found: Vec<_> = conjuncts.iter().flat_map(|conjunct| restrictions(self.scan, conjunct)).collect();
+        let found = self.restrictions(&conjuncts);
         let on = |column: Option<usize>| {
             let meant = found.iter().filter(move |one| Some(one.column) == column);
             meant.map(|one| (&one.keys, self.scan.table.columns[one.column].ty()))
@@ -165,7 +174,7 @@ impl Level<'_> {
 
     fn excludes(&self, condition: &Expr) -> bool {
         let conjuncts = Expr::conjuncts_of(Some(condition));
-        let found: Vec<_> = conjuncts.iter().flat_map(|conjunct| restrictions(self.scan, conjunct)).collect();
+        let found = self.restrictions(&conjuncts);
         let on = |column: Option<usize>| {
             found
                 .iter()
@@ -200,6 +209,7 @@ impl Level<'_> {
 
     /// Whether the partition has no key whose first column is above a lower limit, or below an upper one.
     fn excludes_range(&self, limit: &Value, is_lower: bool, is_included: bool) -> bool {
+        let limit = &self.partitions.comparable(0, limit);
         let outside = if is_lower { Ordering::Less } else { Ordering::Greater };
         let is_outside = |order: Ordering| order == outside || order.is_eq() && !is_included;
         match self.partitions.bound_of(self.child).filter(|_| !limit.is_null()) {

@@ -42,7 +42,12 @@ pub(super) fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Env
     };
     // A predicate on the columns that form groups removes whole groups.
     let on_groups = |predicates: &mut Vec<Expr>, groups: &[Expr]| {
-        let is_grouped = |column| groups.iter().any(|group| group.as_column() == Some(column));
+        let is_grouped = |column| {
+            groups.iter().any(|group| {
+                let (key, collator) = group.split_collator();
+                key.as_column() == Some(column) && collator.is_none_or(|collator| collator.is_deterministic)
+            })
+        };
         extract(predicates, |predicate| uses_only(predicate, is_grouped).then(|| predicate.clone()))
     };
     match plan {
@@ -62,7 +67,9 @@ pub(super) fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Env
         Plan::Join(join) => push_into_join(join, &mut predicates, environment),
         Plan::Project { input, exprs } => push(input, through(&mut predicates, exprs), environment),
         Plan::Aggregate(grouping) | Plan::Set { counts: grouping, .. }
-            if grouping.sets.is_none() && !grouping.groups.is_empty() =>
+            if grouping.sets.is_none()
+                && !grouping.groups.is_empty()
+                && !grouping.groups.iter().any(Expr::is_collated) =>
         {
             push(&mut grouping.input, through(&mut predicates, &grouping.groups), environment);
         }

@@ -88,6 +88,7 @@ fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
         values.is_many()
             && restrictions(scan, predicate).any(|restriction| {
                 scan.table.place(part.column) == Some(restriction.column)
+                    && restriction.fits(scan.table.part(part).collator)
                     && is_exact(scan.table.columns[restriction.column].ty())
                     && matches!(&restriction.keys, Keys::Values(same) if same == values)
             })

@@ -49,7 +49,7 @@ fn is_foldable(expr: &Expr) -> bool {
                 && (is_simple(inner.ty) || inner.ty == Type::Unknown)
                 && (is_simple(expr.ty) || expr.ty.is_number())
         }
-        Kind::Call { function, args } if expr.ty == Type::Tsquery => {
+        Kind::Call { function, args } if expr.ty == Type::Tsquery || function.applies_collation() => {
             function.is_immutable() && args.iter().all(is_const)
         }
         Kind::Call { function, args } => {
