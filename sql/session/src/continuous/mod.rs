@@ -78,7 +78,7 @@ async fn refresh_continuous_aggregate(call: Call<'_>) -> Result<Value> {
 }
 
 impl Session {
-    fn require_own_transaction(&self, command: &str) -> Result<()> {
+    pub(crate) fn require_own_transaction(&self, command: &str) -> Result<()> {
         if self.nesting.may_commit {
             return Ok(());
         }

@@ -41,17 +41,6 @@ impl Session {
         Ok(Answer::Done(statement.command().to_owned()))
     }
 
-    /// A rollback cannot undo the work on a publisher.
-    fn require_own_transaction(&self, action: &str) -> Result<()> {
-        match self.nesting.may_commit && !self.is_nested() {
-            true => Ok(()),
-            false => Err(SqlError::new(
-                state::ACTIVE_SQL_TRANSACTION,
-                format!("{action} cannot run inside a transaction block"),
-            )),
-        }
-    }
-
     async fn put_subscription(&mut self, mut change: SubscriptionChange) -> Result<()> {
         let (Some(copies), Some(new)) = (change.refresh, &mut change.new) else {
             if change.old.is_none() {
