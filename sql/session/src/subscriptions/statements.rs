@@ -41,6 +41,17 @@ impl Session {
         Ok(Answer::Done(statement.command().to_owned()))
     }
 
+    /// A rollback cannot undo the work on a publisher.
+    fn require_top_level(&self, action: &str) -> Result<()> {
+        if self.is_nested() {
+            return Err(SqlError::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                format!("{action} cannot be executed from a function"),
+            ));
+        }
+        self.require_own_transaction(action)
+    }
+
     async fn put_subscription(&mut self, mut change: SubscriptionChange) -> Result<()> {
         let (Some(copies), Some(new)) = (change.refresh, &mut change.new) else {
             if change.old.is_none() {
@@ -50,9 +61,9 @@ impl Session {
             return self.store_subscription(&change).await;
         };
         if change.creates_slot {
-            self.require_own_transaction("CREATE SUBSCRIPTION ... WITH (create_slot = true)")?;
+            self.require_top_level("CREATE SUBSCRIPTION ... WITH (create_slot = true)")?;
         } else if change.old.is_some() {
-            self.require_own_transaction("ALTER SUBSCRIPTION with refresh")?;
+            self.require_top_level("ALTER SUBSCRIPTION with refresh")?;
         }
 
         let mut publisher = Publisher::connect(new, self).await?;
@@ -104,7 +115,7 @@ impl Session {
             old.slot.iter().for_each(|slot| self.warn_of_slot(slot));
             return self.store_subscription(&SubscriptionChange::between(&old, None)).await;
         };
-        self.require_own_transaction("DROP SUBSCRIPTION")?;
+        self.require_top_level("DROP SUBSCRIPTION")?;
         let hint = "To drop it without its slot, first run ALTER SUBSCRIPTION ... DISABLE and ALTER SUBSCRIPTION ... SET (slot_name = NONE).";
         let mut publisher = Publisher::connect(&old, self).await.map_err(|error| error.hint(hint))?;
 
