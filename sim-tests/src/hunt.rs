@@ -50,6 +50,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::WritesIgnoreCompressedRows, "models"),
     (Planted::TraversalSkipsLastLevel, "models"),
     (Planted::JobsRunUnclaimed, "models"),
+    (Planted::SubscriptionPositionApart, "subscription"),
     (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
     (Planted::ExclusionChecksUnguarded, "exclusion"),

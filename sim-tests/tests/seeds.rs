@@ -471,6 +471,17 @@ fn a_forwarded_statement_that_runs_twice_is_found() {
     assert!(code == Some(1) && is_counted_twice, "{report}");
 }
 
+#[test]
+#[ignore = "long/searches"]
+#[cfg(debug_assertions)]
+fn a_subscription_that_applies_a_transaction_twice_is_found() {
+    let flags = ["--scenario", "subscription", "--seeds", "1..4", "--jobs", "1", "--fail-fast"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "subscription-position-apart"]].concat());
+    assert!(code == Some(1) && report.contains("not applied exactly once"), "{report}");
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

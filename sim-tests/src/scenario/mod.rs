@@ -37,6 +37,7 @@ mod sleeping_groups;
 mod slow_links;
 mod standby;
 mod storm;
+mod subscription;
 mod switchover;
 mod timestamps_ahead;
 mod uninvited_nodes;
@@ -112,6 +113,7 @@ pub const SCENARIOS: &[Scenario] = &[
     failover::SCENARIO,
     standby::SCENARIO,
     switchover::SCENARIO,
+    subscription::SCENARIO,
     rollback::SCENARIO,
     elastic::SCENARIO,
     elastic::CALM,
