@@ -54,9 +54,12 @@ impl ParseError {
     }
 }
 
-/// The part of a client's text that a message quotes.
+/// The part of a client's text that a message quotes. It ends before the password of a misplaced connection string.
 pub(crate) fn shortened(text: &str) -> &str {
-    &text[..text.floor_char_boundary(200)]
+    let text = &text[..text.floor_char_boundary(200)];
+    let markers = ["password=", "password =", "postgres://", "postgresql://"];
+    let end = markers.into_iter().filter_map(|marker| Some(text.find(marker)? + marker.len())).min();
+    &text[..end.unwrap_or(text.len())]
 }
 
 impl fmt::Display for ParseError {

@@ -10,6 +10,7 @@ use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
 use trandb_sql_types::parse::plpgsql::{Conflict, Name, Sql};
+use trandb_sql_types::parse::token::{significant, without_constants};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
 
@@ -35,6 +36,10 @@ impl Outcome {
 const QUOTED_BYTES_MAX: usize = 2048;
 
 fn in_statement(error: SqlError, text: &str) -> SqlError {
+    // A connection string may contain a password.
+    let is_secret = significant(text).nth(1).is_some_and(|word| word.text.eq_ignore_ascii_case("subscription"));
+    let redacted = is_secret.then(|| without_constants(text));
+    let text = redacted.as_deref().unwrap_or(text);
     error.in_function(&format!("SQL statement \"{}\"", &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)]))
 }
 
