@@ -49,7 +49,7 @@ scripts! {
     enums evaluation expressions extremes functions generated_columns geometry_columns geometry_formats gin indexes ingest inheritance json
     json_documents lateral locking merge migrations modes network_and_bits numbers overloads partitions plpgsql procedures psql queries
     query_aggregates query_frames query_from query_functions ranges refused rewrites routines row_versions savepoints schema sequences settings
-    spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
+    spatial_functions spatial_index statistics strictness subscriptions syntax system_catalog temporary text_search times together tools
     transactions triggers types views with zones
     deferrable_primary_keys exclusion extended_statistics role_renames
     hstore large_objects ltree money transaction_ids

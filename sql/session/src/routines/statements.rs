@@ -37,7 +37,8 @@ const QUOTED_BYTES_MAX: usize = 2048;
 
 fn in_statement(error: SqlError, text: &str) -> SqlError {
     // A connection string may contain a password.
-    let is_secret = significant(text).nth(1).is_some_and(|word| word.text.eq_ignore_ascii_case("subscription"));
+    let is_secret =
+        significant(text).nth(1).is_some_and(|word| word.text.eq_ignore_ascii_case("subscription"));
     let redacted = is_secret.then(|| without_constants(text));
     let text = redacted.as_deref().unwrap_or(text);
     error.in_function(&format!("SQL statement \"{}\"", &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)]))

@@ -1,0 +1,75 @@
+-- The statements about subscriptions that need no publisher. None is ever enabled at a commit.
+CREATE ROLE feed_owner SUPERUSER;
+CREATE ROLE feed_guest;
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a, a WITH (connect = false);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, enabled);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, copy_data = on);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, connect = false);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, colour = red);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, binary = maybe);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, slot_name = 'No way');
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a, "B b" WITH (connect = false);
+CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false);
+CREATE SUBSCRIPTION spare CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false, slot_name = NONE, streaming = off);
+SELECT subname, subenabled, subbinary, substream, subtwophasestate, subdisableonerr, subconninfo, subslotname, subsynccommit, subpublications
+FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database() ORDER BY 1;
+SELECT subname, pid, received_lsn FROM pg_stat_subscription ORDER BY 1;
+SELECT subname, apply_error_count, sync_error_count, stats_reset FROM pg_stat_subscription_stats ORDER BY 1;
+SELECT subname FROM pg_subscription JOIN pg_replication_origin ON roname = 'pg_' || oid ORDER BY 1;
+SELECT count(*) FROM pg_subscription_rel;
+-- Changes.
+ALTER SUBSCRIPTION spare ENABLE;
+ALTER SUBSCRIPTION spare RENAME TO feed;
+ALTER SUBSCRIPTION spare RENAME TO "Spare";
+ALTER SUBSCRIPTION spare DISABLE;
+DROP SUBSCRIPTION "Spare" CASCADE;
+ALTER SUBSCRIPTION feed REFRESH PUBLICATION;
+ALTER SUBSCRIPTION feed SET PUBLICATION c;
+ALTER SUBSCRIPTION feed ADD PUBLICATION a WITH (refresh = false);
+ALTER SUBSCRIPTION feed ADD PUBLICATION c WITH (refresh = false);
+ALTER SUBSCRIPTION feed DROP PUBLICATION d WITH (refresh = false);
+ALTER SUBSCRIPTION feed DROP PUBLICATION a, "B b", c WITH (refresh = false);
+ALTER SUBSCRIPTION feed DROP PUBLICATION a WITH (refresh = false);
+ALTER SUBSCRIPTION feed SET (create_slot = false);
+ALTER SUBSCRIPTION feed SET (synchronous_commit = sometimes);
+ALTER SUBSCRIPTION feed SET (synchronous_commit = local, binary, disable_on_error = true, slot_name = other);
+ALTER SUBSCRIPTION feed CONNECTION 'postgresql://%2Fnonexistent/store';
+ALTER SUBSCRIPTION feed SKIP (lsn = '0/0');
+ALTER SUBSCRIPTION feed SKIP (lsn = 'soon');
+ALTER SUBSCRIPTION feed SKIP (lsn = '1/A0');
+COMMENT ON SUBSCRIPTION feed IS 'from the store';
+SELECT subskiplsn, subbinary, subdisableonerr, subconninfo, subslotname, subsynccommit, subpublications, obj_description(oid, 'pg_subscription')
+FROM pg_subscription;
+ALTER SUBSCRIPTION feed SKIP (lsn = NONE);
+-- Transactions.
+BEGIN;
+ALTER SUBSCRIPTION feed ENABLE;
+SELECT subenabled, subskiplsn FROM pg_subscription;
+ALTER SUBSCRIPTION feed SET (slot_name = NONE);
+ROLLBACK;
+BEGIN READ ONLY;
+ALTER SUBSCRIPTION feed DISABLE;
+ROLLBACK;
+-- Owners and privileges.
+ALTER SUBSCRIPTION feed OWNER TO feed_guest;
+ALTER SUBSCRIPTION feed OWNER TO feed_owner;
+SET ROLE feed_guest;
+SELECT subname, subenabled, subowner::regrole FROM pg_subscription;
+SELECT subconninfo FROM pg_subscription;
+SELECT * FROM pg_subscription;
+ALTER SUBSCRIPTION feed DISABLE;
+CREATE SUBSCRIPTION mine CONNECTION 'host=/nonexistent' PUBLICATION a WITH (connect = false);
+RESET ROLE;
+SELECT deptype FROM pg_shdepend WHERE classid = 'pg_subscription'::regclass;
+DROP OWNED BY feed_owner;
+DROP ROLE feed_owner;
+REASSIGN OWNED BY feed_owner TO feed_guest;
+REASSIGN OWNED BY feed_owner TO CURRENT_USER;
+DROP ROLE feed_owner, feed_guest;
+BEGIN;
+ALTER SUBSCRIPTION feed SET (slot_name = NONE);
+DROP SUBSCRIPTION feed;
+COMMIT;
+DROP SUBSCRIPTION feed;
+DROP SUBSCRIPTION IF EXISTS feed;
+SELECT count(*) FROM pg_replication_origin;

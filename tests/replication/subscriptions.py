@@ -1,0 +1,340 @@
+#!/usr/bin/env python3
+"""Subscriptions of TranDB to a real PostgreSQL."""
+
+import base64
+import contextlib
+import random
+import shutil
+import subprocess
+
+import psycopg
+from harness import PASSWORD, POSTGRES_BIN, eventually, free_port, main
+from servers import kill, request
+from subscribed import Pair
+
+ITEMS = "CREATE TABLE items (id int PRIMARY KEY, name text)"
+
+
+def noise(kilobytes):
+    """A text that PostgreSQL cannot compress."""
+    return f"(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, {32 * kilobytes}))"
+
+
+def values_survive_the_copy_and_the_stream(lab):
+    table = '"Odd ""schema"."it\'s"'
+    insert = rf"""INSERT INTO {table} VALUES (DEFAULT, E'a\t\\N\n''é', 'ab', 1.500, 0.1::float8 + 0.2, '\x00ff', '2024-02-03 04:05+06',
+        '-1 day 2 s', '[0:1]={{1,NULL}}', '{{"a":  1}}', '{{sad}}', 7, '(1,sad)', '[1,5)', '(1,2)', {noise(100)})"""
+    for options in "binary = false", "binary = true":
+        pair = Pair(
+            lab,
+            'CREATE SCHEMA "Odd ""schema"',
+            "CREATE TYPE mood AS ENUM ('sad'); CREATE DOMAIN positive AS int CHECK (VALUE > 0); CREATE TYPE duo AS (a int, b mood)",
+            f"""CREATE TABLE {table} (id int PRIMARY KEY GENERATED ALWAYS AS IDENTITY, "select" text, c char(3), n numeric, f float8, b bytea,
+                at timestamptz, i interval, a int[], j json, m mood[], d positive, o duo, s int4range, p point, large text,
+                twice int GENERATED ALWAYS AS (id * 2) STORED)""",
+        )
+        pair.source.sql(insert, insert)
+        with pair.subscribed(options, connection=f"{pair.source.url}?options=-cDateStyle%3DGerman%20-cextra_float_digits%3D-3"):
+            pair.agree(table)
+            pair.source.sql(insert, f"INSERT INTO {table} DEFAULT VALUES", f"UPDATE {table} SET d = 8", f"UPDATE {table} SET id = DEFAULT WHERE id = 1")
+            pair.agree(table)
+
+
+def random_changes_agree_under_every_replica_identity(lab):
+    columns = "id int NOT NULL, u int NOT NULL, j json, large text"
+    tables = {
+        "keyed": f"({columns}, PRIMARY KEY (id), UNIQUE (u))",
+        "indexed": f"({columns}, CONSTRAINT pairs UNIQUE (u, id)); ALTER TABLE indexed REPLICA IDENTITY USING INDEX pairs",
+        "whole": f"({columns}, PRIMARY KEY (id)); ALTER TABLE whole REPLICA IDENTITY FULL",
+        "keyless": f"({columns}); ALTER TABLE keyless REPLICA IDENTITY FULL",
+        "postponed": f"({columns}, PRIMARY KEY (id), UNIQUE (u) DEFERRABLE)",
+    }
+    pair = Pair(lab, *(f"CREATE TABLE {name} {definition}" for name, definition in tables.items()))
+    for name, key, identity in ("split", ", PRIMARY KEY (id)", "DEFAULT"), ("split_keyless", "", "FULL"):
+        pair.source.sql(f"CREATE TABLE {name} ({columns}{key}); ALTER TABLE {name} REPLICA IDENTITY {identity}")
+        pair.target.sql(
+            f"CREATE TABLE {name} ({columns}{key}) PARTITION BY RANGE (id)",
+            f"CREATE TABLE {name}_low PARTITION OF {name} FOR VALUES FROM (0) TO (4); CREATE TABLE {name}_high PARTITION OF {name} DEFAULT",
+        )
+    names = [*tables, "split", "split_keyless"]
+    changes = [
+        "INSERT INTO {t} VALUES ({a}, {b})",
+        "INSERT INTO {t} VALUES ({a}, {b}, '[{a}]', {large})",
+        "UPDATE {t} SET u = {b} WHERE id = {a}",
+        "UPDATE {t} SET id = {b} WHERE id = {a}",
+        "UPDATE {t} SET large = {large} WHERE id = {a}",
+        "UPDATE {t} SET u = -1 - u WHERE u IN ({a}, {b}); UPDATE {t} SET u = {a} + {b} + 1 + u WHERE u < 0",
+        "DELETE FROM {t} WHERE ctid = (SELECT min(ctid) FROM {t} WHERE id = {a})",
+    ]
+    draw = random.Random(1)
+    with pair.subscribed("copy_data = false"), pair.source.connect() as session:
+        for _ in range(10):
+            with session.transaction():
+                for _ in range(150):
+                    change = draw.choice(changes).format(t=draw.choice(names), a=draw.randrange(8), b=draw.randrange(8), large=noise(3))
+                    with contextlib.suppress(psycopg.errors.UniqueViolation), session.transaction():
+                        session.execute(change)
+            pair.agree(*names)
+        session.execute("UPDATE postponed SET u = 7 - u; UPDATE keyed SET j = '1'; TRUNCATE keyed, split; INSERT INTO keyed VALUES (1, 1)")
+        pair.agree(*names)
+
+
+def only_replica_row_triggers_fire(lab):
+    pair = Pair(lab, ITEMS, "CREATE TABLE parts (id int PRIMARY KEY, item int)")
+    pair.target.sql(
+        "ALTER TABLE parts ADD FOREIGN KEY (item) REFERENCES items ON DELETE CASCADE; CREATE TABLE events (n serial, event text)",
+        """CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+           INSERT INTO public.events (event) SELECT concat_ws(' ', TG_NAME, TG_OP, count(*)) FROM public.parts; RETURN NULL; END $$""",
+        *(
+            f"CREATE TRIGGER {name} AFTER INSERT OR UPDATE OR DELETE ON items FOR EACH {level} EXECUTE FUNCTION note()"
+            for name, level in (("ordinary", "ROW"), ("once", "STATEMENT"), ("replicated", "ROW"))
+        ),
+        "ALTER TABLE items ENABLE REPLICA TRIGGER replicated, ENABLE ALWAYS TRIGGER once",
+    )
+    with pair.subscribed("copy_data = false"):
+        pair.source.sql("INSERT INTO items VALUES (1); INSERT INTO parts VALUES (1, 1), (2, 9); UPDATE items SET name = 'a'; DELETE FROM items")
+        pair.agree("items", "parts")
+    assert pair.target.value("SELECT array_agg(event ORDER BY n) FROM events") == ["replicated INSERT 0", "replicated UPDATE 2", "replicated DELETE 2"]
+
+
+def refresh_follows_filters_and_column_lists(lab):
+    pair = Pair(lab, ITEMS)
+    pair.source.sql(
+        "CREATE TABLE wide (id int PRIMARY KEY, secret text, n int) PARTITION BY LIST (id); CREATE TABLE rest PARTITION OF wide DEFAULT",
+        "INSERT INTO wide SELECT n, 'x', n FROM generate_series(1, 4) n; CREATE PUBLICATION first FOR TABLE items",
+        "CREATE PUBLICATION \"it's even\" FOR TABLE wide (id, n) WHERE (id % 2 = 0) WITH (publish_via_partition_root)",
+    )
+    pair.target.fails("42P01", pair.create())
+    assert not pair.slot("true")
+
+    pair.target.sql("CREATE TABLE wide (n bigint CONSTRAINT small CHECK (n < 3), own text DEFAULT 'local', id int PRIMARY KEY)")
+    with pair.subscribed(publications="first"):
+        pair.alter('ADD PUBLICATION "it\'s even"')
+        pair.wait_for_error("initial copy of table public.wide")
+        pair.both("ALTER TABLE items ADD added int")
+        pair.source.sql("INSERT INTO items VALUES (1, 'a', 2); UPDATE wide SET n = n + 1")
+        pair.agree("items", may_fail=True)
+
+        pair.target.sql("ALTER TABLE wide DROP CONSTRAINT small")
+        pair.target.wait_for("SELECT srsubstate FROM pg_subscription_rel", [("r",), ("r",)])
+        pair.source.sql("UPDATE wide SET id = 6 WHERE id = 1; UPDATE wide SET id = 7 WHERE id = 2")
+        pair.catch_up(may_fail=True)
+        assert pair.target.sql("SELECT * FROM wide ORDER BY id") == [(5, "local", 4), (2, "local", 6)]
+        assert pair.status("state, sync_error_count > 0, apply_error_count, last_error") == ("streaming", True, 0, None)
+
+        pair.alter("DROP PUBLICATION first")
+        pair.source.sql("INSERT INTO items VALUES (2)")
+        pair.catch_up(may_fail=True)
+        assert pair.target.sql("DELETE FROM items RETURNING id") == [(1,)]
+        pair.alter("SET PUBLICATION first")
+        pair.agree("items", may_fail=True)
+
+
+def a_conflict_stops_at_its_transaction_until_skipped_or_resolved(lab):
+    pair = Pair(lab, ITEMS)
+    pair.target.sql("INSERT INTO items VALUES (3, 'local'), (5, 'local')")
+    ids = "SELECT array_agg(id ORDER BY id) FROM items WHERE name IS NULL"
+    with pair.subscribed("enabled = false, copy_data = false, disable_on_error"):
+        pair.source.sql(*(f"INSERT INTO items VALUES ({n}0), ({n})" for n in range(1, 7)))
+        pair.alter("ENABLE")
+        pair.target.wait_for("SELECT state = 'disabled' FROM trandb_subscriptions")
+        errors, lsn, message = pair.status("apply_error_count, failed_lsn::text, last_error")
+        assert errors == 1 and "23505" in message and lsn in message and pair.target.value(ids) == [1, 2, 10, 20]
+        assert pair.slot(f"confirmed_flush_lsn <= '{lsn}'")
+
+        pair.target.fails("22023", f"ALTER SUBSCRIPTION {pair.name} SKIP (lsn = '0/1')")
+        pair.alter(f"SKIP (lsn = '{lsn}')", "SET (disable_on_error = false)", "ENABLE")
+        pair.wait_for_error("(id)=(5)")
+        pair.target.sql("DELETE FROM items WHERE id = 5")
+        pair.catch_up(may_fail=True)
+        assert pair.target.value(ids) == [1, 2, 4, 5, 6, 10, 20, 40, 50, 60]
+        assert pair.target.through(-1).sql("SELECT last_error, subskiplsn::text FROM trandb_subscriptions JOIN pg_subscription ON oid = subid") == [
+            (None, "0/0")
+        ]
+
+
+def a_blocked_worker_keeps_its_connection_and_can_be_dropped(lab):
+    pair = Pair(lab, ITEMS, "INSERT INTO items VALUES (1)")
+    with pair.target.connect() as blocker, pair.subscribed("copy_data = false"):
+        pair.catch_up()
+        blocker.execute("BEGIN; SELECT FROM items FOR UPDATE")
+        [(lsn, now)] = pair.source.sql("UPDATE items SET name = 'a'", "SELECT pg_current_wal_lsn()::text, now()")
+        replies = f"SELECT reply_time > '{now}'::timestamptz + '3 s' FROM pg_stat_replication WHERE application_name = '{pair.name}'"
+        pair.source.wait_for(replies)
+        assert pair.slot(f"confirmed_flush_lsn < '{lsn}'")
+        lab.cluster.admin.fails("55006", f"DROP DATABASE {pair.name}")
+    assert pair.target.sql("SELECT name FROM items") == [(None,)]
+
+
+def authenticates_and_verifies_certificates(lab):
+    postgres = lab.new_postgres()
+    pair = Pair(lab, ITEMS, postgres=postgres)
+    base = f"hostaddr=127.0.0.1 port={pair.source.port} dbname={pair.name} user=admin password = '{PASSWORD}'"
+    pair.target.fails("08006", pair.create(connection=f"{base} sslmode=require"))
+    pair.source.sql(
+        "SET password_encryption = md5", *(f"CREATE USER by_{method} REPLICATION PASSWORD '{PASSWORD}'" for method in ("md5", "password", "cert"))
+    )
+
+    data = postgres.data
+    leaf = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=DNS:localhost"]
+    for name, options in ("ca", []), ("other", []), ("server", leaf), ("by_cert", leaf):
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
+        subprocess.run(["openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.crt", *options], cwd=data, check=True, capture_output=True)
+    shutil.chown(data / "server.key", data.owner())
+    rules = [f"hostssl all by_{method} 127.0.0.1/32 {method}\n" for method in ("md5", "password", "cert")]
+    (data / "pg_hba.conf").write_text("".join(rules) + "hostssl all admin 127.0.0.1/32 scram-sha-256\n")
+    postgres.settings |= {"ssl": "on", "ssl_ca_file": "ca.crt"}
+    postgres.kill()
+    postgres.start()
+
+    trusted = f"sslrootcert={data}/ca.crt"
+    for refused in "sslmode=disable", "password=wrong", "password=''", "user=by_cert", f"sslmode=verify-full {trusted}", f"sslmode=require sslrootcert={data}/other.crt":
+        pair.target.fails("08006", pair.create(connection=f"{base} {refused}"))
+    for accepted in (
+        "sslmode=allow",
+        "sslmode=require user=by_md5",
+        f"sslmode=verify-ca {trusted} user=by_password",
+        f"sslmode=verify-full host=localhost {trusted} user=by_cert sslcert={data}/by_cert.crt sslkey={data}/by_cert.key",
+        f"hostaddr=127.0.0.1,127.0.0.1 port={free_port()},{pair.source.port}",
+    ):
+        with pair.subscribed("copy_data = false", connection=f"{base} {accepted}"):
+            pair.source.sql(f"INSERT INTO items SELECT count(*), {noise(100)} FROM items")
+            pair.agree("items")
+    postgres.kill()
+
+
+def only_superusers_see_the_password(lab):
+    cluster, secret = lab.new_cluster(1), "only-for-the-publisher"
+    pair = Pair(lab, ITEMS, cluster=cluster)
+    pair.source.sql(f"CREATE USER feeder REPLICATION PASSWORD '{secret}'")
+    pair.target.sql(f"CREATE USER eve PASSWORD '{PASSWORD}' IN ROLE reader")
+    eve, server = pair.target.as_user("eve"), f"host=127.0.0.1 port={pair.source.port} dbname={pair.name}"
+
+    def reads_catalog():
+        authorization = "Basic " + base64.b64encode(f"eve:{PASSWORD}".encode()).decode()
+        try:
+            return bool(request("GET", f"http://127.0.0.1:{cluster.http[0]}/keys?keyspace=sql-catalog", authorization=authorization))
+        except AssertionError as error:
+            assert ": 403 " in str(error), error
+            return False
+
+    assert reads_catalog()
+    shown = [
+        eve.fails("42501", pair.create(connection=f"{server} password={secret}")),
+        pair.target.fails("42601", pair.create(connection=f"{server} password=a {secret}")),
+        pair.target.fails("42601", f"ALTER SUBSCRIPTION a 'password={secret}'").diag.message_primary,
+        pair.target.fails("42704", f"DO $$ BEGIN ALTER SUBSCRIPTION a CONNECTION 'password={secret}'; END $$"),
+        pair.target.fails("08006", pair.create(connection=f"{server} password=a user= password={secret}")),
+    ]
+    with pair.subscribed(connection=f"{server} user=feeder password={secret}"):
+        pair.wait_for_error("permission denied")
+        assert secret in pair.target.value("SELECT subconninfo FROM pg_subscription")
+        assert eve.sql("SELECT subname, last_error FROM pg_subscription JOIN trandb_subscriptions USING (subname)") == [(pair.name, "<insufficient privilege>")]
+        eve.fails("42501", "SELECT subconninfo FROM pg_subscription")
+        eve.fails("42501", "SELECT s::text FROM pg_subscription s")
+        shown += [pair.target.sql(f"SELECT * FROM {view}") for view in ("pg_stat_activity", "pg_stat_statements", "trandb_subscriptions")]
+        shown.append(cluster.trandb("job", "list"))
+    assert not reads_catalog()
+    cluster.kill()
+    assert secret not in f"{shown}{cluster.logs()}"
+
+
+def copies_of_the_cluster_leave_the_slot_alone(lab):
+    original, restored, backups = lab.new_cluster(1), lab.new_cluster(1), lab.folder / "backups"
+    pair = Pair(lab, ITEMS, cluster=original)
+    with pair.subscribed():
+        pair.catch_up()
+        original.trandb("backup", "create", backups)
+        pair.source.sql("INSERT INTO items VALUES (1)")
+        pair.agree("items")
+        original.trandb("restore", backups, "--database", pair.name, "--as", "recovered")
+        assert pair.target.value("SELECT count(*) FROM pg_subscription") == 1
+
+        pair.alter("DISABLE")
+        restored.trandb("restore", backups)
+        pair.target.server = restored
+        assert pair.status("state") == ("suspended",)
+        with pair.target.connect() as session, session.transaction(force_rollback=True):
+            session.execute(f"DROP SUBSCRIPTION {pair.name}")
+        assert pair.slot("true")
+
+        pair.source.sql("INSERT INTO items VALUES (2)")
+        pair.alter("ENABLE")
+        pair.wait_for_error("are missing")
+        pair.alter(f"SET (slot_name = {pair.name})")
+        pair.target.wait_for("SELECT id FROM items", [(2,)])
+    original.kill()
+    restored.kill()
+
+
+def a_transaction_that_spills_is_atomic(lab):
+    cluster = lab.new_cluster(1, TRANDB_TXN__SPILL_BYTES=str(1 << 20))
+    pair = Pair(lab, ITEMS, cluster=cluster)
+    with pair.subscribed("copy_data = false"):
+        pair.source.sql(
+            "INSERT INTO items SELECT n, repeat('x', 200) FROM generate_series(1, 24000) n;"
+            "UPDATE items SET name = id WHERE id % 2 = 0; DELETE FROM items WHERE id % 3 = 0"
+        )
+        assert eventually("the rows", lambda: pair.target.value("SELECT count(*) FROM items")) == 16000
+        pair.agree("items")
+    cluster.kill()
+
+
+def transactions_apply_once_across_kills(lab):
+    cluster, postgres = lab.cluster, lab.postgres
+    pair = Pair(
+        lab,
+        "CREATE TABLE accounts (id int PRIMARY KEY, balance int)",
+        "CREATE TABLE history (id int, delta int); ALTER TABLE history REPLICA IDENTITY NOTHING",
+    )
+    pair.source.sql("INSERT INTO accounts SELECT generate_series(1, 2000), 0")
+    script = lab.folder / "deposit.sql"
+    script.write_text("\\set id random(1, 2000)\nBEGIN;\nUPDATE accounts SET balance = balance + 1 WHERE id = :id;\nINSERT INTO history VALUES (:id, 1);\nEND;")
+
+    def start_load():
+        command = [POSTGRES_BIN / "pgbench", "-n", "-c2", "-R50", "-T3600", "-f", script, pair.source.url]
+        process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
+        lab.callback(kill, process)
+        return process
+
+    def advances():
+        count = pair.source.value("SELECT count(*) FROM history")
+        pair.target.wait_for(f"SELECT count(*) > {count} FROM history")
+        assert pair.target.value("SELECT sum(balance) - (SELECT sum(delta) FROM history) FROM accounts") == 0
+
+    start_load()
+    with pair.subscribed():
+        pair.catch_up()
+        pair.target.wait_for("SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel")
+        for nodes in [*([node] for node in cluster.running()), cluster.running()]:
+            advances()
+            cluster.kill(*nodes)
+            cluster.start(*nodes)
+        advances()
+        postgres.kill()
+        pair.wait_for_error("08006")
+        postgres.start()
+        load = start_load()
+        advances()
+        kill(load)
+        pair.source.wait_for("SELECT count(*) = 0 FROM pg_stat_activity WHERE application_name = 'pgbench'")
+        pair.agree("accounts", "history")
+        assert pair.status("last_error") == (None,)
+
+
+if __name__ == "__main__":
+    main(
+        [
+            values_survive_the_copy_and_the_stream,
+            random_changes_agree_under_every_replica_identity,
+            only_replica_row_triggers_fire,
+            refresh_follows_filters_and_column_lists,
+            a_conflict_stops_at_its_transaction_until_skipped_or_resolved,
+            a_blocked_worker_keeps_its_connection_and_can_be_dropped,
+            authenticates_and_verifies_certificates,
+            only_superusers_see_the_password,
+            copies_of_the_cluster_leave_the_slot_alone,
+            a_transaction_that_spills_is_atomic,
+            transactions_apply_once_across_kills,
+        ]
+    )
