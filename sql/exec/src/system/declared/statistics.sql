@@ -1,11 +1,11 @@
 -- Tables, indexes and sequences. The session supplies the rows of the first.
-VIEW 14147 pg_stat_xact_all_tables (LIKE pg_stat_xact_sys_tables);
+VIEW 14147 pg_stat_xact_all_tables (relid oid, schemaname, relname, seq_scan int8, seq_tup_read int8, idx_scan int8,
+    idx_tup_fetch int8, n_tup_ins int8, n_tup_upd int8, n_tup_del int8, n_tup_hot_upd int8);
 
-VIEW 14157 pg_stat_xact_sys_tables (relid oid, schemaname, relname, seq_scan int8, seq_tup_read int8, idx_scan int8,
-    idx_tup_fetch int8, n_tup_ins int8, n_tup_upd int8, n_tup_del int8, n_tup_hot_upd int8) AS
+VIEW 14157 pg_stat_xact_sys_tables (LIKE pg_stat_xact_all_tables) AS
 SELECT * FROM pg_stat_xact_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema');
 
-VIEW 14166 pg_stat_xact_user_tables (LIKE pg_stat_xact_sys_tables) AS
+VIEW 14166 pg_stat_xact_user_tables (LIKE pg_stat_xact_all_tables) AS
 SELECT * FROM pg_stat_xact_all_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
 
 VIEW 14152 pg_stat_sys_tables (LIKE pg_stat_all_tables) AS
