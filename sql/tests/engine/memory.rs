@@ -121,6 +121,11 @@ impl Memory {
         Self { is_old: true, ..self.clone() }
     }
 
+    /// The same data in a cluster of version 10.
+    pub(crate) fn at_version_10(&self) -> Self {
+        Self { lacks_version_11: true, ..self.clone() }
+    }
+
     /// The same data in a cluster of version 5.
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn at_version_5(&self) -> Self {

@@ -73,6 +73,25 @@ fn new_records_need_cluster_version_6() {
 }
 
 #[test]
+fn exclusion_constraints_statistics_and_role_renames_need_cluster_version_11() {
+    let memory = Memory::default();
+    let mut old = Session::new(node(memory.at_version_10()), "trandb", 1);
+    run_all(&mut old, &["CREATE TABLE stays (id int, nights daterange)", "CREATE ROLE guests"]);
+    let of_version_11 = [
+        "CREATE EXTENSION btree_gist",
+        "CREATE INDEX ON stays USING gist (nights)",
+        "ALTER TABLE stays ADD EXCLUDE (id WITH =)",
+        "ALTER TABLE stays ADD PRIMARY KEY (id) DEFERRABLE",
+        "CREATE STATISTICS related ON id, nights FROM stays",
+        "ALTER ROLE guests RENAME TO visitors",
+    ];
+    for text in of_version_11 {
+        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
+    }
+    run_all(&mut Session::new(node(memory), "trandb", 1), &of_version_11);
+}
+
+#[test]
 fn stored_lock_functions_need_cluster_version_8() {
     let memory = Memory::default();
     let mut old = Session::new(node(memory.at_version_7()), "trandb", 1);

@@ -85,6 +85,12 @@ ALTER TABLE codes ADD EXCLUDE USING hash (a WITH =, b WITH =);
 ALTER TABLE codes ADD EXCLUDE (missing WITH =);
 ALTER TABLE gaps ADD EXCLUDE (a WITH &&);
 CREATE TABLE parted (a int, EXCLUDE (a WITH =)) PARTITION BY LIST (a);
+CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+CREATE TABLE names (a text COLLATE caseless, b text, EXCLUDE USING gist (a WITH =), EXCLUDE (b COLLATE caseless WITH =));
+INSERT INTO names VALUES ('a', 'b');
+INSERT INTO names VALUES ('A', 'c');
+INSERT INTO names VALUES ('c', 'B');
+SELECT b FROM names WHERE a = 'A';
 -- Deferred checks.
 CREATE TABLE shifts (id int PRIMARY KEY, hours int4range, CONSTRAINT apart EXCLUDE USING gist (hours WITH &&) DEFERRABLE INITIALLY DEFERRED);
 INSERT INTO shifts VALUES (1, '[0,8)'), (2, '[8,16)');
@@ -104,7 +110,7 @@ SET CONSTRAINTS apart IMMEDIATE;
 ROLLBACK TO kept;
 COMMIT;
 SELECT * FROM shifts ORDER BY 1;
-SELECT conname, contype, conkey, condeferred, pg_get_constraintdef(oid), pg_get_constraintdef(oid, true) FROM pg_constraint WHERE contype = 'x' ORDER BY 1;
+SELECT conname, contype, conkey, conexclop, condeferred, pg_get_constraintdef(oid), pg_get_constraintdef(oid, true) FROM pg_constraint WHERE contype = 'x' ORDER BY 1;
 SELECT pg_get_indexdef(indexrelid, 0, true), indisunique, indimmediate FROM pg_index WHERE indisexclusion ORDER BY 1;
 SELECT constraint_name FROM information_schema.key_column_usage WHERE table_name = 'shifts';
 -- Ranges of all sizes, and enough rows that whole groups are locked.

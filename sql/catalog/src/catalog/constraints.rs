@@ -87,8 +87,13 @@ impl Index {
     }
 }
 
-/// Names a constraint or an index of a table that needs cluster version 11.
+/// Names a constraint, an index or their extension that needs cluster version 11.
 pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
+    if let Object::Access(record) = object
+        && let super::AccessData::Database(database) = &record.data
+    {
+        return database.extensions.contains_key("btree_gist").then(|| "the extension btree_gist".to_owned());
+    }
     let feature = object.as_table()?.indexes.iter().find_map(|index| {
         let is_new = |at| index.options.is_btree_gist(at) || index.options.class(at) == OperatorClass::Range;
         if index.is_exclusion() {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Catalog, Column, Deferral, ForeignKey, Index, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::is_accessible;
-use trandb_sql_expr::functions::built_in::equality_operator;
+use trandb_sql_expr::functions::built_in::{equality_operator, operators};
 use trandb_sql_expr::functions::definitions::{Constraint, Rule, action_names};
 use trandb_sql_expr::functions::system::constraint_of;
 use trandb_sql_planner::bind::columns_in;
@@ -108,6 +108,20 @@ fn equality_operators(constraint: Constraint<'_>, sides: [usize; 2], catalog: &C
         equality_operator(types[sides[0]], types[sides[1]]).or_else(|| equality_operator(types[0], types[0]))
     };
     key.to_columns.iter().zip(&key.columns).map(operator).collect()
+}
+
+fn exclusion_operators(constraint: Constraint<'_>) -> Option<Vec<u32>> {
+    let Rule::Key(table, index) = constraint.rule else { return None };
+    let ids = index.options.exclusion.iter().zip(&index.columns).map(|(operator, column)| {
+        let ty = super::operator_class(table.part(column).ty).0;
+        Some(
+            operators()
+                .iter()
+                .find(|known| (known.name, known.left, known.right) == (operator.sign(), ty, ty))?
+                .id,
+        )
+    });
+    ids.collect()
 }
 
 /// The standard regards `NOT NULL` as a check. Returns a name for each.
@@ -221,7 +235,7 @@ pub(super) const TABLES: &[Definition] = &[
         conppeqop: OIDS = equality_operators(constraint, [0, 0], catalog),
         conffeqop: OIDS = equality_operators(constraint, [1, 1], catalog),
         confdelsetcols: NUMBERS = constraint.foreign_key().map(|key| &key.set_columns),
-        conexclop: OIDS,
+        conexclop: OIDS = exclusion_operators(constraint),
         conbin: NodeTree = stored_check(constraint, environment),
     },
     computed! {

@@ -6,7 +6,7 @@ use super::rows::{HEAP, vector};
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{
     Catalog, Column, Deferral, Index, IndexMethod, IndexOptions, OperatorClass, PG_CATALOG, ReplicaIdentity,
-    Table,
+    Table, btree_gist_class,
 };
 use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
 use trandb_sql_expr::functions::system::OWNER;
@@ -42,6 +42,7 @@ struct KeyClass {
 
 fn key_class(ty: Type, options: &IndexOptions, position: usize) -> KeyClass {
     let ((input, name), method, class) = (operator_class(ty), options.method, options.class(position));
+    let name = if options.is_btree_gist(position) { btree_gist_class(ty).unwrap_or(name) } else { name };
     KeyClass {
         id: (method as u32) << 24 | (class as u32) << 16 | input,
         name: class.name(method).map_or(name, str::to_owned),
@@ -80,6 +81,13 @@ fn all_classes(listing: Listing<'_>) -> impl Iterator<Item = KeyClass> {
     add(&[Gin], OperatorClass::Jsonb, Type::Jsonb);
     add(&[Gin], OperatorClass::JsonbPath, Type::Jsonb);
     add(&[Gin, Gist], OperatorClass::Tsvector, Type::Tsvector);
+    add(&[Gist], OperatorClass::Range, Type::AnyRange);
+    add(&[Gist], OperatorClass::Range, Type::AnyMultirange);
+    if listing.catalog().has_extension("btree_gist") {
+        for ty in listing.built_in_types().filter(|ty| *ty != Type::Cidr && btree_gist_class(*ty).is_some()) {
+            add(&[Gist], OperatorClass::Scalar, ty);
+        }
+    }
     if listing.catalog().has_extension("pg_trgm") {
         add(&[Gin, Gist], OperatorClass::Trigram, Text);
     }

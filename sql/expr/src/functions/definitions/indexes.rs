@@ -4,7 +4,7 @@ use crate::functions::Environment;
 use crate::functions::collation::collation_name;
 use crate::functions::names::{name_in, relation_name};
 use crate::functions::text::{quote_name, quote_text};
-use trandb_sql_catalog::catalog::{Index, OperatorClass, Table};
+use trandb_sql_catalog::catalog::{Index, IndexColumn, OperatorClass, Table};
 use trandb_sql_types::parse::ast::Expr;
 use trandb_sql_types::parse::stored_expression;
 
@@ -36,6 +36,18 @@ pub(crate) fn key_text(table: &Table, id: u32, is_pretty: bool, environment: &En
     Some(as_index_key(environment.shown_expression(stored, Some(table), is_pretty)))
 }
 
+/// The same with its `COLLATE` clause.
+fn collated_key_text(
+    table: &Table,
+    part: &IndexColumn,
+    is_pretty: bool,
+    environment: &Environment,
+) -> Option<String> {
+    let collation = part.collation.and_then(|id| collation_name(id, &environment.catalog, &environment.path));
+    let collation = collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default();
+    Some(key_text(table, part.column, is_pretty, environment)? + &collation)
+}
+
 /// Whether an index enforces uniqueness, at once or at the end of the transaction.
 pub fn is_unique(index: &Index) -> bool {
     index.is_unique || index.is_deferrable_key()
@@ -54,7 +66,7 @@ pub(super) fn exclusion_clauses(
     environment: &Environment,
 ) -> String {
     let elements = index.columns.iter().zip(&index.options.exclusion).filter_map(|(part, operator)| {
-        Some(format!("{} WITH {}", key_text(table, part.column, is_pretty, environment)?, operator.sign()))
+        Some(format!("{} WITH {}", collated_key_text(table, part, is_pretty, environment)?, operator.sign()))
     });
     let predicate = index.only_if.and_then(|id| table.column(id)?.generated.as_ref());
     [
@@ -87,14 +99,7 @@ pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environme
             (true, false) => " DESC",
             (true, true) => " DESC NULLS LAST",
         };
-        let collation = part.collation.and_then(|id| collation_name(id, catalog, &environment.path));
-        let collation = collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default();
-        Some(
-            key_text(table, part.column, is_pretty, environment)?
-                + &collation
-                + &class.unwrap_or_default()
-                + order,
-        )
+        Some(collated_key_text(table, part, is_pretty, environment)? + &class.unwrap_or_default() + order)
     });
     let relation = relation_name(table.id, catalog, if is_pretty { &environment.path[..] } else { &[] })
         .unwrap_or_default();
