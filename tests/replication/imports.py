@@ -59,7 +59,7 @@ def assert_clean(lab, source):
 
 def follows_until_a_cutover(lab):
     source, target = owned_database(lab, "shop", ICU), Database(lab.cluster, "shop")
-    lab.postgres.admin.sql("CREATE ROLE clerks", "CREATE ROLE clerk IN ROLE clerks", 'ALTER ROLE shop SET search_path = "a, B", public')
+    lab.postgres.admin.sql("CREATE ROLE clerks", "CREATE ROLE clerk IN ROLE clerks", 'ALTER ROLE shop SET search_path = "a B", public')
     source.sql(SHOP, "GRANT SELECT ON items TO clerks", "ALTER DATABASE shop SET timezone = 'Asia/Tokyo'")
     run(lab, "import", source, "--follow", "--detach")
 

@@ -18,7 +18,7 @@ use trandb_sql_ddl::{
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{
-    later_built_in, version_7_function, version_8_forms, version_8_function,
+    later_built_in, version_7_function, version_8_forms, version_8_function, version_11_function,
 };
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -236,7 +236,7 @@ impl Session {
                 return Err(SqlError::unsupported(feature));
             }
             if !self.shared.database.has_version_11() {
-                object.require_version_10(&catalog)?;
+                object.require_version_10(&catalog, version_11_function(object, &catalog))?;
             }
             if !self.shared.database.has_data_models() {
                 object.require_version_6(version_7_function(object, &catalog))?;

@@ -24,6 +24,7 @@ fn they_are_stored_only_after_the_upgrade() {
         "CREATE TABLE t (a text DEFAULT pg_lsn '0/0')",
         "CREATE VIEW t AS SELECT money(1)::text",
         "CREATE VIEW t AS SELECT 1 FROM json_to_record('{}') AS r (a money)",
+        "CREATE VIEW t AS SELECT pg_size_bytes('1 kB')",
         "CREATE EXTENSION hstore",
         "CREATE EXTENSION ltree",
         "DO 'BEGIN PERFORM lo_create(0); END'",

@@ -120,8 +120,10 @@ impl Object {
     }
 
     /// Fails with `0A000` if the record needs cluster version 11.
-    pub fn require_version_10(&self, catalog: &Catalog) -> Result<()> {
-        self.version_11_feature(catalog).map_or(Ok(()), |feature| Err(self.needs_version(11, &feature)))
+    pub fn require_version_10(&self, catalog: &Catalog, in_text: Option<String>) -> Result<()> {
+        self.version_11_feature(catalog)
+            .or(in_text)
+            .map_or(Ok(()), |feature| Err(self.needs_version(11, &feature)))
     }
 
     fn needs_version(&self, version: u32, feature: &str) -> SqlError {

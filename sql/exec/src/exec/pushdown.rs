@@ -7,7 +7,7 @@ use super::{Exec, Operator, Outer, place_of};
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
 use trandb_sql_catalog::stored::RowReader;
-use trandb_sql_expr::functions::{has_constrained_members, is_version_7_name};
+use trandb_sql_expr::functions::{has_constrained_members, is_version_7_name, is_version_11_name};
 use trandb_sql_expr::plan::{
     Aggregate, AggregateKind, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test,
 };
@@ -46,8 +46,9 @@ fn needs_version_7(part: &Expr) -> bool {
     matches!(&part.kind, Kind::Call { function, .. } if is_version_7_name(function.name))
 }
 
-fn applies_collation(part: &Expr) -> bool {
-    matches!(&part.kind, Kind::Call { function, .. } if function.applies_collation())
+fn needs_version_11(part: &Expr) -> bool {
+    part.ty.contains(&Type::needs_version_11)
+        || matches!(&part.kind, Kind::Call { function, .. } if function.applies_collation() || is_version_11_name(function.name))
 }
 
 /// Whether something can only be computed where the query runs.
@@ -107,8 +108,7 @@ pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
     let is_too_new = |part: &Expr| {
         !has_version_6 && is_extended(part)
             || !has_version_7 && needs_version_7(part)
-            || applies_collation(part) && !exec.database.has_version_11()
-            || !has_version_11 && part.ty.contains(&Type::needs_version_11)
+            || !has_version_11 && needs_version_11(part)
     };
     (!known.any(&mut |part| is_bound(part) || is_too_new(part))).then_some(known)
 }

@@ -22,6 +22,12 @@ pub fn is_version_7_name(name: &str) -> bool {
     })
 }
 
+/// The same for cluster version 11.
+pub fn is_version_11_name(name: &str) -> bool {
+    include_str!("version_11.txt").lines().any(|line| line == name)
+        || matches!(extension_of(name), Some("hstore" | "ltree"))
+}
+
 impl Function {
     /// Whether it needs cluster version 6.
     pub fn is_extended(&self) -> bool {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::Object;
 use trandb_sql_exec::kv::catalog::key_of;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::dependencies::{names_function_by_id, version_8_forms, version_8_function};
+use trandb_sql_planner::bind::dependencies::{
+    names_function_by_id, version_8_forms, version_8_function, version_11_function,
+};
 
 impl CatalogSnapshot {
     /// A feature that cluster version `version` lacks, among the object records with these keys, and the version that it needs.
@@ -19,7 +21,9 @@ impl CatalogSnapshot {
 
     fn version_11_feature(&self, keys: &[Bytes]) -> Option<String> {
         let ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
-        ids.filter_map(|id| self.0.object(id)).find_map(|object| object.version_11_feature(&self.0))
+        ids.filter_map(|id| self.0.object(id)).find_map(|object| {
+            object.version_11_feature(&self.0).or_else(|| version_11_function(object, &self.0))
+        })
     }
 
     fn version_8_feature(&self, keys: &[Bytes]) -> Option<String> {

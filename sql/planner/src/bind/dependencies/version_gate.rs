@@ -7,7 +7,9 @@ use regex::Regex;
 use std::sync::LazyLock;
 use trandb_sql_catalog::catalog::{Catalog, Dependent, Object, Routine, Table};
 use trandb_sql_catalog::row_version::XMIN;
-use trandb_sql_expr::functions::{Environment, is_legacy_name, is_version_7_name, rows_named};
+use trandb_sql_expr::functions::{
+    Environment, is_legacy_name, is_version_7_name, is_version_11_name, rows_named,
+};
 use trandb_sql_expr::plan::{Kind, Plan};
 use trandb_sql_types::parse::token::{Token, significant, tokens};
 use trandb_sql_types::parse::{script, stored_query};
@@ -53,6 +55,11 @@ pub fn version_8_function(object: &Object, catalog: &Catalog) -> Option<String> 
             "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" | "pg_notification_queue_usage"
         ) || name.starts_with("pg_") && name.contains("advisory") && name.ends_with("_shared")
     })
+}
+
+/// The same for cluster version 11.
+pub fn version_11_function(object: &Object, catalog: &Catalog) -> Option<String> {
+    called_built_in(object, catalog, is_version_11_name)
 }
 
 /// Whether one of its stored definitions names a function by OID, as those of cluster version 8 do.
