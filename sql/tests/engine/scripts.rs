@@ -23,6 +23,8 @@ fn check(name: &str) {
     let optional = match name {
         // These join too many rows to test every combination of them.
         "batches" | "canonical_forms" | "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
+        // Its estimates need the predicates at the scans.
+        "extended_statistics" => ALL_BUT_JOINS,
         // These would scan a table once for each of many rows.
         "gin" | "routines" => ALL_BUT_INDEXES,
         _ => "all",

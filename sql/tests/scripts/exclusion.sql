@@ -36,6 +36,8 @@ CREATE TABLE notes (room int, during tsrange, FOREIGN KEY (room, during) REFEREN
 ALTER TABLE bookings ALTER room TYPE bigint;
 INSERT INTO bookings VALUES (14, 2, '(,)');
 ALTER TABLE bookings ALTER room TYPE int USING 1;
+-- differs: the operator class is checked before the operator
+-- trandb: ERROR:  42704
 ALTER TABLE bookings ALTER during TYPE text;
 ALTER TABLE bookings ALTER room TYPE text, DROP CONSTRAINT bookings_pkey;
 REINDEX TABLE bookings;

@@ -42,6 +42,7 @@ ALTER STATISTICS frequent SET STATISTICS -2;
 ALTER STATISTICS frequent SET STATISTICS 3;
 ANALYZE places;
 SELECT most_common_freqs FROM pg_stats_ext WHERE statistics_name = 'frequent';
+ALTER STATISTICS frequent SET STATISTICS -1;
 ALTER STATISTICS frequent RENAME TO related;
 ALTER STATISTICS frequent RENAME TO places;
 COMMENT ON STATISTICS places IS 'by zip code';
