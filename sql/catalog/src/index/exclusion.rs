@@ -92,6 +92,17 @@ impl Location {
         }
     }
 
+    fn other_cells(&self, extent: Extent) -> KeyRange {
+        let [start, end] = extent.other_cells().map(|name| Bytes::from([&self.group[..], &name].concat()));
+        (start, Some(end))
+    }
+
+    /// The entries of the cells that begin between the bounds of the row's range, if it has one.
+    pub fn between_bounds(&self) -> Option<KeyRange> {
+        let Layout::Cells(extents) = &self.layout else { return None };
+        Some((self.other_cells(*extents.first()?).0, self.other_cells(*extents.last()?).1))
+    }
+
     /// The ranges in which every conflicting row has an entry.
     pub fn ranges(&self) -> Vec<KeyRange> {
         match &self.layout {
@@ -104,10 +115,8 @@ impl Location {
             Layout::Cells(extents) => {
                 let mut ranges = Vec::new();
                 for extent in extents {
-                    let [start, end] =
-                        extent.other_cells().map(|name| Bytes::from([&self.group[..], &name].concat()));
                     ranges.extend(extent.cells_around_start().map(|cell| with_prefix(&self.cell_key(&cell))));
-                    ranges.push((start, Some(end)));
+                    ranges.push(self.other_cells(*extent));
                 }
                 ranges
             }

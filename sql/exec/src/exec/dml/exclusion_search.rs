@@ -9,7 +9,7 @@ use super::references::ROWS_AT_ONCE;
 use crate::exec::Exec;
 use crate::kv::Fault;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::index::exclusion::{Exclusion, KeyRange, Location};
 use trandb_sql_catalog::store::{Amendment, Lock, LockMode, Page, Range, Reading};
 use trandb_sql_types::error::Result;
@@ -23,11 +23,16 @@ const CELL_LOCKED_ROWS_MAX: u64 = 256;
 const FIRST_PAGE: usize = 32;
 const FURTHER_PAGE: usize = 512;
 
+/// The entries by which each row of a batch enlarges its group's window.
+const ENTRIES_PER_ROW: usize = 2;
+
 /// The locks and first pages for a batch of rows.
 pub(super) struct Search<'a> {
     constraint: Exclusion<'a>,
     how: Reading,
-    /// The first page of each range. That of a small group replaces those of its cells.
+    /// For some groups, a wide range with all its entries. It replaces the pages of the ranges within it.
+    windows: BTreeMap<KeyRange, (KeyRange, Page)>,
+    /// The first page of each other range.
     pages: BTreeMap<KeyRange, Page>,
 }
 
@@ -48,6 +53,15 @@ async fn lock(constraint: Exclusion<'_>, keys: Vec<(Bytes, bool)>, exec: &mut Ex
         locked += lock_in_order(&locks[locked..locks.len().min(locked + ROWS_AT_ONCE)], exec).await?.len();
     }
     Ok(())
+}
+
+async fn read(ranges: Vec<Range>, exec: &mut Exec<'_>) -> Result<Vec<Page>> {
+    let mut pages = Vec::with_capacity(ranges.len());
+    for batch in ranges.chunks(ROWS_AT_ONCE) {
+        exec.pause(batch.len()).await?;
+        pages.extend(exec.store.scan_all(batch.to_vec()).await?);
+    }
+    Ok(pages)
 }
 
 fn within<'p>(page: &'p Page, (start, end): &KeyRange) -> &'p [(Bytes, Bytes)] {
@@ -73,27 +87,26 @@ impl<'a> Search<'a> {
 
         let is_guarded = !exec.database.is_planted(Fault::ExclusionChecksUnguarded);
         let how = if is_guarded && !is_by_group { Reading::Checked } else { Reading::Current };
-        let mut search = Self { constraint, how, pages: BTreeMap::new() };
+        let mut search = Self { constraint, how, windows: BTreeMap::new(), pages: BTreeMap::new() };
         if is_by_group {
-            let mut groups = BTreeMap::new();
-            for location in new {
-                *groups.entry(location.group()).or_insert(FIRST_PAGE) += 2;
-            }
             if is_guarded {
-                let guard =
-                    Amendment::Guard(constraint.index.keyspace.clone(), groups.keys().cloned().collect());
-                exec.store.amend(guard).await?;
+                let groups = Vec::from_iter(BTreeSet::from_iter(new.iter().map(Location::group)));
+                exec.store.amend(Amendment::Guard(constraint.index.keyspace.clone(), groups)).await?;
             }
-            // One page of a small group costs less than its cells.
-            search.read(groups, exec).await?;
-            search.pages.retain(|_, page| page.next.is_none());
+            // One page covers a small group, or the consecutive ranges of a sorted load.
+            search.read_windows(new, |location| Some(location.group()), exec).await?;
+            search.read_windows(new, Location::between_bounds, exec).await?;
         }
 
-        let mut ranges = BTreeMap::new();
-        for location in new.iter().filter(|location| !search.pages.contains_key(&location.group())) {
-            ranges.extend(location.ranges().into_iter().map(|range| (range, FIRST_PAGE)));
+        let mut wanted = BTreeSet::new();
+        for location in new {
+            let group = location.group();
+            wanted
+                .extend(location.ranges().into_iter().filter(|range| search.window(&group, range).is_none()));
         }
-        search.read(ranges, exec).await?;
+        let ranges = wanted.iter().map(|keys| search.range(keys.clone(), FIRST_PAGE)).collect();
+        let pages = read(ranges, exec).await?;
+        search.pages = wanted.into_iter().zip(pages).collect();
         Ok(search)
     }
 
@@ -101,14 +114,40 @@ impl<'a> Search<'a> {
         Range { keyspace: self.constraint.index.keyspace.clone(), start, end, limit, how: self.how }
     }
 
-    async fn read(&mut self, limits: BTreeMap<KeyRange, usize>, exec: &mut Exec<'_>) -> Result<()> {
-        let all: Vec<Range> = limits.into_iter().map(|(keys, limit)| self.range(keys, limit)).collect();
-        for ranges in all.chunks(ROWS_AT_ONCE) {
-            exec.pause(ranges.len()).await?;
-            let pages = exec.store.scan_all(ranges.to_vec()).await?;
-            self.pages.extend(ranges.iter().map(|range| (range.start.clone(), range.end.clone())).zip(pages));
+    /// Gives each group without a window the hull of one range per row, unless that has many entries of other rows.
+    async fn read_windows(
+        &mut self,
+        rows: &[Location],
+        range_of: fn(&Location) -> Option<KeyRange>,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let mut hulls: BTreeMap<KeyRange, Range> = BTreeMap::new();
+        for row in rows {
+            let group = row.group();
+            if !self.windows.contains_key(&group)
+                && let Some(keys) = range_of(row)
+            {
+                let hull = hulls.entry(group).or_insert_with(|| self.range(keys.clone(), FIRST_PAGE));
+                hull.start = keys.0.min(hull.start.clone());
+                hull.end = keys.1.max(hull.end.take());
+                hull.limit += ENTRIES_PER_ROW;
+            }
+        }
+
+        let ranges = hulls.values().cloned().collect();
+        let pages = read(ranges, exec).await?;
+        for ((group, Range { start, end, .. }), page) in hulls.into_iter().zip(pages) {
+            if page.next.is_none() {
+                self.windows.insert(group, ((start, end), page));
+            }
         }
         Ok(())
+    }
+
+    /// The page of a group's window, if that contains a range.
+    fn window(&self, group: &KeyRange, range: &KeyRange) -> Option<&Page> {
+        let ((start, end), page) = self.windows.get(group)?;
+        (*start <= range.0 && range.1.is_some() && range.1 <= *end).then_some(page)
     }
 
     /// Returns the entry key and the values of a row that conflicts with one of the new rows. `own` are the new row's entry keys.
@@ -121,9 +160,9 @@ impl<'a> Search<'a> {
         own: &[Bytes],
         exec: &mut Exec<'_>,
     ) -> Result<Option<(Bytes, Row)>> {
-        let group = self.pages.get(&location.group());
+        let group = location.group();
         for range in location.ranges() {
-            let first = group.unwrap_or_else(|| &self.pages[&range]);
+            let first = self.window(&group, &range).unwrap_or_else(|| &self.pages[&range]);
             let (mut entries, mut next) = (within(first, &range).to_vec(), first.next.clone());
             loop {
                 exec.pause(entries.len()).await?;
