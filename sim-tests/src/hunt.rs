@@ -36,6 +36,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::FixedTimeouts, "slow_links"),
     (Planted::FeedIgnoresIntents, "standby"),
     (Planted::StandbySplitsTransactions, "standby"),
+    (Planted::SlotSkipsUnconfirmed, "replication_slot"),
     (Planted::TimelinesIgnored, "rollback"),
     (Planted::SwitchoverAssumesDemotion, "switchover"),
     (Planted::PartitionsIgnoreFence, "switchover"),

@@ -387,6 +387,17 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn a_replication_slot_loses_no_change_when_nodes_crash() {
+    let flags = ["--scenario", "replication_slot", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "slot-skips-unconfirmed"]].concat());
+    assert!(code == Some(1) && report.contains("the subscriber has diverged"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn exclusion_constraints_hold_when_locks_are_lost() {
     let flags = ["--scenario", "exclusion", "--seed", "1"];
     let (ok, report) = simulate(&flags);

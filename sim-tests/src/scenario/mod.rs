@@ -30,6 +30,7 @@ mod overlapping_address_changes;
 mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
+mod replication_slot;
 mod rollback;
 mod round_trips;
 pub mod scale;
@@ -83,6 +84,7 @@ pub const SCENARIOS: &[Scenario] = &[
     exclusion::SCENARIO,
     ingest::SCENARIO,
     ingest::IMPORTS,
+    replication_slot::SCENARIO,
     forwarding::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,
