@@ -96,7 +96,8 @@ impl Subscriber {
             }
         }
         // After a failure the same transactions are read again.
-        let advance = format!("SELECT pg_replication_slot_advance('s', '{:X}/{:X}')", self.lsn >> 32, self.lsn as u32);
+        let advance =
+            format!("SELECT pg_replication_slot_advance('s', '{:X}/{:X}')", self.lsn >> 32, self.lsn as u32);
         drop(session.query(&advance).await);
         Ok(true)
     }
@@ -104,14 +105,20 @@ impl Subscriber {
 
 fn statement(random: &mut StdRng) -> String {
     let (id, shift) = (random.random_range(0..SEATS), random.random_range(1..SEATS));
-    let insert = format!("INSERT INTO seats SELECT n - 1, (n + {shift}) % {SEATS}, 0 FROM generate_series(1, {SEATS}) n ON CONFLICT DO NOTHING");
+    let insert = format!(
+        "INSERT INTO seats SELECT n - 1, (n + {shift}) % {SEATS}, 0 FROM generate_series(1, {SEATS}) n ON CONFLICT DO NOTHING"
+    );
     let visit = format!("UPDATE seats SET visits = visits + 1 WHERE id <= {id}");
     let rotate = |column: &str| {
-        format!("UPDATE seats SET {column} = {column} + {SEATS}; UPDATE seats SET {column} = ({column} + {shift}) % {SEATS}")
+        format!(
+            "UPDATE seats SET {column} = {column} + {SEATS}; UPDATE seats SET {column} = ({column} + {shift}) % {SEATS}"
+        )
     };
     match random.random_range(0..30) {
         0 => format!("TRUNCATE seats; {insert}"),
-        1 => format!("DELETE FROM seats WHERE id = {id}; ALTER TABLE seats ALTER visits TYPE numeric USING visits + 0; {visit}"),
+        1 => format!(
+            "DELETE FROM seats WHERE id = {id}; ALTER TABLE seats ALTER visits TYPE numeric USING visits + 0; {visit}"
+        ),
         2..6 => format!("DELETE FROM seats WHERE id = {id}"),
         6..10 => rotate("id"),
         10..14 => rotate("guest"),
@@ -146,7 +153,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     }
 
     let is_done = Cell::new(false);
-    let writers = (0..NODES).map(|node| write(Session::new(&cluster, node), (plan.seed << 8) + node as u64, &is_done));
+    let writers =
+        (0..NODES).map(|node| write(Session::new(&cluster, node), (plan.seed << 8) + node as u64, &is_done));
     let crashes = async {
         for node in 0..NODES {
             sleep(Duration::from_secs(3)).await;
@@ -156,7 +164,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         }
         is_done.set(true);
     };
-    let (subscriber, ..) = futures_util::join!(follow(&cluster, &is_done), futures_util::future::join_all(writers), crashes);
+    let (subscriber, ..) =
+        futures_util::join!(follow(&cluster, &is_done), futures_util::future::join_all(writers), crashes);
     liveness.whole("after the crashes").await?;
     audit(subscriber?, Session::new(&cluster, 0)).await?;
     liveness.ends_well().await
@@ -166,11 +175,22 @@ async fn audit(mut subscriber: Subscriber, mut session: Session) -> turmoil::Res
     for _ in 0..LAST_ATTEMPTS {
         sleep(Duration::from_secs(1)).await;
         if subscriber.poll(&mut session).await? {
-            let rows = session.query("SELECT * FROM seats ORDER BY id").await.map_err(|failure| failure.to_string())?;
+            let rows = session
+                .query("SELECT * FROM seats ORDER BY id")
+                .await
+                .map_err(|failure| failure.to_string())?;
             if !rows.iter().eq(subscriber.rows.values()) {
-                return Err(format!("the subscriber has diverged: {:?} instead of {rows:?}", subscriber.rows).into());
+                return Err(format!(
+                    "the subscriber has diverged: {:?} instead of {rows:?}",
+                    subscriber.rows
+                )
+                .into());
             }
-            return if subscriber.commits < SEATS { Err("too few transactions were replicated".into()) } else { Ok(()) };
+            return if subscriber.commits < SEATS {
+                Err("too few transactions were replicated".into())
+            } else {
+                Ok(())
+            };
         }
     }
     Err(format!("the slot cannot be read: {:?}", session.query(PEEK).await.err()).into())

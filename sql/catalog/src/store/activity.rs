@@ -61,6 +61,15 @@ pub struct Activity {
     pub unchanged_rows: SharedList<u32>,
 }
 
+impl Activity {
+    /// Whether it streams the changes of a replication slot.
+    pub fn is_walsender(&self) -> bool {
+        let command = self.query.as_deref().and_then(|query| query.split_whitespace().next());
+        self.state == SessionState::Active
+            && command.is_some_and(|word| word.eq_ignore_ascii_case("START_REPLICATION"))
+    }
+}
+
 /// The timestamp and the node at which a key-value transaction began.
 pub type TransactionId = (u64, u64);
 

@@ -196,7 +196,7 @@ fn details(session: Activity) -> [Value; 15] {
         Value::Null,
         Value::Null,
         time(Some(session.started)),
-        time(session.transaction_started),
+        time(session.transaction_started.filter(|_| !session.is_walsender())),
         time(session.query_started),
         time(Some(session.state_changed)),
         optional(wait.map(|(kind, _)| kind)),
@@ -211,7 +211,7 @@ fn details(session: Activity) -> [Value; 15] {
         Value::Null,
         Value::Null,
         text(session.query.as_deref().unwrap_or_default()),
-        text("client backend"),
+        text(if session.is_walsender() { "walsender" } else { "client backend" }),
     ]
 }
 

@@ -152,12 +152,7 @@ impl<'a> Class<'a> {
     }
 
     fn replica_identity(self) -> char {
-        match self.table.map(|table| &table.replica_identity) {
-            Some(ReplicaIdentity::Default) => 'd',
-            Some(ReplicaIdentity::Full) => 'f',
-            Some(ReplicaIdentity::Index(_)) => 'i',
-            Some(ReplicaIdentity::Nothing) | None => 'n',
-        }
+        self.table.map_or(ReplicaIdentity::Nothing, |table| table.replica_identity).letter()
     }
 
     fn options(self) -> Option<&'a Vec<(String, String)>> {

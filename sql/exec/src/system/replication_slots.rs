@@ -17,9 +17,9 @@ use trandb_sql_types::types::Type::{
 use trandb_sql_types::value::scalars::Lsn;
 use trandb_sql_types::value::{Row, Value, from_text};
 
-const SLOTS: u32 = 14_261;
-const SENDERS: u32 = 14_231;
-const STATISTICS: u32 = 14_266;
+const SLOTS: u32 = 14_257;
+const SENDERS: u32 = 14_227;
+const STATISTICS: u32 = 14_262;
 
 const SENDER_COLUMNS: &[(&str, Type)] = &[
     ("pid", Int4),

@@ -96,8 +96,11 @@ impl Decoder {
         for name in &self.options.publications {
             match self.catalog.publication(name) {
                 Ok(publication) => publications.push(publication),
-                // One that was created later has nothing to send yet.
-                Err(_) => _ = session.committed_catalog(true).await?.publication(name)?,
+                // It had another name, or was created later and has nothing to send yet.
+                Err(_) => {
+                    let id = session.committed_catalog(true).await?.publication(name)?.id;
+                    publications.extend(self.catalog.publications().iter().find(|known| known.id == id));
+                }
             }
         }
 

@@ -21,6 +21,7 @@ const READ: &[Input] =
     &[SLOT, UPTO, required("upto_nchanges", Int4), variadic("options", Type::Array(&Text))];
 
 const NEW_SLOT: Returns = Returns::Outputs(&[("slot_name", Name), ("lsn", PgLsn)]);
+const TEXT_CHANGES: Returns = Returns::Table(&[("lsn", PgLsn), ("xid", Xid), ("data", Text)]);
 const BINARY_CHANGES: Returns = Returns::Table(&[("lsn", PgLsn), ("xid", Xid), ("data", Bytea)]);
 
 pub(crate) const NATIVES: &[Native] = &[
@@ -73,9 +74,11 @@ pub(crate) const NATIVES: &[Native] = &[
     Native {
         name: "pg_get_publication_tables",
         inputs: &[required("pubname", Text)],
-        returns: Returns::Table(&[("relid", Oid), ("attrs", Int2Vector), ("qual", Text)]),
+        returns: Returns::Table(&[("relid", Oid), ("attrs", Int2Vector), ("qual", Type::NodeTree)]),
         body: |call| Box::pin(ready(publication_tables(call))),
     },
+    text_changes("pg_logical_slot_get_changes"),
+    text_changes("pg_logical_slot_peek_changes"),
     current_position("pg_current_wal_lsn"),
     current_position("pg_current_wal_insert_lsn"),
     current_position("pg_current_wal_flush_lsn"),
@@ -83,6 +86,19 @@ pub(crate) const NATIVES: &[Native] = &[
     recovery_position("pg_last_wal_replay_lsn", PgLsn),
     recovery_position("pg_last_xact_replay_timestamp", Type::Timestamptz),
 ];
+
+/// As in PostgreSQL, it fails because `pgoutput` is binary.
+const fn text_changes(name: &'static str) -> Native {
+    Native {
+        name,
+        inputs: READ,
+        returns: TEXT_CHANGES,
+        body: |_| {
+            let error = SqlError::unsupported("textual output of pgoutput");
+            Box::pin(ready(Err(error.hint("Use the function for binary changes."))))
+        },
+    }
+}
 
 /// A commit is durable before it is visible, so the write, insert and flush positions are the same.
 const fn current_position(name: &'static str) -> Native {

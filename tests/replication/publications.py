@@ -1,0 +1,331 @@
+#!/usr/bin/env python3
+"""TranDB as a publisher, judged by a PostgreSQL subscriber, by pg_recvlogical, and by the messages that PostgreSQL sends itself."""
+
+import contextlib
+import random
+import subprocess
+import threading
+
+import psycopg
+from harness import PASSWORD, POSTGRES_BIN, Database, eventually, main
+
+SLOT_NAMES = "SELECT slot_name FROM pg_replication_slots WHERE database = current_database() ORDER BY 1"
+LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 40000) n)"
+
+
+def create_slot(name):
+    return f"SELECT pg_create_logical_replication_slot('{name}', 'pgoutput')"
+
+
+def changes(slot, publications="p", action="get", limit="NULL", binary=False):
+    options = f"'proto_version', '1', 'publication_names', '{publications}', 'binary', '{binary}'"
+    return f"SELECT data FROM pg_logical_slot_{action}_binary_changes('{slot}', NULL, {limit}, {options})"
+
+
+def kinds(rows):
+    return "".join(chr(data[0]) for (data,) in rows)
+
+
+class Pair:
+    """A database of TranDB, and one of PostgreSQL with the same schema."""
+
+    def __init__(self, lab, name, schema):
+        self.name = name
+        self.source, self.target = lab.cluster.create_database(name), lab.postgres.create_database(name)
+        self.both(schema)
+
+    def both(self, *statements):
+        self.target.sql(*statements)
+        self.source.sql(*statements)
+
+    @contextlib.contextmanager
+    def subscribed(self, options=""):
+        self.source.sql(f"CREATE USER {self.name} REPLICATION PASSWORD '{PASSWORD}' IN ROLE pg_read_all_data", "CREATE PUBLICATION p FOR ALL TABLES")
+        hosts = ",".join(f"127.0.0.1:{port}" for port in self.source.server.ports)
+        self.target.sql("ALTER SYSTEM SET wal_retrieve_retry_interval = 300", "SELECT pg_reload_conf()")
+        self.target.sql(f"CREATE SUBSCRIPTION {self.name} CONNECTION 'postgresql://{self.name}:{PASSWORD}@{hosts}/{self.name}' PUBLICATION p {options}")
+        try:
+            yield
+        finally:
+            self.target.sql(f"DROP SUBSCRIPTION {self.name}")
+        assert (self.name,) not in self.source.sql(SLOT_NAMES)
+
+    def check(self, *statements):
+        """Runs statements on TranDB, and compares all tables once the subscriber has caught up."""
+        self.target.wait_for("SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel")
+        [(position,)] = self.source.sql(*statements, "SELECT pg_current_wal_lsn()")
+        self.source.wait_for(f"SELECT confirmed_flush_lsn >= '{position}' FROM pg_replication_slots WHERE slot_name = '{self.name}'")
+        for (table,) in self.source.sql("SELECT tablename FROM pg_publication_tables"):
+            query = f"SELECT count(*), md5(string_agg(hash, '' ORDER BY hash)) FROM (SELECT md5(r::text) AS hash FROM {table} r) hashes"
+            assert self.source.sql(query) == self.target.sql(query), (table, statements)
+
+
+def comparable(rows):
+    """The messages without LSNs, times and OIDs. Each change has its table's description instead."""
+    relations, messages = {}, []
+    for (data,) in rows:
+        if data[0] == ord("R"):
+            relations[data[1:5]] = data[5:]
+        elif data[0] == ord("T"):
+            messages.append((data[:6], sorted(relations[data[at : at + 4]] for at in range(6, len(data), 4))))
+        else:
+            messages.append((data[:1], relations[data[1:5]], data[5:]) if data[0] in b"IUD" else data[:1])
+    return messages
+
+
+def messages_equal_those_of_postgres(lab):
+    schema = """
+        CREATE TABLE t (id numeric PRIMARY KEY, name varchar(9), at timestamptz, tags int[], doc jsonb, g numeric GENERATED ALWAYS AS (id) STORED);
+        CREATE TABLE whole (a int, b text);
+        CREATE TABLE coded (id int PRIMARY KEY, code text NOT NULL UNIQUE, n int);
+        ALTER TABLE whole REPLICA IDENTITY FULL;
+        ALTER TABLE coded REPLICA IDENTITY USING INDEX coded_code_key;
+        CREATE TABLE tree (id int PRIMARY KEY, note text) PARTITION BY RANGE (id);
+        CREATE TABLE low PARTITION OF tree FOR VALUES FROM (0) TO (10);
+        CREATE TABLE high (note text, id int NOT NULL);
+        ALTER TABLE tree ATTACH PARTITION high FOR VALUES FROM (10) TO (20);
+        CREATE PUBLICATION p FOR ALL TABLES;
+        CREATE PUBLICATION parts FOR TABLE t (id, name) WHERE (id < 5), whole WHERE (a > 1), tree WHERE (id <> 12) WITH (publish_via_partition_root);
+        CREATE PUBLICATION kept FOR TABLE whole WHERE (b = 'x'), coded WITH (publish = 'insert, update')"""
+    pair = Pair(lab, "messages", schema)
+    pair.both(
+        create_slot("messages"),
+        """INSERT INTO t VALUES (1.50, 'é', '2020-01-01 10:00+02', '{1,NULL}', '{"a": 1}')""",
+        "UPDATE t SET name = NULL",
+        "UPDATE t SET name = name",
+        *(f"UPDATE t SET id = {key}" for key in ["1.5", "2", "7", "3"]),
+        "DELETE FROM t; INSERT INTO t VALUES (3, 'again')",
+        "BEGIN; DELETE FROM t; ROLLBACK",
+        "INSERT INTO whole VALUES (1, 'x')",
+        "UPDATE whole SET a = 2, b = NULL",
+        "DELETE FROM whole",
+        "INSERT INTO coded VALUES (1, 'a', 0)",
+        *(f"UPDATE coded SET {change}" for change in ["n = 1", "id = 2", "code = 'b'"]),
+        "CREATE INDEX ON coded (upper(code))",
+        "ALTER TABLE coded ALTER n TYPE text",
+        "ALTER TABLE coded ALTER id TYPE text",
+        "ALTER TABLE coded RENAME TO renamed",
+        "ALTER TABLE renamed ADD extra int DEFAULT 7; UPDATE renamed SET n = '2'",
+        "ALTER TABLE renamed ALTER n TYPE int USING n::int; UPDATE renamed SET n = 3",
+        "DELETE FROM renamed",
+        "DROP TABLE renamed",
+        "INSERT INTO tree VALUES (1, 'one'), (12, 'twelve')",
+        "UPDATE tree SET id = 11 WHERE id = 1",
+        "TRUNCATE low",
+        "TRUNCATE tree, t RESTART IDENTITY; INSERT INTO t VALUES (4)",
+        "CREATE TABLE later AS SELECT 1 AS a",
+        "ALTER PUBLICATION kept ADD TABLE later",
+        "INSERT INTO later VALUES (2)",
+    )
+    for publications, binary in ("p", False), ("p", True), ("parts", False), ("kept", False), ('kept, "parts"', False):
+        query = changes("messages", publications, "peek", binary=binary)
+        found, expected = (comparable(database.sql(query)) for database in (pair.source.through(-1), pair.target))
+        assert len(expected) > 20
+        for number, (one, other) in enumerate(zip(found, expected, strict=True)):
+            assert one == other, (publications, number, one, other)
+    pair.both("SELECT pg_drop_replication_slot('messages')")
+
+
+def slots_and_their_errors(lab):
+    database = lab.cluster.create_database("slots")
+    other_node = database.through(-1)
+    database.sql(f"CREATE USER plain PASSWORD '{PASSWORD}'", "CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION p FOR TABLE t")
+    database.sql(create_slot("one"), *(f"INSERT INTO t VALUES ({n})" for n in range(3)), "SELECT pg_copy_logical_replication_slot('one', 'two')")
+    for statement in create_slot("three"), changes("one"), "SELECT pg_drop_replication_slot('one')":
+        database.as_user("plain").fails("42501", statement)
+    refused = subprocess.run(["psql", "-c", "IDENTIFY_SYSTEM", database.as_user("plain").url + "?replication=database"], capture_output=True, text=True)
+    assert "REPLICATION attribute" in refused.stderr, refused
+    other_node.fails("42710", create_slot("one"))
+    other_node.fails("42602", create_slot("One"))
+    other_node.fails("0A000", create_slot("three").replace("pgoutput", "wal2json"))
+    other_node.fails("42704", changes("three"))
+    other_node.fails("0A000", changes("one").replace("_binary_", "_"))
+    other_node.fails("42704", changes("one", "missing"))
+    lab.cluster.admin.fails("55000", changes("one"))
+
+    assert [kinds(other_node.sql(changes("one", limit=limit))) for limit in (1, "NULL", "NULL")] == ["BRIC", "BRICBIC", ""]
+    assert kinds(database.sql("ALTER PUBLICATION p RENAME TO q", changes("two", "q", "peek"))) == "BRICBICBIC"
+    database.sql("ALTER PUBLICATION q RENAME TO p")
+    assert database.sql("SELECT pg_replication_slot_advance('two', 'FFFFFFFF/0')", changes("two")) == []
+    database.fails("55000", "SELECT pg_replication_slot_advance('two', '0/1')")
+
+    with psycopg.connect(database.url, replication="database", autocommit=True) as connection:
+        system = connection.execute("IDENTIFY_SYSTEM").fetchone()[0]
+        assert system == other_node.value("SELECT system_identifier::text FROM pg_control_system()")
+        snapshot = connection.execute("CREATE_REPLICATION_SLOT brief TEMPORARY LOGICAL pgoutput").fetchone()[2]
+        at_snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ", f"SET TRANSACTION SNAPSHOT '{snapshot}'"
+        assert other_node.sql("DELETE FROM t", *at_snapshot, "SELECT count(*) FROM t") == [(3,)]
+        assert kinds(connection.execute(changes("brief"))) == "BRDDDC"
+        other_node.fails("55006", changes("brief"))
+        other_node.fails("55006", "SELECT pg_drop_replication_slot('brief')")
+        lab.cluster.admin.fails("55006", "DROP DATABASE slots")
+    database.wait_for(SLOT_NAMES, [("one",), ("two",)])
+
+    end = database.value("SELECT pg_current_wal_lsn()")
+    options = ["--start", "--no-loop", "--slot=one", f"--endpos={end}", "--file=-", "-o", "proto_version=1", "-o", "publication_names=p"]
+    received = subprocess.run([POSTGRES_BIN / "pg_recvlogical", "-d", other_node.url, *options], stdout=subprocess.PIPE, check=True, timeout=120)
+    assert received.stdout == b"".join(data + b"\n" for (data,) in database.sql(changes("two"))) != b""
+    assert database.sql(changes("one")) == []
+    assert lab.cluster.admin.sql("DROP DATABASE slots", "SELECT * FROM pg_replication_slots WHERE slot_name IN ('one', 'two')") == []
+
+
+def subscriber_applies_every_order_of_keys(lab):
+    schema = """
+        CREATE TYPE mood AS ENUM ('calm', 'glad');
+        CREATE TABLE t (id int PRIMARY KEY, rank int UNIQUE, name text, mood mood DEFAULT 'glad', body text);
+        CREATE UNIQUE INDEX ON t (lower(name));
+        CREATE TABLE stays (id int PRIMARY KEY, during int4range, EXCLUDE USING gist (during WITH &&));
+        CREATE TABLE bag (n int, body text);
+        ALTER TABLE bag REPLICA IDENTITY FULL"""
+    pair = Pair(lab, "ordering", schema)
+    pair.source.sql("INSERT INTO t SELECT n, n, 'n' || n FROM generate_series(1, 20) n", "INSERT INTO stays VALUES (1, '[1,3)'), (2, '[3,5)')")
+    with pair.subscribed():
+        pair.check(
+            "UPDATE t SET rank = -rank; UPDATE t SET rank = 1 - rank",
+            "UPDATE t SET rank = -rank; UPDATE t SET rank = 23 + rank",
+            "UPDATE t SET id = -id, name = NULL; UPDATE t SET id = -id * 7 % 20 + 1, name = 'N' || -id * 3 % 20",
+            "DELETE FROM t WHERE rank = 5; INSERT INTO t VALUES (0, 5)",
+            "UPDATE stays SET during = NULL; UPDATE stays SET during = int4range(6 - 2 * id, 8 - 2 * id)",
+            f"UPDATE t SET body = {LARGE} WHERE id = 0; INSERT INTO bag VALUES (1, NULL), (1, NULL), (2, NULL), (3, {LARGE})",
+            "UPDATE bag SET n = n + 1; UPDATE t SET id = 99 WHERE id = 0",
+        )
+        senders = pair.source.through(-1).sql("SELECT usename, application_name, replay_lsn <= sent_lsn FROM pg_stat_replication")
+        assert ("ordering", "ordering", True) in senders, senders
+        assert pair.source.sql("SELECT backend_type, xact_start FROM pg_stat_activity WHERE usename = 'ordering'") == [("walsender", None)]
+
+
+def rewrites_and_large_transactions(lab):
+    pair = Pair(lab, "rewrites", "CREATE TABLE t (id int PRIMARY KEY, rank int UNIQUE, n int, pad text); CREATE TABLE log (id int)")
+    load = "INSERT INTO t SELECT n, n, n, repeat(md5(n::text), 50) FROM generate_series(1, {}) n"
+    with pair.subscribed():
+        pair.check("TRUNCATE t;" + load.format(11000))
+        pair.check("UPDATE t SET rank = -rank WHERE id % 9 = 0; UPDATE t SET n = 0, rank = CASE WHEN rank < 0 THEN 9 - rank ELSE rank END")
+
+        # The keyspaces of these changes are dropped before they are read.
+        pair.target.sql("ALTER SUBSCRIPTION rewrites DISABLE")
+        pair.source.wait_for("SELECT NOT active FROM pg_replication_slots WHERE slot_name = 'rewrites'")
+        pair.source.sql(
+            "TRUNCATE t;" + load.format(1100),
+            f"UPDATE t SET pad = {LARGE} WHERE id = 9; INSERT INTO log VALUES (1)",
+            "DELETE FROM t WHERE id < 4; UPDATE t SET n = -1 WHERE id = 5; ALTER TABLE t ALTER n TYPE text; INSERT INTO t VALUES (2)",
+            "INSERT INTO log VALUES (2); ALTER TABLE log ADD PRIMARY KEY (id)",
+            "REINDEX TABLE t",
+        )
+        pair.target.sql("ALTER SUBSCRIPTION rewrites ENABLE")
+        pair.check()
+        pair.check("DELETE FROM t WHERE id = 7; ALTER TABLE t ALTER id TYPE text; UPDATE t SET n = '8' WHERE id = '20'")
+
+
+def kills_on_both_sides(lab):
+    def write(node):
+        numbers = random.Random(node)
+        while not stop.wait(0.05):
+            with contextlib.suppress(psycopg.OperationalError), pair.source.through(node).connect() as connection:
+                while not stop.wait(0.05):
+                    account = numbers.randrange(3000)
+                    connection.execute(f"UPDATE accounts SET n = n + 1 WHERE id = {account}; INSERT INTO history VALUES ({account})")
+
+    def progresses():
+        count = pair.target.value("SELECT count(*) FROM history")
+        pair.target.wait_for(f"SELECT count(*) > {count + 20} FROM history")
+
+    # Without a key, a transaction that is applied twice leaves an extra row.
+    pair = Pair(lab, "kills", "CREATE TABLE accounts (id int PRIMARY KEY, n int); CREATE TABLE history (account int)")
+    pair.source.sql("INSERT INTO accounts SELECT n, 0 FROM generate_series(0, 2999) n")
+    stop, nodes = threading.Event(), lab.cluster.running()
+    writers = [threading.Thread(target=write, args=[node], daemon=True) for node in nodes]
+    lab.callback(stop.set)
+    for writer in writers:
+        writer.start()
+    with pair.subscribed("WITH (binary, streaming)"):
+        progresses()
+        for node in nodes[:-1]:
+            lab.cluster.kill(node)
+            progresses()
+            lab.cluster.start(node)
+        for server in lab.postgres, lab.cluster:
+            server.kill()
+            server.start()
+            progresses()
+        stop.set()
+        for writer in writers:
+            writer.join()
+        pair.check()
+
+
+def slot_outlasts_history_splits_and_restarts(lab):
+    cluster = lab.new_cluster(1, TRANDB_STORAGE__HISTORY_MS="1000", TRANDB_TXN__SPILL_BYTES="65536")
+    database = cluster.admin
+    database.sql("CREATE TABLE t (id int PRIMARY KEY, n int)", "CREATE TABLE ordered (id int PRIMARY KEY) WITH (placement = range)")
+    database.sql("CREATE PUBLICATION p FOR ALL TABLES", create_slot("held"), "INSERT INTO t SELECT generate_series(1, 2000)")
+    snapshot = database.sql("BEGIN ISOLATION LEVEL REPEATABLE READ", "SELECT pg_export_snapshot()")[0][0]
+    database.sql("UPDATE t SET n = 1", "INSERT INTO ordered VALUES (1)", "DELETE FROM ordered", "DROP TABLE ordered")
+    cluster.trandb("setting", "set", "split.size", "64KiB")
+    eventually("a split", lambda: "split" in cluster.logs())
+    database.sql("SELECT pg_sleep(3)", "DELETE FROM t WHERE id > 10", "TRUNCATE t")
+    cluster.trandb("checkpoint")
+    cluster.kill()
+    cluster.start()
+    expected = f"B{'I' * 2000}C B{'U' * 2000}C BIC BDC B{'D' * 1990}C BTC"
+    assert kinds(database.sql(changes("held"))).replace("R", "") == expected.replace(" ", "")
+
+    def is_released():
+        try:
+            database.sql("COMMENT ON TABLE t IS NULL", "BEGIN ISOLATION LEVEL REPEATABLE READ", f"SET TRANSACTION SNAPSHOT '{snapshot}'")
+        except psycopg.errors.InvalidParameterValue:
+            return True
+        return False
+
+    eventually("the end of the consumed history", is_released, 60)
+    cluster.kill()
+
+
+def unused_slot_expires(lab):
+    cluster = lab.new_cluster(1)
+    cluster.trandb("setting", "set", "replication.idle_slot_timeout", "1s")
+    cluster.admin.sql("CREATE PUBLICATION p", create_slot("idle"))
+    cluster.admin.wait_for("SELECT wal_status, restart_lsn FROM pg_replication_slots", [("lost", None)])
+    assert "unused for longer than replication.idle_slot_timeout" in str(cluster.admin.fails("55000", changes("idle")))
+    assert "slot idle" in cluster.trandb("job", "list")
+    cluster.admin.sql("SELECT pg_drop_replication_slot('idle')")
+    assert "slot idle" not in cluster.trandb("job", "list")
+    cluster.kill()
+
+
+def dump_and_restored_database_keep_publications(lab):
+    source = lab.cluster.create_database("original")
+    source.sql(
+        "CREATE TABLE t (id int PRIMARY KEY, a int, b int)",
+        "CREATE PUBLICATION p FOR TABLE t (id, b) WHERE (id > 1) WITH (publish = 'insert')",
+        "CREATE PUBLICATION q FOR TABLES IN SCHEMA public",
+        "COMMENT ON PUBLICATION q IS 'all'",
+    )
+    query = "SELECT t.*, pubupdate, obj_description(oid, 'pg_publication') FROM pg_publication_tables t JOIN pg_publication USING (pubname) ORDER BY 1"
+    target = lab.postgres.create_database("original")
+    dump = subprocess.check_output([POSTGRES_BIN / "pg_dump", source.url])
+    subprocess.run(["psql", "-Xq", "-v", "ON_ERROR_STOP=1", target.url], input=dump, stdout=subprocess.DEVNULL, check=True)
+    assert target.sql(query) == source.sql(query)
+    described = [subprocess.check_output(["psql", "-X", "-c", r"\d t", "-c", r"\dRp+", database.url]) for database in (source, target)]
+    assert described[0] == described[1], described
+
+    backups = str(lab.folder / "backups")
+    lab.cluster.trandb("backup", "create", backups)
+    lab.cluster.trandb("restore", backups, "--database", "original", "--as", "restored")
+    restored = Database(lab.cluster, "restored")
+    assert restored.sql(query) == source.sql(query)
+    assert kinds(restored.sql(create_slot("restored"), "INSERT INTO t VALUES (1), (2)", changes("restored"))) == "BRIC"
+
+
+if __name__ == "__main__":
+    main(
+        [
+            messages_equal_those_of_postgres,
+            slots_and_their_errors,
+            subscriber_applies_every_order_of_keys,
+            rewrites_and_large_transactions,
+            dump_and_restored_database_keep_publications,
+            slot_outlasts_history_splits_and_restarts,
+            unused_slot_expires,
+            kills_on_both_sides,
+        ]
+    )
