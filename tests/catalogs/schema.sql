@@ -141,6 +141,29 @@ COMMENT ON CONSTRAINT small ON shop.lines IS 'a constraint';
 COMMENT ON TRIGGER touched ON shop.customers IS 'a trigger';
 COMMENT ON POLICY visible ON shop.orders IS 'a policy';
 
+-- Collations, exclusion constraints, extended statistics, publications and large objects
+CREATE COLLATION shop.caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+CREATE TYPE shop.label AS (title text COLLATE shop.caseless);
+CREATE DOMAIN shop.german AS text COLLATE "de-x-icu";
+CREATE TABLE shop.bookings (
+    id integer PRIMARY KEY DEFERRABLE,
+    guest text COLLATE shop.caseless,
+    town shop.german,
+    deposit money,
+    position pg_lsn,
+    during tstzrange,
+    EXCLUDE USING gist (during WITH &&) WHERE (id > 0)
+);
+CREATE INDEX bookings_names ON shop.bookings (guest, town COLLATE "sv-x-icu");
+CREATE STATISTICS shop.pairs (ndistinct, dependencies) ON "select", "Two Words" FROM "Mixed Case"."Odd Name";
+CREATE STATISTICS shop.lowered ON (lower(email)) FROM shop.customers;
+CREATE PUBLICATION outbox FOR TABLE shop.customers (id, email) WHERE (id > 10), events WITH (publish = 'insert, update');
+SELECT lo_from_bytea(900000, 'content');
+GRANT SELECT ON LARGE OBJECT 900000 TO pg_monitor;
+COMMENT ON COLLATION shop.caseless IS 'a collation';
+COMMENT ON STATISTICS shop.pairs IS 'a statistics object';
+COMMENT ON PUBLICATION outbox IS 'a publication';
+
 -- Rows and statistics
 INSERT INTO "Mixed Case"."Odd Name" SELECT n, CASE WHEN n > 5 THEN 'many' END FROM generate_series(1, 20) n;
 ANALYZE "Mixed Case"."Odd Name";

@@ -63,9 +63,12 @@ def functions(postgres, types, is_accepted):
             continue
         count = len(parameters)
         parts = list(zip([types[parameter] for parameter in parameters], modes or "i" * count, names or [""] * count, defaults, strict=True))
-        inputs = [part[:2] for part in parts if part[1] != "o"]
-        if oid in support or ("internal", "i") not in inputs and is_accepted(call(name, flags, inputs)):
-            yield oid, name, flags, types[result], *(" ".join(word or "" for word in part).rstrip().removesuffix(" i") for part in parts)
+        # TranDB may lack the optional parameters.
+        for listed in dict.fromkeys([tuple(parts), tuple(part for part in parts if part[3] is None)]):
+            inputs = [part[:2] for part in listed if part[1] != "o"]
+            if oid in support or (("internal", "i") not in inputs and is_accepted(call(name, flags, inputs))):
+                yield oid, name, flags, types[result], *(" ".join(word or "" for word in part).rstrip().removesuffix(" i") for part in listed)
+                break
 
 
 def operators(postgres, types, is_accepted, function_oids):
