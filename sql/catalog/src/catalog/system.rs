@@ -51,7 +51,11 @@ impl SystemTable {
             Type::Name => "sql_identifier",
             Type::Int4 => "cardinal_number",
             Type::Timestamptz => "time_stamp",
-            Type::Varchar if column.starts_with("is_") && column != "is_verified_by" => "yes_or_no",
+            Type::Varchar
+                if column.starts_with("is_") && !matches!(column, "is_generated" | "is_verified_by") =>
+            {
+                "yes_or_no"
+            }
             Type::Varchar if YES_OR_NO.split(' ').any(|known| known == column) => "yes_or_no",
             Type::Varchar => "character_data",
             _ => return None,

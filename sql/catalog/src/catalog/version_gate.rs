@@ -105,6 +105,7 @@ type Detector = fn(&Object, &Catalog) -> Option<String>;
 /// The features of cluster version 11.
 const VERSION_11: &[Detector] = &[
     super::collations::version_11_feature,
+    super::types::standard::version_11_feature,
     super::publications::version_11_feature,
     super::subscriptions::version_11_feature,
     super::constraints::version_11_feature,

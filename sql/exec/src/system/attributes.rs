@@ -5,7 +5,7 @@ use super::listing::Listing;
 use super::pg::{ACL, TEXTS};
 use super::relations::{Class, classes, last_column};
 use std::borrow::Cow;
-use trandb_sql_catalog::catalog::{Catalog, Column, Identity, Object, PG_CATALOG, TypeKind};
+use trandb_sql_catalog::catalog::{Catalog, Column, Identity, Object, TypeKind};
 use trandb_sql_expr::functions::access::column_acl_value;
 use trandb_sql_expr::functions::system::{default_of, typed_default_of};
 use trandb_sql_types::parse::{ast, stored_expression};
@@ -171,7 +171,7 @@ pub(super) const TABLES: &[Definition] = &[
         attstattarget: Int4 = column.statistics_target.unwrap_or(-1),
         attlen: Int2 = column.ty().size(),
         attnum: Int2 = column.id,
-        attndims: Int4 = i32::from(matches!(column.ty(), Type::Array(_)) && class.kind != 'v' && catalog.domain_of(column.modifier()).is_none()),
+        attndims: Int4 = i32::from(matches!(column.ty(), Type::Array(_)) && class.kind != 'v' && class.table.is_none_or(|table| table.of_type.is_none()) && catalog.domain_of(column.modifier()).is_none()),
         attcacheoff: Int4 = -1,
         atttypmod: Int4 = column.modifier().typmod(),
         attbyval: Bool = is_by_value(column.ty()),

@@ -62,6 +62,7 @@ impl<'a> ConstraintRow<'a> for Constraint<'a> {
     fn is_no_inherit(self) -> bool {
         match self.rule {
             Rule::Check(_, check) => check.is_no_inherit,
+            Rule::Key(_, index) => index.parent.is_none(),
             _ => self.table().is_some_and(|table| !table.is_partitioned() && !table.is_partition()),
         }
     }

@@ -4,6 +4,7 @@ use super::attributes::default_number;
 use super::constraints::ConstraintRow;
 use super::definition::{Definition, computed};
 use super::listing::Listing;
+use super::shared_dependencies::PG_DEFAULT_ACL;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::extensions::PLPGSQL;
 use trandb_sql_catalog::catalog::{
@@ -35,6 +36,8 @@ enum Kind {
     Internal = b'i',
     /// This object was cloned from the other one for a partition.
     Partition = b'P',
+    /// This clone belongs to the other one, which is its partition.
+    PartitionTable = b'S',
     /// This object belongs to an extension.
     Extension = b'e',
 }
@@ -98,26 +101,26 @@ impl Dependencies<'_> {
     }
 
     fn index(&mut self, table: &Table, index: &Index) {
-        let mut place = (CLASS, index.id, 0);
+        let place = (CLASS, index.id, 0);
         for key in &index.columns {
             self.add_object(place, self.environment.catalog.key_collation(table, key));
         }
         if let Some(parent) = index.parent {
             self.add(place, (CLASS, parent, 0), Kind::Partition);
+            self.add(place, (CLASS, table.id, 0), Kind::PartitionTable);
         }
+        let owner = if index.is_constraint { (CONSTRAINT, constraint_of(index), 0) } else { place };
         if index.is_constraint {
-            let constraint = (CONSTRAINT, constraint_of(index), 0);
-            self.add(place, constraint, Kind::Internal);
-            place = constraint;
+            self.add(place, owner, Kind::Internal);
         }
-        for column in index.needs() {
-            let computed = table.column(column).filter(|column| column.is_computed());
-            self.add(place, (CLASS, table.id, if computed.is_some() { 0 } else { column }), Kind::Automatic);
-            self.add_recorded(
-                place,
-                Dependent::Generated(computed.map_or(0, |column| column.id)),
-                &[Kind::Automatic],
-            );
+
+        let (computed, plain): (Vec<u32>, Vec<u32>) =
+            index.needs().partition(|id| table.column(*id).is_some_and(|column| column.is_computed()));
+        for column in plain.iter().copied().chain(plain.is_empty().then_some(0)) {
+            self.add(owner, (CLASS, table.id, column), Kind::Automatic);
+        }
+        for column in computed {
+            self.add_recorded(place, Dependent::Generated(column), &[Kind::Automatic]);
         }
     }
 
@@ -126,10 +129,14 @@ impl Dependencies<'_> {
         let (place, dependent) = ((CONSTRAINT, constraint.id, 0), Dependent::Check(constraint.id));
         if let Some(parent) = constraint.parent(catalog) {
             self.add(place, (CONSTRAINT, parent, 0), Kind::Partition);
+            self.add(place, (CLASS, owner, 0), Kind::PartitionTable);
         }
         match constraint.rule {
             Rule::Key(..) => {}
-            Rule::Trigger(trigger) => self.add(place, (TRIGGER, trigger.id, 0), Kind::Internal),
+            Rule::Trigger(trigger) => {
+                self.add(place, (TRIGGER, trigger.id, 0), Kind::Internal);
+                self.add(place, (CLASS, owner, 0), Kind::Automatic);
+            }
             Rule::Domain(..) => {
                 self.add(place, (TYPE, owner, 0), Kind::Automatic);
                 self.add_recorded(place, dependent, &[]);
@@ -176,6 +183,9 @@ impl Dependencies<'_> {
             );
         }
         for column in table.partition_columns() {
+            if table.column(*column).is_some_and(|column| column.is_visible()) {
+                self.add((CLASS, table.id, *column), place, Kind::Internal);
+            }
             self.add_recorded(place, Dependent::Generated(*column), &[]);
         }
         for object in &table.statistics_objects {
@@ -240,6 +250,7 @@ impl Dependencies<'_> {
             self.add_recorded(from, Dependent::Trigger(trigger.id), &[Kind::Normal]);
             if let Some(parent) = trigger.parent {
                 self.add(from, (TRIGGER, parent, 0), Kind::Partition);
+                self.add(from, place, Kind::PartitionTable);
             }
         }
         if object.is_graph() {
@@ -268,6 +279,15 @@ impl Dependencies<'_> {
                 routine.needs.iter().for_each(|id| self.add_object(place, *id));
             }
             _ => {}
+        }
+    }
+
+    fn default_privileges(&mut self) {
+        let catalog = &self.environment.catalog;
+        for default in catalog.database_access(catalog.own_database_key()).default_acls {
+            if let Some(schema) = default.schema {
+                self.add((PG_DEFAULT_ACL, default.id, 0), (SCHEMA, schema, 0), Kind::Automatic);
+            }
         }
     }
 
@@ -306,6 +326,7 @@ fn dependencies(listing: Listing<'_>) -> BTreeSet<(Place, Place, Kind)> {
         Dependencies { environment: listing.environment, all: BTreeSet::new(), recorded: Vec::new() };
     listing.objects().for_each(|object| found.object(object));
     found.published_schemas();
+    found.default_privileges();
     found.extensions();
     found.all
 }

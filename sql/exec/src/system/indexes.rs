@@ -1,4 +1,4 @@
-//! `pg_index`, `pg_indexes`, `pg_am`, `pg_opclass` and `pg_opfamily`. Each operator class is a family of its own.
+//! `pg_index`, `pg_indexes`, `pg_am`, `pg_opclass` and `pg_opfamily`.
 
 use super::definition::{Definition, computed};
 use super::listing::Listing;
@@ -49,6 +49,29 @@ fn key_class(ty: Type, options: &IndexOptions, position: usize) -> KeyClass {
         method,
         input,
         is_default: options.shown_class(position).is_none(),
+    }
+}
+
+/// The OID of a type's class for a method that indexes whole values.
+pub(super) fn default_class(ty: Type, method: IndexMethod) -> u32 {
+    key_class(ty, &IndexOptions { method, ..IndexOptions::default() }, 0).id
+}
+
+impl KeyClass {
+    /// The OID and the name of its family. A family has the OID of one of its classes.
+    fn family(&self) -> (u32, &str) {
+        let (main, name) = match &*self.name {
+            _ if self.method.is_inverted() => return (self.id, &self.name),
+            "int2_ops" | "int4_ops" | "int8_ops" => (Type::Int4, "integer_ops"),
+            "float4_ops" | "float8_ops" => (Type::Float8, "float_ops"),
+            "date_ops" | "timestamp_ops" | "timestamptz_ops" if self.method.is_ordered() => {
+                (Type::Date, "datetime_ops")
+            }
+            "name_ops" => (Text, "text_ops"),
+            "inet_ops" => (Type::Inet, "network_ops"),
+            name => return (self.id, name),
+        };
+        (default_class(main, self.method), name)
     }
 }
 
@@ -176,10 +199,10 @@ pub(super) const TABLES: &[Definition] = &[
     },
     computed! {
         2753 PG_CATALOG.pg_opfamily(environment, _)
-        for class in all_classes(Listing::all(environment));
+        for class in all_classes(Listing::all(environment)).filter(|class| class.family().0 == class.id);
         oid: Oid = class.id,
         opfmethod: Oid = class.method.oid(),
-        opfname: Name = class.name,
+        opfname: Name = class.family().1,
         opfnamespace: Oid = PG_CATALOG,
         opfowner: Oid = OWNER,
     },
@@ -191,7 +214,7 @@ pub(super) const TABLES: &[Definition] = &[
         opcname: Name = class.name,
         opcnamespace: Oid = PG_CATALOG,
         opcowner: Oid = OWNER,
-        opcfamily: Oid = class.id,
+        opcfamily: Oid = class.family().0,
         opcintype: Oid = class.input,
         opcdefault: Bool = class.is_default,
         opckeytype: Oid = 0,

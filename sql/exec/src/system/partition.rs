@@ -1,9 +1,10 @@
 //! `pg_inherits` and `pg_partitioned_table`.
 
+use super::indexes::default_class;
 use super::listing::{Key, Listing, Lookup};
 use super::pg::keyed;
-use super::{Definition, id, operator_class, optional, text};
-use trandb_sql_catalog::catalog::{Column, Table};
+use super::{Definition, id, optional, text};
+use trandb_sql_catalog::catalog::{Column, IndexMethod, PartitionStrategy, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::types::Type::{self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar};
 use trandb_sql_types::value::{Row, Value, from_text};
@@ -54,6 +55,8 @@ fn inherits(listing: Listing<'_>) -> Vec<Row> {
 
 fn partitioned(table: &Table, environment: &Environment) -> Option<Row> {
     let key = table.partition_key.as_ref()?;
+    let method =
+        if matches!(key.strategy, PartitionStrategy::Hash) { IndexMethod::Hash } else { IndexMethod::Btree };
     let columns = || key.columns.iter().filter_map(|id| table.column(*id));
     let vector = |ty: Type, number: &dyn Fn(&Column) -> u32| {
         from_text(&columns().map(|column| number(column).to_string()).collect::<Vec<_>>().join(" "), ty).ok()
@@ -64,7 +67,7 @@ fn partitioned(table: &Table, environment: &Environment) -> Option<Row> {
         Value::Int(key.columns.len() as i64),
         id(environment.catalog.partitions(table).ok()?.default_partition().map_or(0, |default| default.id)),
         vector(Int2Vector, &|column| if column.is_visible() { column.id } else { 0 })?,
-        vector(OidVector, &|column| operator_class(column.ty()).0)?,
+        vector(OidVector, &|column| default_class(column.ty(), method))?,
         vector(OidVector, &|column| environment.catalog.column_collation(column))?,
         optional(
             columns()

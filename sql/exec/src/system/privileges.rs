@@ -10,9 +10,13 @@ use trandb_sql_expr::functions::access::{acl_items, owner_oid, shown_acl};
 use trandb_sql_types::types::Type::{self, Name, Oid, OneChar, Varchar};
 use trandb_sql_types::value::{Row, Value};
 
-/// The objects of a kind, each with its privileges.
+/// The objects of a kind, each with its privileges. The standard has no materialized views.
 fn objects(kind: AclKind, environment: &Environment) -> impl Iterator<Item = (&Object, Vec<AclItem>)> {
-    environment.catalog.objects().filter(move |object| AclKind::of(object) == Some(kind)).map(move |object| {
+    let all = environment
+        .catalog
+        .objects()
+        .filter(|object| object.as_table().is_none_or(|table| table.holds.is_none()));
+    all.filter(move |object| AclKind::of(object) == Some(kind)).map(move |object| {
         (
             object,
             acl_items(object.id(), environment)

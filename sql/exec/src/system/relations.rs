@@ -5,8 +5,8 @@ use super::listing::Listing;
 use super::pg::{ACL, TEXTS};
 use super::rows::HEAP;
 use trandb_sql_catalog::catalog::{
-    Catalog, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY, TIMESCALEDB_INFORMATION, Table,
-    TableStatistics, TypeKind, View,
+    Catalog, Deferral, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY,
+    TIMESCALEDB_INFORMATION, Table, TableStatistics, TypeKind, View,
 };
 use trandb_sql_expr::functions::access::{acl_value, owner_name_of, owner_oid};
 use trandb_sql_expr::functions::definitions::classes::{SCHEMA, relation_of};
@@ -116,10 +116,11 @@ impl<'a> Class<'a> {
         self.table.is_some_and(test)
     }
 
-    /// PostgreSQL checks a foreign key by triggers on both tables.
+    /// PostgreSQL checks a foreign key by triggers on both tables, and a deferrable key by one.
     fn has_triggers(self, catalog: &Catalog) -> bool {
         self.index.is_none() && self.object.is_some_and(|object| !object.triggers().is_empty())
             || self.is(|table| !table.foreign_keys.is_empty() || catalog.is_referenced(table.id))
+            || self.is(|table| table.all_indexes().any(|index| index.deferral != Deferral::Never))
     }
 
     fn row_type(self) -> u32 {

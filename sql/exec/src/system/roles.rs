@@ -39,7 +39,7 @@ fn roles(environment: &Environment) -> Vec<Row> {
             int(user.and_then(|user| user.connections).map_or(-1, i64::from)),
             text("********"),
             role.valid_until.map_or(Value::Null, Value::Timestamp),
-            flag(role.bypasses_row_security),
+            flag(role.bypasses_row_security || *number == BOOTSTRAP_ROLE),
             settings(&role.settings),
             id(*number),
         ]

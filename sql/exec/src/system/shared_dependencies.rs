@@ -14,7 +14,7 @@ use trandb_sql_types::types::Type::{Int4, Oid, OneChar};
 use trandb_sql_types::value::Row;
 
 const PG_AUTHID: ObjectId = 1260;
-const PG_DEFAULT_ACL: ObjectId = 826;
+pub(super) const PG_DEFAULT_ACL: ObjectId = 826;
 const PG_POLICY: ObjectId = 3256;
 const PG_PUBLICATION: ObjectId = 6104;
 

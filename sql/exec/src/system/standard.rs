@@ -335,7 +335,7 @@ pub(super) const TABLES: &[Definition] = &[
         domain_catalog: Name = catalog.database_name(),
         domain_schema: Name = catalog.schema_name(own.schema),
         domain_name: Name = own.name,
-        data_type: Varchar = ty.name(),
+        data_type: Varchar = if ty.schema == "pg_catalog" { ty.base.to_string() } else { "USER-DEFINED".to_owned() },
         character_maximum_length: Int4 = ty.length(),
         character_octet_length: Int4 = ty.octets(),
         character_set_catalog: Name,

@@ -160,6 +160,6 @@ pub(super) const TABLES: &[Definition] = &[
         scope_name: Name,
         maximum_cardinality: Int4,
         dtd_identifier: Name = position.to_string(),
-        parameter_default: Varchar = default_of(&parameter, environment),
+        parameter_default: Varchar = (!routine.is_built_in()).then(|| default_of(&parameter, environment)),
     },
 ];

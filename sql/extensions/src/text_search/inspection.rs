@@ -14,8 +14,14 @@ fn strict(args: &[Value], make: impl FnOnce() -> Result<Vec<Row>>) -> Result<Row
     if args.iter().any(Value::is_null) { one([]) } else { rows(make()?.into_iter()) }
 }
 
-fn check_parser(name: &str) -> Result<()> {
-    match name {
+/// The OID of the only row in `pg_ts_parser`.
+const PARSER_OID: u32 = 3722;
+
+fn check_parser(parser: &Value) -> Result<()> {
+    let name =
+        trandb_sql_types::value::to_text(parser, if parser.as_int().is_some() { Type::Oid } else { Text });
+    match name.as_str() {
+        _ if parser.as_int() == Some(PARSER_OID.into()) => Ok(()),
         "default" | "pg_catalog.default" => Ok(()),
         _ => Err(SqlError::new(
             state::UNDEFINED_OBJECT,
@@ -26,7 +32,7 @@ fn check_parser(name: &str) -> Result<()> {
 
 fn token_types(args: &[Value], _: &Environment) -> Result<Rows> {
     strict(args, || {
-        check_parser(text_at(args, 0))?;
+        check_parser(&args[0])?;
         Ok(KINDS
             .into_iter()
             .zip(1..)
@@ -37,7 +43,7 @@ fn token_types(args: &[Value], _: &Environment) -> Result<Rows> {
 
 fn parse(args: &[Value], _: &Environment) -> Result<Rows> {
     strict(args, || {
-        check_parser(text_at(args, 0))?;
+        check_parser(&args[0])?;
         Ok(tokens(text_at(args, 1))?
             .into_iter()
             .map(|token| vec![Value::Int(token.kind as i64), token.text.into()])
@@ -91,6 +97,14 @@ const DEBUG_COLUMNS: &[(&str, Type)] = &[
 pub(crate) const ROWS: &[RowsFunction] = &[
     f("ts_token_type", &[Text], 0, &[("tokid", Int4), ("alias", Text), ("description", Text)], token_types),
     f("ts_parse", &[Text, Text], 0, &[("tokid", Int4), ("token", Text)], parse),
+    f(
+        "ts_token_type",
+        &[Type::Oid],
+        0,
+        &[("tokid", Int4), ("alias", Text), ("description", Text)],
+        token_types,
+    ),
+    f("ts_parse", &[Type::Oid, Text], 0, &[("tokid", Int4), ("token", Text)], parse),
     f("ts_stat", &[Text, Text], 1, &[("word", Text), ("ndoc", Int4), ("nentry", Int4)], |_, _| {
         Err(SqlError::unsupported("ts_stat").hint("Group the rows of unnest(tsvector)."))
     }),

@@ -1,8 +1,10 @@
 //! The domains of `information_schema`, which exist without a record.
 
 use super::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
-use crate::catalog::{INFORMATION_SCHEMA, Object};
+use crate::catalog::collations::C_COLLATION;
+use crate::catalog::{Catalog, INFORMATION_SCHEMA, Object};
 use std::sync::{Arc, LazyLock};
+use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::types::{Modifier, Type};
 
 /// Each domain has an OID for itself, for its array type and for its check.
@@ -32,7 +34,10 @@ fn define(id: u32, name: &str, base: (Type, Modifier), check: Option<(&str, &str
         is_not_valid: false,
     });
     let domain = Domain {
-        base: TypeReference::new(base),
+        base: TypeReference {
+            collation: (base.0 == Type::Varchar).then_some(C_COLLATION),
+            ..TypeReference::new(base)
+        },
         not_null: false,
         default: (base.0 == Type::Timestamptz).then(|| "CURRENT_TIMESTAMP(2)".to_owned()),
         checks: Vec::from_iter(check),
@@ -67,4 +72,17 @@ pub(super) fn built_in_type(oid: u32) -> Option<Type> {
     let Some(own) = with_oid(oid) else { return Type::of_oid(oid) };
     let base = Type::of_oid(own.domain()?.base.type_id)?;
     if oid == own.id { Some(base) } else { base.array() }
+}
+
+/// Finds one of these domains in a signature or a definition. A column may have one: an older node sees its base type.
+pub(in crate::catalog) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
+    let mut found =
+        if let Object::Function(routine) = object { routine.type_ids().find_map(with_oid) } else { None };
+    for (_, text) in object.clone().definitions_mut() {
+        let words: Vec<&str> = significant(text).map(|word| word.text).collect();
+        let mut qualified =
+            words.windows(3).filter(|words| words[0] == "information_schema" && words[1] == ".");
+        found = found.or_else(|| qualified.find_map(|words| named(words[2])));
+    }
+    found.map(|own| format!("the type information_schema.{}", own.name))
 }

@@ -5,7 +5,10 @@ SELECT current_database();
 VIEW 14452 character_sets (character_set_catalog, character_set_schema, character_set_name, character_repertoire,
     form_of_use, default_collate_catalog, default_collate_schema, default_collate_name) AS
 SELECT NULL, NULL, 'UTF8', 'UCS', 'UTF8', d.datname, 'pg_catalog',
-    coalesce((SELECT min(collname::text) FROM pg_collation WHERE collcollate = d.datcollate AND collctype = d.datctype), 'default')
+    coalesce((
+        SELECT collname FROM pg_collation WHERE d.datlocprovider = 'c' AND collcollate = d.datcollate AND collctype = d.datctype
+        ORDER BY collencoding DESC, collname LIMIT 1
+    ), 'default')
 FROM pg_database d WHERE d.datname = current_database();
 
 VIEW 14472 collation_character_set_applicability (collation_catalog, collation_schema, collation_name,

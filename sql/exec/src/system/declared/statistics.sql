@@ -51,17 +51,19 @@ SELECT * FROM pg_statio_all_sequences WHERE schemaname IN ('pg_catalog', 'inform
 VIEW 14218 pg_statio_user_sequences (LIKE pg_statio_all_sequences) AS
 SELECT * FROM pg_statio_all_sequences WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
 
--- The first slot has the most common values, and the second the histogram. pg_stats hides the columns that the user may not read.
+-- The slots have the most common values, if any, and then the histogram. pg_stats hides the columns that the user may not read.
 VIEW 2619 pg_statistic (starelid oid, staattnum int2, stainherit bool, stanullfrac float4, stawidth int4,
     stadistinct float4, stakind1 int2, stakind2 int2, stakind3 int2, stakind4 int2, stakind5 int2, staop1 oid, staop2 oid,
     staop3 oid, staop4 oid, staop5 oid, stacoll1 oid, stacoll2 oid, stacoll3 oid, stacoll4 oid, stacoll5 oid,
     stanumbers1 _float4, stanumbers2 _float4, stanumbers3 _float4, stanumbers4 _float4, stanumbers5 _float4,
     stavalues1 anyarray, stavalues2 anyarray, stavalues3 anyarray, stavalues4 anyarray, stavalues5 anyarray) AS
 SELECT c.oid, a.attnum, s.inherited, s.null_frac, s.avg_width, s.n_distinct,
-    CASE WHEN s.most_common_vals IS NULL THEN 0 ELSE 1 END, CASE WHEN s.histogram_bounds IS NULL THEN 0 ELSE 2 END, 0, 0, 0,
-    0, 0, 0, 0, 0, a.attcollation, a.attcollation, 0, 0, 0,
-    s.most_common_freqs, NULL, NULL, NULL, NULL, s.most_common_vals, s.histogram_bounds
-FROM pg_stats s
+    coalesce(s.kinds[1], 0), coalesce(s.kinds[2], 0), 0, 0, 0, 0, 0, 0, 0, 0, a.attcollation, a.attcollation, 0, 0, 0,
+    s.most_common_freqs, NULL, NULL, NULL, NULL,
+    coalesce(s.most_common_vals, s.histogram_bounds), CASE WHEN s.kinds[1] = 1 THEN s.histogram_bounds END
+FROM (
+    SELECT *, array_remove(ARRAY[(most_common_vals IS NOT NULL)::int4, 2 * (histogram_bounds IS NOT NULL)::int4], 0) AS kinds FROM pg_stats
+) s
 JOIN pg_namespace n ON n.nspname = s.schemaname
 JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = s.tablename
 JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = s.attname;

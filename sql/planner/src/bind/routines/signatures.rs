@@ -2,8 +2,8 @@
 
 use crate::bind::{Binder, dotted};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Routine;
 use trandb_sql_catalog::catalog::routines::Mode;
+use trandb_sql_catalog::catalog::{Relation, Routine};
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{ParameterMode, ParameterType, QualifiedName, Signature};
@@ -25,6 +25,9 @@ impl<'a> Binder<'a> {
         let (catalog, path, name) =
             (&self.environment.catalog, &self.environment.path, self.environment.catalog.object_name(name)?);
         match catalog.relation(&name, path) {
+            Ok(Relation::System(table)) => Ok(Type::record(
+                table.declared_columns().map(|(name, ty, domain)| (name.to_owned(), ty, domain)),
+            )),
             Ok(relation) => catalog.row_type(relation.id()).ok_or_else(|| {
                 SqlError::new(
                     state::WRONG_OBJECT_TYPE,
