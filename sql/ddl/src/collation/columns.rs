@@ -127,10 +127,11 @@ impl Schema<'_> {
             return;
         }
         let mut keys = std::iter::once(&table.rows).chain(&table.indexes).flat_map(|index| &index.columns);
+        // A user-defined function may compare its arguments.
+        let is_linguistic = self.catalog.database_locale().is_some()
+            || table.columns.iter().any(|column| column.collator.is_some());
         let compares = |(_, expr): &(usize, Expr)| {
-            expr.any(&mut |part| {
-                part.is_collated() || part.needs_database() && self.catalog.database_locale().is_some()
-            })
+            expr.any(&mut |part| part.is_collated() || part.needs_database() && is_linguistic)
         };
         let depends = keys.any(|key| table.part(key).collator.is_some())
             || (0..table.partition_columns().len())

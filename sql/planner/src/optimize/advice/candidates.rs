@@ -44,7 +44,7 @@ pub fn candidates(plan: &Plan) -> Vec<Candidate> {
 
 /// The scan and the ordinal of the column that an expression over a plan's rows repeats.
 fn origin<'p>(plan: &'p Plan, expr: &Expr) -> Option<(&'p Scan, usize)> {
-    origin_at(plan, strip_casts(expr).as_column()?)
+    origin_at(plan, strip_casts(expr.uncollated()).as_column()?)
 }
 
 fn origin_at(plan: &Plan, column: usize) -> Option<(&Scan, usize)> {
