@@ -42,7 +42,7 @@ fn stale_tables_fail_until_reindex() {
         ("SELECT * FROM joined ORDER BY a", "a\nB\n"),
         ("SELECT count(*) FROM partial WHERE id = 1 AND a < 'm'", "0\n"),
         ("SELECT * FROM ranged WHERE a < 'c'", "B\n"),
-        ("INSERT INTO keyed VALUES ('a')", "ERROR: 23505\n"),
+        ("INSERT INTO keyed VALUES ('a')", "ERROR:  23505\n"),
         ("INSERT INTO child VALUES ('a')", ""),
         ("INSERT INTO ranged VALUES ('c')", ""),
         ("INSERT INTO low VALUES ('c')", ""),
@@ -54,7 +54,7 @@ fn stale_tables_fail_until_reindex() {
     memory.age_collations();
     let mut new = session(memory);
     for (text, _) in uses {
-        assert_eq!(shown(&mut new, text), "ERROR: 55000\n", "{text}");
+        assert_eq!(shown(&mut new, text), "ERROR:  55000\n", "{text}");
     }
     assert_eq!(shown(&mut new, "SELECT count(*) FROM child"), "0\n");
 
@@ -97,7 +97,7 @@ fn linguistic_collations_need_version_11() {
         "CREATE VIEW v AS SELECT 1 FROM t ORDER BY a COLLATE \"en-x-icu\"",
         "ALTER TABLE t ADD CHECK (a < 'b' COLLATE \"en-x-icu\")",
     ] {
-        assert_eq!(shown(&mut session, text), "ERROR: 0A000\n", "{text}");
+        assert_eq!(shown(&mut session, text), "ERROR:  0A000\n", "{text}");
     }
 }
 

@@ -71,9 +71,9 @@ CREATE TABLE by_bytes (w text) PARTITION BY RANGE (w COLLATE "C");
 CREATE TABLE capitals PARTITION OF by_bytes FOR VALUES FROM ('A') TO ('a');
 INSERT INTO by_bytes VALUES ('Z');
 INSERT INTO by_bytes VALUES ('b');
-SELECT * FROM by_bytes WHERE w > 'b';
+SELECT *, pg_get_partkeydef('by_bytes'::regclass) FROM by_bytes WHERE w > 'b';
 -- differs: ranges compare their bounds by bytes.
--- trandb: ERROR: 0A000
+-- trandb: ERROR:  0A000
 CREATE TYPE span AS RANGE (subtype = text);
 CREATE TYPE byte_span AS RANGE (subtype = text, collation = "C");
 SELECT byte_span('B', 'a') @> 'Z'::text;

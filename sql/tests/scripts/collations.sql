@@ -17,7 +17,7 @@ CREATE COLLATION bad (locale = 'en_US.utf8', deterministic = false);
 CREATE COLLATION bad (locale = 'C', lc_collate = 'C');
 CREATE COLLATION bad (color = 'red');
 -- differs: ICU4X cannot reorder scripts.
--- trandb: ERROR: 0A000
+-- trandb: ERROR:  0A000
 CREATE COLLATION reordered (provider = icu, locale = 'und-u-kr-grek-latn');
 DROP COLLATION IF EXISTS reordered;
 CREATE DATABASE bad TEMPLATE template0 LOCALE 'nowhere';
@@ -69,6 +69,7 @@ SELECT x FROM unnest(ARRAY(SELECT de FROM t)) x ORDER BY x;
 SELECT de FROM t a FULL JOIN t b USING (de) ORDER BY de;
 SELECT r FROM (SELECT ROW(sv, de) r FROM t) s ORDER BY r;
 SELECT t FROM t ORDER BY t;
+SELECT s FROM (SELECT sv x FROM t) s UNION SELECT s FROM (SELECT sv y FROM t) s ORDER BY 1;
 SELECT (p).* FROM (SELECT ('a', bytes, bytes)::pair p FROM t) s ORDER BY p;
 SELECT de, (de, sv) < ('ä', 'z'), (sv, de) < (SELECT 'z', 'z'), padded > 'ä ' FROM t ORDER BY 1;
 WITH RECURSIVE r (x) AS (SELECT 'a'::text UNION ALL SELECT sv::text FROM r, t WHERE false) SELECT * FROM r;
@@ -76,6 +77,7 @@ CREATE TABLE undecided AS SELECT de || sv x FROM t;
 CREATE VIEW undecided AS SELECT de || sv x FROM t;
 CREATE INDEX ON t ((de || sv));
 CREATE INDEX ON t ((de || sv) COLLATE swedish);
+SELECT pg_get_indexdef('t_expr_idx'::regclass);
 CREATE VIEW v AS SELECT sv, bytes COLLATE phonebook AS book FROM t WHERE bytes COLLATE swedish >= 'a';
 CREATE OR REPLACE VIEW v AS SELECT sv, bytes AS book FROM t;
 CREATE TABLE copied AS SELECT * FROM v;
@@ -95,7 +97,7 @@ CREATE FUNCTION declared(a text) RETURNS bool LANGUAGE plpgsql AS $$ DECLARE c t
 CREATE FUNCTION sorted(text[]) RETURNS SETOF text LANGUAGE sql AS 'SELECT x FROM unnest($1) x ORDER BY x';
 CREATE AGGREGATE largest(text) (sfunc = larger, stype = text);
 SELECT de, less(de, 'b'), less(sv, 'b'), less(bytes, 'b'), larger(de, 'b'), larger(bytes, 'b'), declared(de) FROM t ORDER BY 1;
-SELECT less(de, sv) FROM t;
+SELECT larger(de, sv || 'b'), larger(de, upper(sv)) FROM t ORDER BY de;
 SELECT largest(de), largest(sv) FROM t;
 SELECT sorted('{B,a}' COLLATE swedish), sorted('{B,a}');
 CREATE FUNCTION standard(a text, b text) RETURNS bool RETURN a < b;
@@ -138,6 +140,7 @@ SELECT nullif(name, 'ANN'), name IS DISTINCT FROM 'BOB', CASE name WHEN 'CY' THE
 SELECT name LIKE 'a%' FROM users;
 SELECT name ~ 'a' FROM users;
 SELECT strpos(name, 'a') FROM users;
+SELECT substring(name FROM 'a') FROM users;
 SELECT name FROM users WHERE name COLLATE "C" LIKE 'A%';
 CREATE INDEX ON users (mail text_pattern_ops);
 UPDATE users SET name = 'aNn' WHERE name = 'ANN' RETURNING name;

@@ -15,7 +15,7 @@ use trandb_sql_types::value::Value;
 /// The actual types of a call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CallSignature {
-    /// The collation of the arguments, unless it is the default. Zero if it is indeterminate.
+    /// The collation of the arguments, unless it is the default or indeterminate.
     pub collation: Option<ObjectId>,
     /// Of the input and output parameters.
     pub parameters: Vec<Declared>,

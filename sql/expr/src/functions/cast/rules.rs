@@ -115,12 +115,15 @@ pub fn common_type(first: Type, second: Type) -> Option<Type> {
 fn common_record(first: Type, second: Type) -> Option<Type> {
     let (first, second) =
         first.attributes().zip(second.attributes()).filter(|(first, second)| first.len() == second.len())?;
+    // A plain `record` would lose the collations.
+    let has_collations = first.iter().chain(second).any(|field| field.collation.is_some());
     let fields = first.iter().zip(second).map(|(first, second)| {
         Some((
             first.name.clone(),
-            common_type(first.ty, second.ty).filter(|_| first.name == second.name)?,
+            common_type(first.ty, second.ty).filter(|_| has_collations || first.name == second.name)?,
             Modifier::NONE,
+            first.collation.or(second.collation),
         ))
     });
-    fields.collect::<Option<Vec<_>>>().map(Type::record)
+    fields.collect::<Option<Vec<_>>>().map(Type::collated_record)
 }

@@ -29,11 +29,7 @@ pub fn as_index_key(text: String) -> String {
 
 /// Returns a key column or its expression.
 pub(crate) fn key_text(table: &Table, id: u32, is_pretty: bool, environment: &Environment) -> Option<String> {
-    let column = table.column(id)?;
-    let Some(stored) = column.generated.as_ref().filter(|_| column.is_computed()) else {
-        return Some(quote_name(&column.name));
-    };
-    Some(as_index_key(environment.shown_expression(stored, Some(table), is_pretty)))
+    collated_key_text(table, &IndexColumn::ascending(id), is_pretty, environment)
 }
 
 /// The same with its `COLLATE` clause.
@@ -43,9 +39,19 @@ fn collated_key_text(
     is_pretty: bool,
     environment: &Environment,
 ) -> Option<String> {
-    let collation = part.collation.and_then(|id| collation_name(id, &environment.catalog, &environment.path));
-    let collation = collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default();
-    Some(key_text(table, part.column, is_pretty, environment)? + &collation)
+    let (column, mut collation) = (table.column(part.column)?, part.collation);
+    let shown = |stored: &str| as_index_key(environment.shown_expression(stored, Some(table), is_pretty));
+    let key = match column.generated.as_ref().filter(|_| column.is_computed()) {
+        None => quote_name(&column.name),
+        Some(stored) if let Ok(Expr::Collate { operand, .. }) = &stored_expression(stored) => {
+            collation = Some(environment.catalog.key_collation(table, part));
+            operand.without_parens().as_name().map_or_else(|| shown(&operand.to_string()), quote_name)
+        }
+        Some(stored) => shown(stored),
+    };
+
+    let collation = collation.and_then(|id| collation_name(id, &environment.catalog, &environment.path));
+    Some(key + &collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default())
 }
 
 /// Whether an index enforces uniqueness, at once or at the end of the transaction.

@@ -129,7 +129,8 @@ impl Binder<'_> {
 
     /// Returns whether the result is collated.
     fn collate_call(&self, function: &mut &'static Function, args: &mut [&mut Expr]) -> Result<bool> {
-        self.check_search(function.name, args.iter().map(|arg| &**arg))?;
+        let takes_pattern = function.name == "substring" && args[1].ty.is_text();
+        self.check_search(if takes_pattern { "~" } else { function.name }, args.iter().map(|arg| &**arg))?;
         match (function.name, args[0].ty) {
             ("@>" | "<@" | "&&" | "array_eq" | "array_position" | "array_positions", Type::Array(_)) => {
                 _ = self.collate(&mut args[..2], Equality)?
@@ -218,7 +219,8 @@ impl Binder<'_> {
         args: &[Expr],
     ) -> Result<()> {
         let collation = self.common_collation(args)?.id();
-        if collation != DEFAULT_COLLATION && !self.environment.catalog.is_legacy_order(collation) {
+        if !matches!(collation, 0 | DEFAULT_COLLATION) && !self.environment.catalog.is_legacy_order(collation)
+        {
             Arc::make_mut(signature).collation = Some(collation);
         }
         Ok(())
