@@ -141,8 +141,9 @@ impl Session {
             let Some((table, index)) = find(&catalog, build) else { continue };
             let is_loaded = is_worth_loading(&*self.shared.database, table).await?;
             loaded.extend(is_loaded.then_some(build));
+            let is_unpopulated = table.holds.as_ref().is_some_and(|view| !view.is_there);
             // A load finds duplicates by itself.
-            if !index.is_unique || is_loaded && self.adds_only(table, index) {
+            if !index.is_unique || is_unpopulated || is_loaded && self.adds_only(table, index) {
                 continue;
             }
             let environment = self.unrestricted(catalog.clone());

@@ -46,5 +46,5 @@ SELECT pg_get_ruledef(oid), pg_get_ruledef(oid, true), pg_get_ruledef(ev_class) 
 ALTER DEFAULT PRIVILEGES IN SCHEMA "My App" GRANT SELECT ON TABLES TO PUBLIC;
 SELECT pg_describe_object(classid, objid, 0), pg_identify_object(classid, objid, 0), pg_identify_object_as_address(classid, objid, 0)
     FROM (VALUES ('default acl', '{trandb,My App}', '{r}'), ('cast', '{int4}', '{int8}'), ('operator', '{+}', '{int4,int4}'),
-        ('operator family', '{btree,integer_ops}', '{}')) v (kind, names, args),
+        ('operator family', '{btree,uuid_ops}', '{}')) v (kind, names, args),
     pg_get_object_address(kind, names::text[], args::text[]);

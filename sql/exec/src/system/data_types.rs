@@ -122,6 +122,11 @@ impl<'a> Entry<'a> {
         support_function(prefix, "subscript_handler")
     }
 
+    fn relation(&self, catalog: &Catalog) -> Option<u32> {
+        let id = self.object.map(relation_of).or_else(|| catalog.type_definer(self.identity.id));
+        id.filter(|_| self.kind() == 'c')
+    }
+
     fn category(&self) -> char {
         if self.element == Type::Record.oid() { 'P' } else { self.ty.category() }
     }
@@ -142,7 +147,12 @@ pub(super) fn domain_default(domain: &Domain, environment: &Environment) -> Opti
 fn entries(listing: Listing<'_>) -> impl Iterator<Item = Entry<'_>> {
     let catalog = listing.catalog();
     let defined = listing.type_definers().flat_map(|object| Entry::defined_by(object, catalog));
-    listing.built_in_types().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
+    let built_in = listing.built_in_types().map(|ty| Entry::built_in(ty, catalog));
+    let of_system = listing.system_tables().filter_map(move |table| {
+        let ty = catalog.row_type(table.id)?;
+        Some(Entry { identity: ty.identity()?.clone(), ty, element: 0, object: None, domain: None })
+    });
+    built_in.chain(of_system).chain(defined).flat_map(|entry| {
         let array = entry.array();
         std::iter::once(entry).chain(array)
     })
@@ -220,7 +230,7 @@ pub(super) const TABLES: &[Definition] = &[
         typispreferred: Bool = entry.object.is_none() && entry.ty.is_preferred(),
         typisdefined: Bool = true,
         typdelim: OneChar = entry.ty.delimiter(),
-        typrelid: Oid = entry.object.filter(|_| entry.kind() == 'c').map_or(0, relation_of),
+        typrelid: Oid = entry.relation(&environment.catalog).unwrap_or(0),
         typsubscript: Regproc = entry.subscript_handler(),
         typelem: Oid = entry.subscripted(),
         typarray: Oid = entry.identity.array_id,

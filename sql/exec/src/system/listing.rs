@@ -208,6 +208,7 @@ impl<'a> Selection<'a> {
 
     fn definer(&mut self, oid: ObjectId) {
         self.ids.insert(oid);
+        self.ids.extend(self.catalog.type_definer(oid));
         self.objects(self.catalog.definer_of(oid));
     }
 

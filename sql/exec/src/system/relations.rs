@@ -124,10 +124,14 @@ impl<'a> Class<'a> {
     }
 
     fn row_type(self) -> u32 {
-        self.object
-            .filter(|_| self.index.is_none())
-            .and_then(|object| object.defined_types().first().copied())
-            .unwrap_or(0)
+        let Some(object) = self.object else { return trandb_sql_catalog::catalog::row_type_oid(self.id) };
+        object.defined_types().first().copied().filter(|_| self.index.is_none()).unwrap_or(0)
+    }
+
+    /// The number of rows at the last `ANALYZE`. That does not count the entries of a partial index.
+    fn rows(self) -> Option<f64> {
+        let table = self.object?.as_table().filter(|_| self.index.is_none_or(|index| index.only_if.is_none()))?;
+        Some(table.statistics.as_ref()?.rows as f64)
     }
 
     fn method(self) -> u32 {
@@ -184,7 +188,7 @@ pub(super) const TABLES: &[Definition] = &[
         relfilenode: Oid = class.file_node(),
         reltablespace: Oid = 0,
         relpages: Int4 = class.statistics().map_or(0, |known| known.pages() as i64),
-        reltuples: Float4 = class.statistics().map_or(-1.0, |known| known.rows as f64),
+        reltuples: Float4 = class.rows().unwrap_or(-1.0),
         relallvisible: Int4 = 0,
         reltoastrelid: Oid = 0,
         relhasindex: Bool = class.is(|table| table.all_indexes().next().is_some()),

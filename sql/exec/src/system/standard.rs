@@ -14,7 +14,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{is_accessible, owner_name_of};
 use trandb_sql_expr::functions::system::typed_default_of;
 use trandb_sql_planner::bind::updatability;
-use trandb_sql_types::types::Type::{Int4, Name, Text, Varchar};
+use trandb_sql_types::types::Type::{Int4, Name, Varchar};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Row;
 
@@ -81,55 +81,6 @@ impl<'a> Described<'a> {
             _ if self.schema != "pg_catalog" => "USER-DEFINED".to_owned(),
             ty => ty.to_string(),
         }
-    }
-
-    fn length(&self) -> Option<usize> {
-        match self.base {
-            Type::Varchar | Type::Char => self.modifier.characters(),
-            Type::Bit | Type::Varbit => self.modifier.0.try_into().ok(),
-            _ => None,
-        }
-    }
-
-    fn octets(&self) -> Option<usize> {
-        matches!(self.base, Text | Type::Varchar | Type::Char)
-            .then(|| self.length().map_or(1 << 30, |length| length * 4))
-    }
-
-    fn precision(&self) -> Option<u32> {
-        match self.base {
-            Type::Float4 => Some(24),
-            Type::Float8 => Some(53),
-            Type::Numeric => Some(self.modifier.precision_and_scale()?.0),
-            ty => ty.is_integer().then(|| ty.size() as u32 * 8),
-        }
-    }
-
-    fn radix(&self) -> Option<u32> {
-        if self.base == Type::Numeric { Some(10) } else { self.precision().map(|_| 2) }
-    }
-
-    fn scale(&self) -> Option<i32> {
-        if self.base == Type::Numeric {
-            Some(self.modifier.precision_and_scale()?.1)
-        } else {
-            self.base.is_integer().then_some(0)
-        }
-    }
-
-    fn time_precision(&self) -> Option<i32> {
-        let digits = if self.base == Type::Date { 0 } else { (self.modifier.0 & 0xffff).min(6) };
-        matches!(self.base.category(), 'D' | 'T').then_some(digits)
-    }
-
-    fn interval_fields(&self) -> Option<String> {
-        Some(
-            self.modifier
-                .describe(self.base)
-                .strip_prefix("interval ")
-                .filter(|_| self.base == Type::Interval)?
-                .to_uppercase(),
-        )
     }
 }
 
@@ -258,13 +209,13 @@ pub(super) const TABLES: &[Definition] = &[
         column_default: Varchar = column_default(class, &column, environment),
         is_nullable: Varchar = yes(is_nullable(&column, catalog)),
         data_type: Varchar = ty.name(),
-        character_maximum_length: Int4 = ty.length(),
-        character_octet_length: Int4 = ty.octets(),
-        numeric_precision: Int4 = ty.precision(),
-        numeric_precision_radix: Int4 = ty.radix(),
-        numeric_scale: Int4 = ty.scale(),
-        datetime_precision: Int4 = ty.time_precision(),
-        interval_type: Varchar = ty.interval_fields(),
+        character_maximum_length: Int4 = ty.modifier.character_length(ty.base),
+        character_octet_length: Int4 = ty.modifier.octet_length(ty.base),
+        numeric_precision: Int4 = ty.modifier.numeric_precision(ty.base),
+        numeric_precision_radix: Int4 = ty.modifier.numeric_radix(ty.base),
+        numeric_scale: Int4 = ty.modifier.numeric_scale(ty.base),
+        datetime_precision: Int4 = ty.modifier.datetime_precision(ty.base),
+        interval_type: Varchar = ty.modifier.interval_fields(ty.base),
         interval_precision: Int4,
         character_set_catalog: Name,
         character_set_schema: Name,
@@ -319,9 +270,9 @@ pub(super) const TABLES: &[Definition] = &[
         sequence_schema: Name = catalog.schema_name(sequence.schema),
         sequence_name: Name = sequence.name,
         data_type: Varchar = ty.name(),
-        numeric_precision: Int4 = ty.precision(),
-        numeric_precision_radix: Int4 = ty.radix(),
-        numeric_scale: Int4 = ty.scale(),
+        numeric_precision: Int4 = ty.modifier.numeric_precision(ty.base),
+        numeric_precision_radix: Int4 = ty.modifier.numeric_radix(ty.base),
+        numeric_scale: Int4 = ty.modifier.numeric_scale(ty.base),
         start_value: Varchar = sequence.start.to_string(),
         minimum_value: Varchar = sequence.min.to_string(),
         maximum_value: Varchar = sequence.max.to_string(),
@@ -336,19 +287,19 @@ pub(super) const TABLES: &[Definition] = &[
         domain_schema: Name = catalog.schema_name(own.schema),
         domain_name: Name = own.name,
         data_type: Varchar = if ty.schema == "pg_catalog" { ty.base.to_string() } else { "USER-DEFINED".to_owned() },
-        character_maximum_length: Int4 = ty.length(),
-        character_octet_length: Int4 = ty.octets(),
+        character_maximum_length: Int4 = ty.modifier.character_length(ty.base),
+        character_octet_length: Int4 = ty.modifier.octet_length(ty.base),
         character_set_catalog: Name,
         character_set_schema: Name,
         character_set_name: Name,
         collation_catalog: Name = standard_name(domain_collation(own.id, catalog), 0, catalog),
         collation_schema: Name = standard_name(domain_collation(own.id, catalog), 1, catalog),
         collation_name: Name = standard_name(domain_collation(own.id, catalog), 2, catalog),
-        numeric_precision: Int4 = ty.precision(),
-        numeric_precision_radix: Int4 = ty.radix(),
-        numeric_scale: Int4 = ty.scale(),
-        datetime_precision: Int4 = ty.time_precision(),
-        interval_type: Varchar = ty.interval_fields(),
+        numeric_precision: Int4 = ty.modifier.numeric_precision(ty.base),
+        numeric_precision_radix: Int4 = ty.modifier.numeric_radix(ty.base),
+        numeric_scale: Int4 = ty.modifier.numeric_scale(ty.base),
+        datetime_precision: Int4 = ty.modifier.datetime_precision(ty.base),
+        interval_type: Varchar = ty.modifier.interval_fields(ty.base),
         interval_precision: Int4,
         domain_default: Varchar = domain_default(domain, environment).map(|text| environment.shown_expression(&text, None, false)),
         udt_catalog: Name = catalog.database_name(),
@@ -372,19 +323,19 @@ pub(super) const TABLES: &[Definition] = &[
         attribute_default: Varchar,
         is_nullable: Varchar = yes(is_nullable(&column, catalog)),
         data_type: Varchar = ty.domain.map_or_else(|| ty.name(), |_| "USER-DEFINED".to_owned()),
-        character_maximum_length: Int4 = ty.length(),
-        character_octet_length: Int4 = ty.octets(),
+        character_maximum_length: Int4 = ty.modifier.character_length(ty.base),
+        character_octet_length: Int4 = ty.modifier.octet_length(ty.base),
         character_set_catalog: Name,
         character_set_schema: Name,
         character_set_name: Name,
         collation_catalog: Name = standard_name(collation(class, &column, catalog), 0, catalog),
         collation_schema: Name = standard_name(collation(class, &column, catalog), 1, catalog),
         collation_name: Name = standard_name(collation(class, &column, catalog), 2, catalog),
-        numeric_precision: Int4 = ty.precision(),
-        numeric_precision_radix: Int4 = ty.radix(),
-        numeric_scale: Int4 = ty.scale(),
-        datetime_precision: Int4 = ty.time_precision(),
-        interval_type: Varchar = ty.interval_fields(),
+        numeric_precision: Int4 = ty.modifier.numeric_precision(ty.base),
+        numeric_precision_radix: Int4 = ty.modifier.numeric_radix(ty.base),
+        numeric_scale: Int4 = ty.modifier.numeric_scale(ty.base),
+        datetime_precision: Int4 = ty.modifier.datetime_precision(ty.base),
+        interval_type: Varchar = ty.modifier.interval_fields(ty.base),
         interval_precision: Int4,
         attribute_udt_catalog: Name = catalog.database_name(),
         attribute_udt_schema: Name = ty.domain.map_or_else(|| ty.schema.clone(), |own| catalog.schema_name(own.schema)),

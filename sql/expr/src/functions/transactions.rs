@@ -8,7 +8,7 @@ use super::rows::{self, Rows, one};
 use super::{Environment, Function, RowsFunction, f, int_at, local, scalar_of, stable, volatile};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{
-    Bool, Int8, Oid, PgSnapshot, Text, Timestamptz, TxidSnapshot, Xid, Xid8,
+    Bool, Int4, Int8, Oid, PgSnapshot, Text, Timestamptz, TxidSnapshot, Xid, Xid8,
 };
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::Snapshot;
@@ -44,6 +44,16 @@ fn current_snapshot(_: &[Value], _: &Environment) -> Result<Value> {
         .hint("Use pg_export_snapshot() to share a snapshot, or a change feed to follow commits."))
 }
 
+/// Monitoring tools ask for the age of `relfrozenxid` and its relatives. These are zero, because nothing wraps around.
+fn age(args: &[Value], _: &Environment) -> Result<Value> {
+    if int_at(args, 0) == 0 { Ok(Value::Null) } else { Err(SqlError::unsupported("the age of a transaction ID")) }
+}
+
+/// Shared row locks are not stored in rows, so there are no multixacts.
+fn multixact_members(args: &[Value], _: &Environment) -> Result<Rows> {
+    args[0].as_int().map_or_else(|| one([]), |id| Err(super::invalid(format!("invalid MultiXactId: {id}"))))
+}
+
 /// PostgreSQL fails in the same way while `track_commit_timestamp` is off.
 fn untracked<T>(_: &[Value], _: &Environment) -> Result<T> {
     Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, "could not get commit timestamp data")
@@ -60,6 +70,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     local(stable(f("pg_current_snapshot", &[], PgSnapshot, current_snapshot))),
     local(stable(f("txid_current_snapshot", &[], TxidSnapshot, current_snapshot))),
     volatile(f("pg_xact_commit_timestamp", &[Xid], Timestamptz, untracked)),
+    local(stable(f("age", &[Xid], Int4, age))),
+    local(stable(f("mxid_age", &[Xid], Int4, age))),
     f("pg_snapshot_xmin", &[PgSnapshot], Xid8, |args, _| Ok(snapshot::<false>(&args[0])?.xmin.into())),
     f("pg_snapshot_xmax", &[PgSnapshot], Xid8, |args, _| Ok(snapshot::<false>(&args[0])?.xmax.into())),
     f("pg_visible_in_snapshot", &[Xid8, PgSnapshot], Bool, is_visible::<false>),
@@ -83,6 +95,7 @@ pub(super) const ROWS: &[RowsFunction] = &[
         &[("xid", Xid), ("timestamp", Timestamptz), ("roident", Oid)],
         untracked,
     ),
+    rows::f("pg_get_multixact_members", &[Xid], 0, &[("xid", Xid), ("mode", Text)], multixact_members),
     rows::f("pg_snapshot_xip", &[PgSnapshot], 0, &[("pg_snapshot_xip", Xid8)], in_progress::<false>),
     rows::f("txid_snapshot_xip", &[TxidSnapshot], 0, &[("txid_snapshot_xip", Int8)], in_progress::<true>),
 ];

@@ -11,7 +11,7 @@ mod uses;
 pub use record::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
 
 use super::indexes::Link;
-use super::{Catalog, FIRST_ID, Mark, Name, Object, ObjectId, PG_CATALOG, Table};
+use super::{Catalog, FIRST_ID, Mark, Name, Object, ObjectId, PG_CATALOG, SystemTable, Table};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -89,7 +89,11 @@ impl Catalog {
 
     fn resolve_type(&self, oid: u32, cache: &mut Cache) -> Option<Type> {
         let Some(id) = self.type_definer(oid) else { return Type::of_oid(oid) };
-        let object = self.object(id)?;
+        let Some(object) = self.object(id) else {
+            let table = self.system_table(id)?;
+            let ty = (*cache.types.entry(id).or_insert_with(|| Some(table.row_type())))?;
+            return if oid & ROW_ARRAY == 0 { Some(ty) } else { ty.array() };
+        };
         if !cache.types.contains_key(&id) {
             cache.types.insert(id, None);
             let built = self.build_type(object, cache);
@@ -255,6 +259,18 @@ impl Catalog {
         let new = Object::Table(Arc::new(table));
         let old = self.objects.insert(id, new.clone());
         self.indexes.update([old.as_ref(), Some(&new)]);
+    }
+}
+
+impl SystemTable {
+    /// The type of its rows. It has no name in statements, because a release may add columns, which stored values would not survive.
+    pub fn row_type(&self) -> Type {
+        let id = row_type_oid(self.id);
+        let identity = TypeIdentity { id, array_id: id | ROW_ARRAY, schema: self.schema, name: self.name.to_owned() };
+        let attributes = (1..).zip(self.declared_columns()).map(|(id, (name, ty, modifier))| Attribute {
+            id, name: name.to_owned(), ty, modifier, collation: None,
+        });
+        Type::composite(identity, attributes.collect(), self.columns.len() as u32)
     }
 }
 

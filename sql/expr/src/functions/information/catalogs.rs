@@ -1,6 +1,7 @@
 //! The visibility of built-in objects, rules, tablespaces, and the references between system tables.
 
 use super::declare::{Outputs, TEXTS, elements, scalar, text_array};
+use crate::functions::built_in::operators;
 use crate::functions::environment::Layout;
 use crate::functions::names::{name_of, object, relation_name};
 use crate::functions::rows::{self, Rows, RowsFunction};
@@ -74,7 +75,11 @@ fn tablespace_databases(args: &[Value], environment: &Environment) -> Result<Row
 pub(super) const FUNCTIONS: &[Function] = &[
     visibility!("pg_conversion_is_visible", "pg_conversion", "connamespace"),
     visibility!("pg_opclass_is_visible", "pg_opclass", "opcnamespace"),
-    visibility!("pg_operator_is_visible", "pg_operator", "oprnamespace"),
+    // Operators, also those of extensions, are found with any search path.
+    scalar("pg_operator_is_visible", &[Oid], Bool, |args, _| {
+        let exists = operators().iter().any(|operator| i64::from(operator.id) == int_at(args, 0));
+        Ok(if exists { Value::Bool(true) } else { Value::Null })
+    }),
     visibility!("pg_opfamily_is_visible", "pg_opfamily", "opfnamespace"),
     visibility!("pg_ts_config_is_visible", "pg_ts_config", "cfgnamespace"),
     visibility!("pg_ts_dict_is_visible", "pg_ts_dict", "dictnamespace"),

@@ -1,6 +1,7 @@
 //! The sizes of relations, databases and tablespaces. They are estimates from the last `ANALYZE`.
 
 use super::declare::scalar;
+use crate::functions::access::role_id;
 use crate::functions::names::relation_name;
 use crate::functions::system_row::SystemRow;
 use crate::functions::{Environment, Function, f, int_at, invalid, text_at};
@@ -55,7 +56,8 @@ fn database_size(name: &str, environment: &Environment) -> Result<Value> {
     let (catalog, rights) = (&environment.catalog, environment.rights());
     let key = catalog.find_database(name)?;
     let (held, _) = rights.by_access(&catalog.database_access(key).access, AclKind::Database);
-    if !held.contains(Privileges::CONNECT) && !rights.is_operator {
+    let is_monitor = rights.is_operator || rights.inherits(role_id("pg_read_all_stats", environment)?);
+    if !held.contains(Privileges::CONNECT) && !is_monitor {
         return Err(environment.authority.refusal(format!("permission denied for database {name}")));
     }
     Ok(Value::Int(database_bytes((key != PUBLIC).then(|| name.to_owned()), catalog)))
