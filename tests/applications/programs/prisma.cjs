@@ -23,4 +23,5 @@ async function main() {
   await db.$disconnect();
 }
 
-main();
+// The timer of a transaction outlives it.
+main().then(() => process.exit());
