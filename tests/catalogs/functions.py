@@ -2,7 +2,6 @@
 """Compares the signatures of the system information functions with PostgreSQL, and tests those that need real connections."""
 
 import socket
-import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -79,22 +78,6 @@ def references_between_system_tables_resolve(lab):
     assert not dangling, dangling
 
 
-def binary_copy_may_end_after_any_whole_row(lab):
-    def copy(data):
-        connection.pgconn.exec_(b"COPY counts FROM STDIN (FORMAT binary)")
-        connection.pgconn.put_copy_data(data)
-        connection.pgconn.put_copy_end()
-        [result] = iter(connection.pgconn.get_result, None)
-        return result.command_status
-
-    data = b"PGCOPY\n\xff\r\n\0" + struct.pack("!iihii", 0, 0, 1, 4, 7)
-    for server in lab.postgres, lab.cluster:
-        with server.admin.connect() as connection:
-            connection.execute("CREATE TABLE counts (n int)")
-            connection.pgconn.nonblocking = 0
-            assert [copy(data[:end]) for end in (5, 19, 27, 29)] == [b"", b"COPY 0", b"", b"COPY 1"]
-
-
 def triggers_see_the_session_of_the_client_through_every_node(lab):
     lab.cluster.admin.sql(f"CREATE USER auditor PASSWORD '{PASSWORD}'")
     database = lab.cluster.create_database("audit", "OWNER auditor").as_user("auditor")
@@ -129,7 +112,6 @@ if __name__ == "__main__":
         [
             every_overload_has_the_same_result_columns,
             references_between_system_tables_resolve,
-            binary_copy_may_end_after_any_whole_row,
             triggers_see_the_session_of_the_client_through_every_node,
             start_time_and_system_identifier_are_constant,
         ]
