@@ -130,7 +130,8 @@ impl<'a> Class<'a> {
 
     /// The number of rows at the last `ANALYZE`. That does not count the entries of a partial index.
     fn rows(self) -> Option<f64> {
-        let table = self.object?.as_table().filter(|_| self.index.is_none_or(|index| index.only_if.is_none()))?;
+        let table =
+            self.object?.as_table().filter(|_| self.index.is_none_or(|index| index.only_if.is_none()))?;
         Some(table.statistics.as_ref()?.rows as f64)
     }
 

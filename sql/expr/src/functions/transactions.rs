@@ -46,7 +46,11 @@ fn current_snapshot(_: &[Value], _: &Environment) -> Result<Value> {
 
 /// Monitoring tools ask for the age of `relfrozenxid` and its relatives. These are zero, because nothing wraps around.
 fn age(args: &[Value], _: &Environment) -> Result<Value> {
-    if int_at(args, 0) == 0 { Ok(Value::Null) } else { Err(SqlError::unsupported("the age of a transaction ID")) }
+    if int_at(args, 0) == 0 {
+        Ok(Value::Null)
+    } else {
+        Err(SqlError::unsupported("the age of a transaction ID"))
+    }
 }
 
 /// Shared row locks are not stored in rows, so there are no multixacts.

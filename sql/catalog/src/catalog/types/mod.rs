@@ -266,9 +266,14 @@ impl SystemTable {
     /// The type of its rows. It has no name in statements, because a release may add columns, which stored values would not survive.
     pub fn row_type(&self) -> Type {
         let id = row_type_oid(self.id);
-        let identity = TypeIdentity { id, array_id: id | ROW_ARRAY, schema: self.schema, name: self.name.to_owned() };
+        let identity =
+            TypeIdentity { id, array_id: id | ROW_ARRAY, schema: self.schema, name: self.name.to_owned() };
         let attributes = (1..).zip(self.declared_columns()).map(|(id, (name, ty, modifier))| Attribute {
-            id, name: name.to_owned(), ty, modifier, collation: None,
+            id,
+            name: name.to_owned(),
+            ty,
+            modifier,
+            collation: None,
         });
         Type::composite(identity, attributes.collect(), self.columns.len() as u32)
     }
