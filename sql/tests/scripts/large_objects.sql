@@ -65,6 +65,7 @@ GRANT SELECT ON LARGE OBJECT 2, 3 TO lo_reader WITH GRANT OPTION;
 GRANT USAGE ON LARGE OBJECT 2 TO lo_reader;
 ALTER LARGE OBJECT 2 OWNER TO lo_reader;
 SELECT count(*) FROM pg_largeobject;
+SELECT has_table_privilege('pg_largeobject', 'SELECT');
 SET ROLE lo_reader;
 SELECT lo_get(2);
 SELECT lo_get(1);

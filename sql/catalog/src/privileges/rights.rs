@@ -9,6 +9,9 @@ use crate::catalog::{
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// A system catalog that holds user data.
+const PG_LARGEOBJECT: ObjectId = 2613;
+
 /// The key-value rights that some roles of the cluster have on all keyspaces.
 pub(super) struct GlobalRights(BTreeSet<String>);
 
@@ -183,6 +186,9 @@ impl Rights {
     /// Its privileges on an object.
     pub fn on(&self, id: ObjectId, catalog: &Catalog) -> Privileges {
         let Some(kind) = catalog.acl_kind(id) else {
+            if id == PG_LARGEOBJECT && !self.owns_everything {
+                return Privileges::NONE;
+            }
             let of_built_in = Privileges::SELECT | Privileges::EXECUTE | Privileges::USAGE;
             return if id < FIRST_ID { of_built_in } else { Privileges::NONE };
         };

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use std::slice::from_ref;
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{LargeObjectStore, Table};
 use trandb_sql_catalog::large_objects::{LargeObject, PAGE_BYTES};
 use trandb_sql_catalog::store::{Lock, LockMode, Range, Reading};
@@ -126,12 +127,9 @@ impl<'a> Storage<'a> {
                 self.transaction.get_all(&self.pages.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
             for (page, (key, value)) in (first..).zip(keys.into_iter().zip(values)) {
                 let offset = page * PAGE_BYTES;
-                if let Some(value) = value
-                    && let Value::Bytes(data) = &read_row(&self.pages, key, value)?.values[2]
-                {
-                    let wanted = (start - offset).max(0) as usize..data.len().min((end - offset) as usize);
-                    bytes.extend_from_slice(data.get(wanted).unwrap_or_default());
-                }
+                let data = self.decode_page(key, value)?;
+                let wanted = (start - offset).max(0) as usize..data.len().min((end - offset) as usize);
+                bytes.extend_from_slice(data.get(wanted).unwrap_or_default());
                 bytes.resize((end.min(offset + PAGE_BYTES) - start) as usize, 0);
             }
         }
@@ -144,11 +142,7 @@ impl<'a> Storage<'a> {
         for page in pages_of(start, end) {
             let offset = page * PAGE_BYTES;
             let (from, to) = (start.max(offset), end.min(offset + PAGE_BYTES));
-            let mut data = if to - from < PAGE_BYTES {
-                self.read(&object, offset, PAGE_BYTES).await?
-            } else {
-                Vec::new()
-            };
+            let mut data = if to - from < PAGE_BYTES { self.page(&object, page).await? } else { Vec::new() };
             data.resize(data.len().max((to - offset) as usize), 0);
             data[(from - offset) as usize..(to - offset) as usize]
                 .copy_from_slice(&bytes[(from - start) as usize..(to - start) as usize]);
@@ -161,11 +155,29 @@ impl<'a> Storage<'a> {
     /// Shortens or extends a locked object, and stores its metadata.
     pub(super) async fn truncate(&mut self, object: LargeObject, size: i64) -> Result<()> {
         let last = check_position(size, "truncation")? / PAGE_BYTES;
-        let mut data = self.read(&object, last * PAGE_BYTES, PAGE_BYTES).await?;
+        let mut data = self.page(&object, last).await?;
         data.resize((size % PAGE_BYTES) as usize, 0);
         self.remove_pages(&object, last + 1).await?;
         self.put_page(object.id, last, data).await?;
         self.put(&LargeObject { size, ..object }).await
+    }
+
+    fn decode_page(&self, key: Bytes, value: Option<Bytes>) -> Result<Arc<[u8]>> {
+        let Some(value) = value else { return Ok(Arc::default()) };
+        match read_row(&self.pages, key, value)?.values.pop() {
+            Some(Value::Bytes(data)) => Ok(data),
+            _ => Err(SqlError::new(state::DATA_CORRUPTED, "a page of a large object has no data")),
+        }
+    }
+
+    /// The stored bytes of a page, without padding.
+    async fn page(&mut self, object: &LargeObject, page: i64) -> Result<Vec<u8>> {
+        if page * PAGE_BYTES >= object.size {
+            return Ok(Vec::new());
+        }
+        let key = self.page_key(object.id, page);
+        let value = self.transaction.get(&self.pages.rows.keyspace, key.clone(), Reading::Snapshot).await?;
+        Ok(self.decode_page(key, value)?.to_vec())
     }
 
     async fn put_page(&mut self, id: u32, page: i64, data: Vec<u8>) -> Result<()> {
