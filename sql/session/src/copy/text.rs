@@ -86,6 +86,7 @@ impl CopyIn {
 
         fields.clear();
         match self.format.is_csv {
+            _ if self.places.is_empty() && line.is_empty() => {}
             true => self.format.csv_fields(line, fields)?,
             false => self.format.text_fields(line, fields)?,
         }
