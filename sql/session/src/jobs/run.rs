@@ -207,10 +207,11 @@ impl Session {
             let Some((job, run)) = self.claim(&job.key).await? else { return Ok(JobRun::Skipped) };
 
             let (database, is_cancelled) = (self.shared.database.clone(), self.is_cancelled.clone());
+            // The lease is polled first, because busy work uses up the task's budget in the runtime.
             let result =
-                match select(Box::pin(self.perform(job.task)), pin!(job.keep_lease(run, &*database))).await {
-                    Either::Left((result, _)) => result,
-                    Either::Right((reason, work)) => {
+                match select(pin!(job.keep_lease(run, &*database)), Box::pin(self.perform(job.task))).await {
+                    Either::Right((result, _)) => result,
+                    Either::Left((reason, work)) => {
                         is_cancelled.store(true, Ordering::Relaxed);
                         work.await.map_err(|_| reason)
                     }
