@@ -214,7 +214,7 @@ class Lab(contextlib.ExitStack):
 def passes(test, lab):
     try:
         test(lab)
-        assert not any(b"panicked" in log.read_bytes() for log in lab.folder.glob("trandb*/node*.log")), "a node panicked"
+        assert not any(b"panic" in log.read_bytes() for log in lab.folder.glob("trandb*/node*.log")), "a node panicked"
         return True
     except Exception:
         for log in sorted(lab.folder.glob("*/node*.log")):
@@ -244,5 +244,5 @@ def main(tests):
             began = time.monotonic()
             if not passes(tests[name], lab):
                 failed.append(name)
-            print(f"{name:50} {'FAILED' if name in failed else 'ok':6} {time.monotonic() - began:4.0f} s", flush=True)
+            print(f"{name:62} {'FAILED' if name in failed else 'ok':6} {time.monotonic() - began:4.0f} s", flush=True)
     sys.exit(f"failed: {' '.join(failed)}" if failed else 0)

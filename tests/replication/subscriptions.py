@@ -79,6 +79,26 @@ def random_changes_agree_under_every_replica_identity(lab):
         pair.agree(*names)
 
 
+def rows_are_found_by_keys_that_are_equal_but_not_identical(lab):
+    keys = {"folded": ("text COLLATE folding", "a", "A"), "scaled": ("numeric", "1.0", "1.00")}
+    pair = Pair(
+        lab,
+        "CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false); CREATE TABLE bare ()",
+        *(f"CREATE TABLE {name} (k {type_} PRIMARY KEY); CREATE TABLE {name}_bag (k {type_})" for name, (type_, _, _) in keys.items()),
+    )
+    pair.source.sql("INSERT INTO bare DEFAULT VALUES")
+    with pair.subscribed():
+        pair.agree("bare")
+        lab.cluster.admin.sql(f"ALTER DATABASE {pair.name} RENAME TO renamed")
+        pair.target.name = "renamed"
+        for name, (_, one, other) in keys.items():
+            pair.source.sql(
+                f"INSERT INTO {name} VALUES ('{one}'); UPDATE {name} SET k = '{other}'; ALTER TABLE {name}_bag REPLICA IDENTITY FULL",
+                f"INSERT INTO {name}_bag VALUES ('{one}'), ('{other}'), ('{one}'); DELETE FROM {name}_bag WHERE ctid = '(0,2)'",
+            )
+            pair.agree(name, f"{name}_bag")
+
+
 def only_replica_row_triggers_fire(lab):
     pair = Pair(lab, ITEMS, "CREATE TABLE parts (id int PRIMARY KEY, item int)")
     pair.target.sql(
@@ -162,6 +182,8 @@ def a_blocked_worker_keeps_its_connection_and_can_be_dropped(lab):
         replies = f"SELECT reply_time > '{now}'::timestamptz + '3 s' FROM pg_stat_replication WHERE application_name = '{pair.name}'"
         pair.source.wait_for(replies)
         assert pair.slot(f"confirmed_flush_lsn < '{lsn}'")
+        pair.target.fails("25001", "BEGIN", f"DROP SUBSCRIPTION {pair.name}")
+        pair.target.fails("25001", f"DO $$ BEGIN DROP SUBSCRIPTION {pair.name}; END $$")
         lab.cluster.admin.fails("55006", f"DROP DATABASE {pair.name}")
     assert pair.target.sql("SELECT name FROM items") == [(None,)]
 
@@ -267,6 +289,29 @@ def copies_of_the_cluster_leave_the_slot_alone(lab):
     restored.kill()
 
 
+def a_promoted_standby_continues_once_enabled(lab):
+    primary, standby = lab.new_cluster(1), lab.new_cluster(1)
+    pair = Pair(lab, ITEMS, cluster=primary)
+    with pair.subscribed():
+        pair.source.sql("INSERT INTO items VALUES (1)")
+        pair.catch_up()
+        credentials = ["--primary-user", "admin", "--primary-password-file", primary.folder / "password"]
+        standby.trandb("standby", "start", f"127.0.0.1:{primary.native[0]}", "--plaintext", *credentials)
+        pair.target.server = standby
+        pair.target.wait_for("SELECT state FROM trandb_subscriptions", [("suspended",)])
+        pair.target.fails("25006", f"DROP SUBSCRIPTION {pair.name}")
+
+        pair.source.sql("INSERT INTO items VALUES (2)")
+        pair.target.wait_for("SELECT count(*) = 2 FROM items")
+        primary.kill()
+        standby.trandb("standby", "promote", "--yes")
+        assert pair.status("state") == ("suspended",)
+        pair.source.sql("INSERT INTO items VALUES (3)")
+        pair.alter(f"SET (slot_name = {pair.name})", "ENABLE")
+        pair.agree("items")
+    standby.kill()
+
+
 def a_transaction_that_spills_is_atomic(lab):
     cluster = lab.new_cluster(1, TRANDB_TXN__SPILL_BYTES=str(1 << 20))
     pair = Pair(lab, ITEMS, cluster=cluster)
@@ -327,6 +372,7 @@ if __name__ == "__main__":
         [
             values_survive_the_copy_and_the_stream,
             random_changes_agree_under_every_replica_identity,
+            rows_are_found_by_keys_that_are_equal_but_not_identical,
             only_replica_row_triggers_fire,
             refresh_follows_filters_and_column_lists,
             a_conflict_stops_at_its_transaction_until_skipped_or_resolved,
@@ -334,6 +380,7 @@ if __name__ == "__main__":
             authenticates_and_verifies_certificates,
             only_superusers_see_the_password,
             copies_of_the_cluster_leave_the_slot_alone,
+            a_promoted_standby_continues_once_enabled,
             a_transaction_that_spills_is_atomic,
             transactions_apply_once_across_kills,
         ]

@@ -41,10 +41,10 @@ impl Session {
 
         let (database, is_cancelled) = (self.database.clone(), self.is_cancelled.clone());
         let work = Box::pin(async { Worker::start(self, subscription).await?.run().await });
-        match select(work, pin!(changed(&shared, database.as_ref(), subscription))).await {
-            Either::Left((Err(error), _)) if !error.is_retryable() => Err(error),
-            Either::Left(_) => Ok(()),
-            Either::Right(((), work)) => {
+        match select(pin!(changed(&shared, database.as_ref(), subscription)), work).await {
+            Either::Right((Err(error), _)) if !error.is_retryable() => Err(error),
+            Either::Right(_) => Ok(()),
+            Either::Left(((), work)) => {
                 is_cancelled.store(true, Ordering::Relaxed);
                 // It ends with the cancellation, or at its next commit.
                 drop(work.await);
@@ -114,6 +114,7 @@ impl Worker<'_> {
     async fn record(&mut self, error: &SqlError, count: &(dyn Fn(&mut Progress) + Sync)) -> Result<()> {
         self.session.roll_back().await;
         self.session.go_on().await?;
+        self.require_current().await?;
         let is_counted = !is_transient(error);
         let store = |progress: &mut Progress| {
             (progress.last_error, progress.copying) = (Some(description(error)), None);

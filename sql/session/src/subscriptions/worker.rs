@@ -7,13 +7,17 @@ use crate::Session;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_exec::kv::Fault;
 use trandb_sql_exec::kv::subscriptions::Progress;
+use trandb_sql_types::budget::yield_now;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The stored characters of an error.
 const ERROR_CHARS_MAX: usize = 2000;
 
+/// The worker yields after so many messages, because its task also renews the job's lease.
+const MESSAGES_PER_TURN: u64 = 128;
+
 /// Ends a run without a failure.
-pub(super) fn superseded() -> SqlError {
+fn superseded() -> SqlError {
     SqlError::new(state::SERIALIZATION_FAILURE, "the subscription has changed, or has another worker")
 }
 
@@ -45,19 +49,27 @@ pub(super) struct Worker<'a> {
     /// As of its last commit.
     pub(super) progress: Progress,
     kept_alive_at: i64,
+    messages: u64,
 }
 
 impl<'a> Worker<'a> {
     /// Begins a new epoch, in which no earlier worker can commit.
     pub(super) async fn start(session: &'a mut Session, subscription: &'a Subscription) -> Result<Self> {
-        let mut worker = Self { session, subscription, progress: Progress::default(), kept_alive_at: 0 };
+        let mut worker =
+            Self { session, subscription, progress: Progress::default(), kept_alive_at: 0, messages: 0 };
         let stored = worker.lock_progress().await?;
         let pid = worker.session.connection;
         worker.commit_with(Progress { epoch: stored.epoch + 1, pid, copying: None, ..stored }).await?;
 
         // A later change of the subscription ends this epoch.
-        let catalog = worker.session.catalog(true).await?;
-        if catalog.subscriptions().contains(subscription) { Ok(worker) } else { Err(superseded()) }
+        worker.require_current().await?;
+        Ok(worker)
+    }
+
+    /// Fails if the subscription has changed, or its database was renamed.
+    pub(super) async fn require_current(&self) -> Result<()> {
+        let catalog = self.session.catalog(true).await?;
+        catalog.subscriptions().contains(self.subscription).then_some(()).ok_or_else(superseded)
     }
 
     /// Commits the open transaction together with a change of the progress.
@@ -80,6 +92,11 @@ impl<'a> Worker<'a> {
 
     /// Between two messages: fails if the run is cancelled, and keeps the open transaction from timing out.
     pub(super) async fn stay_alive(&mut self) -> Result<()> {
+        self.messages += 1;
+        if self.messages.is_multiple_of(MESSAGES_PER_TURN) {
+            yield_now().await;
+        }
+
         let now = self.session.shared.database.now();
         if now.abs_diff(self.kept_alive_at) >= WAIT_MICROS_MAX {
             self.kept_alive_at = now;

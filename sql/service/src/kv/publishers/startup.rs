@@ -18,12 +18,13 @@ const CONNECT_MAX: Duration = Duration::from_secs(15);
 const DEFAULT_USER: &str = "postgres";
 
 /// With these, values are sent exactly and unambiguously, and no user's object replaces one that a query names.
-const PARAMETERS: [(&str, &str); 6] = [
+const PARAMETERS: [(&str, &str); 7] = [
     ("replication", "database"),
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"),
     ("IntervalStyle", "postgres"),
     ("extra_float_digits", "3"),
+    ("lc_monetary", "C"),
     ("search_path", "pg_catalog"),
 ];
 
