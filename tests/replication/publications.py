@@ -3,6 +3,7 @@
 
 import contextlib
 import random
+import re
 import subprocess
 import threading
 
@@ -260,9 +261,9 @@ def slot_outlasts_history_splits_and_restarts(lab):
     database.sql("CREATE PUBLICATION p FOR ALL TABLES", create_slot("held"), "INSERT INTO t SELECT generate_series(1, 2000)")
     snapshot = database.sql("BEGIN ISOLATION LEVEL REPEATABLE READ", "SELECT pg_export_snapshot()")[0][0]
     database.sql("UPDATE t SET n = 1", "INSERT INTO ordered VALUES (1)", "DELETE FROM ordered", "DROP TABLE ordered")
-    cluster.trandb("setting", "set", "split.size", "64KiB")
-    eventually("a split", lambda: "split" in cluster.logs())
     database.sql("SELECT pg_sleep(3)", "DELETE FROM t WHERE id > 10", "TRUNCATE t")
+    [partition] = re.findall(r"^(\d+),.*sql-group", cluster.trandb("cluster", "partitions", "--output", "csv"), re.MULTILINE)
+    cluster.trandb("cluster", "split", partition)
     cluster.trandb("checkpoint")
     cluster.kill()
     cluster.start()
