@@ -90,7 +90,9 @@ def lists_problems_before_it_changes_anything(lab):
     source.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1), (1); CREATE RULE keep AS ON DELETE TO t DO INSTEAD NOTHING")
     problems = json.loads(run(lab, "import", source, "--check", "--follow", "--output", "json", fails="replica identity").stdout)
     assert [(problem["object"][:16], problem["skippable"]) for problem in problems] == [("public.t", False), ("CREATE RULE keep", True)], problems
-    run(lab, "import", source, fails="CREATE RULE keep")
+    lab.postgres.admin.sql("CREATE ROLE namesake IN ROLE rules")
+    lab.cluster.admin.sql("CREATE ROLE namesake")
+    run(lab, "import", source, fails='GRANT "rules" TO "namesake"')
     assert not lab.cluster.admin.sql("SELECT 1 FROM pg_database WHERE datname = 'rules' UNION SELECT 1 FROM pg_roles WHERE rolname = 'rules'")
     assert_clean(lab, source)
 
@@ -115,6 +117,8 @@ def a_failed_cutover_leaves_postgres_writable(lab):
     source.sql("CREATE TABLE c (n int); INSERT INTO c VALUES (3)")
     run(lab, "cutover", source, fails="schema in PostgreSQL has changed")
     target.sql("CREATE TABLE c (n int); INSERT INTO a VALUES (2)")
+    run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", fails="differ\ntrandb: no cutover took place")
+    source.sql("INSERT INTO b VALUES (2)")
     run(lab, "cutover", source, "--allow-schema-changes", fails="checksums differ")
     assert target.value("TABLE c") == 3
 

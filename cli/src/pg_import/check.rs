@@ -101,7 +101,7 @@ pub(super) fn of_target(
     dump: &Dump,
     follows: bool,
 ) -> Result<Vec<Problem>> {
-    let exists = "a role of that name exists in TranDB: create the member and grant it yourself, if it is the same role";
+    let exists = "one of these names exists in TranDB: if it is the same role, grant the membership yourself";
     let mut problems: Vec<Problem> =
         roles.withheld.iter().map(|grant| Problem::new(grant, exists, true)).collect();
 

@@ -28,6 +28,9 @@ pub(crate) struct Args {
     /// Continue although the schema in PostgreSQL has changed, because you have made the same changes in TranDB.
     #[arg(long)]
     allow_schema_changes: bool,
+    /// Compare the checksums while writes are paused, and cut over only if they agree.
+    #[arg(long)]
+    verify_first: bool,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -40,6 +43,8 @@ struct Cutover<'a> {
     sequences: Vec<Table>,
     dump: Dump,
     wait: Duration,
+    /// The result of `--verify-first`.
+    verified: Option<Comparison>,
 }
 
 pub(super) fn run(args: &Args, global: &Global) -> Result {
@@ -49,7 +54,9 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     cutover.catch_up()?;
 
     let paused = Instant::now();
-    if let Err(failure) = cutover.drain() {
+    let drained =
+        cutover.drain().and_then(|()| if args.verify_first { cutover.verify(global) } else { Ok(()) });
+    if let Err(failure) = drained {
         // Another cutover may have committed if the lock's session was lost.
         drop(cutover);
         let lifted = retry(|| {
@@ -91,7 +98,7 @@ fn require_following(migration: &Migration<'_>) -> Result {
         return Ok(());
     }
     let mut source = migration.source.connect()?;
-    if subscriber.is_none() && fence::exists(name, &mut source)? {
+    if subscriber.is_none() && fence::is_raised(name, &mut source)? {
         follow::unpublish(name, &mut source)?;
         return Err(Failure::new(FAILED, "the cutover has already taken place"));
     }
@@ -129,7 +136,16 @@ impl<'a> Cutover<'a> {
         }
         let sequences = tables::imported('S', &mut source, &mut target)?;
         source.execute(&format!("SET lock_timeout = {}", args.wait_ms.max(1)))?;
-        Ok(Self { name, source, target, tables, sequences, dump, wait: Duration::from_millis(args.wait_ms) })
+        Ok(Self {
+            name,
+            source,
+            target,
+            tables,
+            sequences,
+            dump,
+            wait: Duration::from_millis(args.wait_ms),
+            verified: None,
+        })
     }
 
     fn catch_up(&mut self) -> Result {
@@ -164,10 +180,23 @@ impl<'a> Cutover<'a> {
         target.begin_snapshot()
     }
 
+    fn compare(&mut self) -> Result<Comparison> {
+        Comparison::of(&self.tables, &mut self.source, &mut self.target)
+    }
+
+    fn verify(&mut self, global: &Global) -> Result {
+        let comparison = self.compare()?;
+        if !comparison.agrees() {
+            return comparison.report(global.output);
+        }
+        self.verified = Some(comparison);
+        Ok(())
+    }
+
     /// The steps that run beside the applications.
     fn finish(&mut self, migration: &Migration<'_>) -> Result {
         retry(|| follow::unpublish(self.name, &mut migration.source.connect()?))?;
-        let comparison = Comparison::of(&self.tables, &mut self.source, &mut self.target)?;
+        let comparison = self.verified.take().map_or_else(|| self.compare(), Ok)?;
         self.target.execute("COMMIT")?;
 
         // The dump has the materialized views in the order of their dependencies.

@@ -17,6 +17,11 @@ pub(super) fn exists(name: &str, source: &mut Connection) -> Result<bool> {
     source.exists(&format!("pg_namespace WHERE nspname = '{name}'"))
 }
 
+pub(super) fn is_raised(name: &str, source: &mut Connection) -> Result<bool> {
+    source
+        .exists(&format!("pg_proc WHERE pronamespace = to_regnamespace('{name}') AND prosrc LIKE '%RAISE%'"))
+}
+
 /// Returns a WAL position that follows every write to the tables.
 pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
     // A subscription fires statement triggers only for TRUNCATE.

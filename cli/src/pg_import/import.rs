@@ -217,7 +217,7 @@ fn watch(migration: &Migration<'_>) -> Result {
         // The slot is dropped after the subscription, so it is read first.
         let lag = follow::lag(name, "pg_current_wal_flush_lsn()", &mut source);
         if follow::subscriber(name, &mut target)?.is_none() {
-            return match fence::exists(name, &mut source)? {
+            return match fence::is_raised(name, &mut source)? {
                 true => Ok(false),
                 false => Err(Failure::new(FAILED, "the import ended without a cutover")),
             };

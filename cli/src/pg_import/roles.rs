@@ -34,7 +34,7 @@ pub(super) struct Roles {
     pub(super) statements: Vec<String>,
     /// The new roles that can log in to PostgreSQL.
     pub(super) users: Vec<String>,
-    /// Memberships that would give access to other databases of the cluster, and are therefore left to its administrator.
+    /// Memberships in or of an existing role, which may be an unrelated one of the same name. They are left to the administrator.
     pub(super) withheld: Vec<String>,
 }
 
@@ -57,7 +57,7 @@ impl Roles {
                 literal(&role),
                 literal(&member)
             );
-            if is_new(&role) || role.starts_with("pg_") && is_new(&member) {
+            if is_new(&member) && (is_new(&role) || role.starts_with("pg_")) {
                 roles.statements.push(grant);
             } else if !cluster.exists(&held)? {
                 roles.withheld.push(grant);
