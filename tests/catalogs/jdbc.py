@@ -19,14 +19,18 @@ DRIVER = os.environ.get("JDBC_JAR", "/usr/share/java/postgresql.jar")
 VARIABLE = r"(specific_name=\w+_)\d+|(127.0.0.1:)\d+|(ProductVersion\t.*=15\.).*|(MinorVersion\t.*=).*|(pages=)\d+"
 
 # `ANALYZE` does not count the entries of a partial index.
-VARIABLE += r"|(index_name=customers_recent.*cardinality=)\S+"
+VARIABLE += r"|(cardinality=)\S+(?=.*filter_condition=\()"
+
+# An array type and a view have this name. The driver's choice depends on the order of pg_type.
+VARIABLE += r"|(type_name=_pg_user_mappings\tdata_type=)\d+"
 
 # TranDB lacks these types, and does not list the constructors of a user's range type.
 ABSENT_TYPES = r"box|cid|circle|gtsvector|line|lseg|macaddr8|path|polygon|xml|\w+_handler|pg_brin_\w+|pg_ddl_command"
 ONLY_POSTGRES = rf"^getTypeInfo.*\ttype_name=_?({ABSENT_TYPES})\t|\tspecific_name=weights_"
 
 # It has `citext` without the extension, and further system relations, each with an array type.
-ONLY_TRANDB = r"^getTypeInfo.*\ttype_name=(_?citext|_trandb_\w+)\t"
+FURTHER_TYPES = r"citext|trandb_\w+|pg_stat_statements|property_graphs|pg_(edge|element|label|property)\w+"
+ONLY_TRANDB = rf"^getTypeInfo.*\ttype_name=_?({FURTHER_TYPES})\t"
 
 
 def metadata(server, ignored):
