@@ -17,7 +17,8 @@ use tokio::time::sleep;
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "exclusion",
     about: "sessions book overlapping ranges while locks are lost and a node crashes",
-    plan: |seed| Plan { partitions: 4, workloads: places(&["register"]), ..Plan::calm(seed, NODES) },
+    // Nodes listen for SQL only with an SQL workload.
+    plan: |seed| Plan { partitions: 4, workloads: places(&["rows"]), ..Plan::calm(seed, NODES) },
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
 
