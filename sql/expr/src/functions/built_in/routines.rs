@@ -56,6 +56,8 @@ impl Routines {
                 .find_map(|oid| Type::of_oid(oid)?.extension())
                 .or(extension_of(&routine.name));
         }
+        // `pg_type` has `citext` without its extension too, and drivers join it with these functions.
+        let extension = extension.filter(|_| !routine.name.starts_with("citext"));
         let routine = Arc::new(routine);
         overloads.push(routine.clone());
         self.by_oid.insert(routine.id, BuiltIn { routine, kind, extension });

@@ -45,6 +45,8 @@ pub fn can_cast(from: Type, to: Type) -> Option<CastKind> {
         (Type::Timestamptz, Type::Timestamp | Type::Date | Type::Time)
         | (Type::Timestamp, Type::Date | Type::Time) => Assignment,
         (Type::Interval, Type::Time) => Assignment,
+        // Refreshes a materialized view of an earlier release, in which `relfrozenxid` was an `oid`.
+        (Type::Xid, Type::Oid) => Assignment,
         (from, to) if from.is_object_number() && to.is_object_number() => Implicit,
         (from, to) if from.is_integer() && to.is_object_number() => Implicit,
         (from, Type::Int8 | Type::Int4) if from.is_object_number() => Assignment,
