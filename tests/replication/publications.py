@@ -217,6 +217,17 @@ def rewrites_and_large_transactions(lab):
         pair.check("DELETE FROM t WHERE id = 7; ALTER TABLE t ALTER id TYPE text; UPDATE t SET n = '8' WHERE id = '20'")
 
 
+def migrations_that_also_change_rows(lab):
+    pair = Pair(lab, "migrations", "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE TABLE bag (n int, s text); ALTER TABLE bag REPLICA IDENTITY FULL")
+    with pair.subscribed():
+        pair.check("INSERT INTO t VALUES (1, 1), (2, 2), (3, 3); INSERT INTO bag VALUES (1, 'a'), (2, 'b')")
+        migration = "ALTER TABLE bag ALTER n TYPE int USING n + 5; ALTER TABLE bag ADD d int DEFAULT 4"
+        pair.target.sql(migration)
+        pair.check(f"{migration}; UPDATE bag SET s = 'x' WHERE n = 6", "ALTER TABLE t ALTER id TYPE int USING id + 1; DELETE FROM t WHERE n = 3")
+        pair.check("INSERT INTO t VALUES (9); TRUNCATE t", "CREATE PUBLICATION archive FOR TABLE t WITH (publish = 'insert')")
+    pair.source.fails("0A000", "INSERT INTO t VALUES (9); TRUNCATE t")
+
+
 def kills_on_both_sides(lab):
     def write(node):
         numbers = random.Random(node)
@@ -323,6 +334,7 @@ if __name__ == "__main__":
             messages_equal_those_of_postgres,
             slots_and_their_errors,
             subscriber_applies_every_order_of_keys,
+            migrations_that_also_change_rows,
             rewrites_and_large_transactions,
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,

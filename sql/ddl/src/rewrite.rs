@@ -82,7 +82,7 @@ impl Schema<'_> {
         new: &[(usize, Source)],
     ) -> Result<()> {
         self.drop_automatic_indexes(table);
-        self.record_rewrite(table);
+        self.record_rewrite(table, &Vec::from_iter(new.iter().map(|(place, _)| *place)));
         // The version of a partitioned table stands for the rows of its partitions.
         if !table.is_partitioned() {
             table.collation_version = None;

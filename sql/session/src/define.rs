@@ -44,6 +44,7 @@ impl Session {
             if let Ddl::Truncate(truncate) = ddl {
                 truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));
                 Box::pin(self.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
+                self.refuse_discarding_published_writes(&truncated)?;
             }
         }
 

@@ -66,6 +66,9 @@ pub struct StorageOrigin {
     pub restarts_identity: bool,
     /// The `xmin` of the transaction that last rewrote the table.
     pub rewritten_by: Option<u32>,
+    /// The number of rewrites that have computed a column, and of those among them that have computed a key column.
+    pub conversions: u64,
+    pub key_conversions: u64,
 }
 
 /// How one publication publishes the changes of a table.
@@ -172,6 +175,19 @@ impl Catalog {
             self.publishing(publication, table).filter(|found| found.as_table.id == table.id)
         };
         self.permanent_tables().filter_map(own).collect()
+    }
+
+    /// A publication that sends changes of a table's rows, but would not send a `TRUNCATE` of these tables for it.
+    pub fn publication_without_truncate(
+        &self,
+        table: &Arc<Table>,
+        truncated: &[ObjectId],
+    ) -> Option<&Publication> {
+        self.publications().iter().filter(|known| !known.operations.is_empty()).find(|known| {
+            self.publishing(known, table).is_some_and(|found| {
+                !known.operations.contains(&Operation::Truncate) || !truncated.contains(&found.as_table.id)
+            })
+        })
     }
 
     /// Fails if a table publishes an update or a delete, and subscribers could not identify its row.

@@ -43,9 +43,22 @@ impl Schema<'_> {
         })
     }
 
-    pub(crate) fn record_rewrite(&self, table: &mut Table) {
-        let xmin = RowVersion::inserted_by(transaction_id(self.environment)).xmin();
-        table.storage_origin.rewritten_by = (!self.catalog.publications().is_empty()).then_some(xmin);
+    /// `computed` has the positions of the columns that get new values.
+    pub(crate) fn record_rewrite(&self, table: &mut Table, computed: &[usize]) {
+        if self.catalog.publications().is_empty() {
+            table.storage_origin.rewritten_by = None;
+            return;
+        }
+        let computes_key = table
+            .rows
+            .columns
+            .iter()
+            .filter_map(|part| table.place(part.column))
+            .any(|place| computed.contains(&place));
+        let origin = &mut table.storage_origin;
+        origin.rewritten_by = Some(RowVersion::inserted_by(transaction_id(self.environment)).xmin());
+        origin.conversions += u64::from(!computed.is_empty());
+        origin.key_conversions += u64::from(computes_key);
     }
 
     /// For `DROP DATABASE`. The session drops the inactive slots after the commit.

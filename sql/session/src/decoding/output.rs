@@ -65,16 +65,20 @@ fn old_tuple(tuple: Tuple, relation: &Relation) -> OldTuple {
 }
 
 /// The old row of an update, unless the new one has the same key.
-fn replaced_tuple(old: Image, new: &Image) -> Option<OldTuple> {
+fn replaced_tuple(old: Image, new: &Image) -> Result<Option<OldTuple>> {
     let (relation, mut tuple) = (&new.table.keyed_relation, old.tuple);
     if old.table.places != new.table.places {
-        let mut by_place: BTreeMap<_, _> = old.table.places.iter().zip(tuple).collect();
-        tuple = new.table.places.iter().map(|place| by_place.remove(place).unwrap_or(Datum::Null)).collect();
+        let mut by_place: BTreeMap<_, _> = old.table.places.iter().copied().zip(tuple).collect();
+        let datum = |place: Option<usize>| match place {
+            Some(place) => by_place.remove(&place).map_or_else(|| new.table.missing_datum(place), Ok),
+            None => Ok(Datum::Null),
+        };
+        tuple = new.table.sent_places(false).map(datum).collect::<Result<_>>()?;
     }
     let mut columns = relation.columns.iter().zip(tuple.iter().zip(&new.tuple));
     let is_needed =
         relation.replica_identity == b'f' || columns.any(|(column, (old, new))| column.key && old != new);
-    is_needed.then(|| old_tuple(tuple, relation))
+    Ok(is_needed.then(|| old_tuple(tuple, relation)))
 }
 
 impl<'a> Output<'a> {
@@ -144,7 +148,7 @@ impl<'a> Output<'a> {
         let relation = table.relation.oid;
         self.pending = match (old, new) {
             (Some(old), Some(new)) => {
-                Some(Message::Update { relation, old: replaced_tuple(old, &new), new: new.tuple })
+                Some(Message::Update { relation, old: replaced_tuple(old, &new)?, new: new.tuple })
             }
             (Some(old), None) => {
                 Some(Message::Delete { relation, old: old_tuple(old.tuple, &table.keyed_relation) })

@@ -16,7 +16,7 @@ use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::pgoutput::{self, Datum, Message, Relation, Tuple};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{Value, to_binary};
+use trandb_sql_types::value::{Value, from_text, to_binary};
 
 /// Consumers know the types with lower OIDs.
 const FIRST_ANNOUNCED_TYPE: u32 = 10_000;
@@ -222,6 +222,15 @@ impl PublishedTable {
             matches: [Operation::Insert, Operation::Update, Operation::Delete]
                 .map(|it| self.matches(it, &row.values)),
         })
+    }
+
+    /// The value of the column at a position in the rows that predate it.
+    pub(super) fn missing_datum(&self, place: usize) -> Result<Datum> {
+        let column = &self.table.columns[place];
+        column
+            .missing
+            .as_ref()
+            .map_or(Ok(Datum::Null), |text| self.datum(&from_text(text, column.ty())?, column.ty()))
     }
 
     fn datum(&self, value: &Value, ty: Type) -> Result<Datum> {

@@ -6,14 +6,15 @@
 use super::history::Scan;
 use super::published::{PublishedTable, PublishedTables};
 use super::sources::{Source, VersionReader};
+use crate::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::catalog::publications::Operation;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_exec::kv::replication::Replication;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 
 #[derive(Default)]
@@ -55,7 +56,7 @@ impl Transaction {
                     found.sources.push(Source::Loaded(new.clone(), None));
                 }
                 Some(_) => match (old, new.table.storage_origin.rewritten_by) {
-                    (Some(old), _) => found.sources.extend(changes_in_rewrite(old, new, at, history).await?),
+                    (Some(old), _) => found.add_rewrite(old, new, at, history).await?,
                     // A table that becomes published, as by `ATTACH PARTITION`, does not send its earlier rows.
                     (None, Some(xmin)) => found.sources.push(Source::Loaded(new.clone(), Some(xmin))),
                     (None, None) => {}
@@ -63,6 +64,50 @@ impl Transaction {
             }
         }
         Ok(found)
+    }
+
+    async fn add_rewrite(
+        &mut self,
+        old: &Arc<PublishedTable>,
+        new: &Arc<PublishedTable>,
+        at: u64,
+        history: &dyn Replication,
+    ) -> Result<()> {
+        let (all_rows, own_rows) = (
+            Source::Loaded(new.clone(), None),
+            Source::Loaded(new.clone(), new.table.storage_origin.rewritten_by),
+        );
+        let [before, _] = digests(old, at - 1, history).await?;
+        if before.rows == 0 {
+            self.sources.push(all_rows);
+            return Ok(());
+        }
+        let [after, copied] = digests(new, at, history).await?;
+        if before == after || before == copied {
+            self.sources.extend((before != after).then_some(own_rows));
+            return Ok(());
+        }
+
+        let [old_key, new_key] = [&old.table, &new.table].map(|table| {
+            (&table.rows.columns, table.parts(&table.rows), table.storage_origin.key_conversions)
+        });
+        let can_reload = [Operation::Delete, Operation::Insert].into_iter().all(|it| new.publishes(it));
+        let can_truncate = new.publishes(Operation::Truncate) && new.relation.oid == new.table.id;
+        if can_reload && can_truncate && has_converted_identity(&old.table, &new.table) {
+            // The options of an earlier `TRUNCATE` do not apply.
+            let mut plain = PublishedTable::clone(new);
+            Arc::make_mut(&mut plain.table).storage_origin = Default::default();
+            self.truncated.push(Arc::new(plain));
+            self.sources.push(all_rows);
+        } else if old_key == new_key {
+            self.sources.push(Source::Rewritten(with_common_identity([old, new])));
+        } else if can_reload {
+            // No key relates the old rows to the new ones, so all are replaced.
+            self.sources.extend([Source::Discarded(old.clone()), all_rows]);
+        } else {
+            self.sources.push(own_rows);
+        }
+        Ok(())
     }
 }
 
@@ -101,28 +146,35 @@ async fn digests(published: &PublishedTable, at: u64, history: &dyn Replication)
     Ok([all, copied])
 }
 
-async fn changes_in_rewrite(
-    old: &Arc<PublishedTable>,
-    new: &Arc<PublishedTable>,
-    at: u64,
-    history: &dyn Replication,
-) -> Result<Vec<Source>> {
-    let [before, _] = digests(old, at - 1, history).await?;
-    if before.rows == 0 {
-        return Ok(vec![Source::Loaded(new.clone(), None)]);
-    }
-    let [after, copied] = digests(new, at, history).await?;
-    let [old_key, new_key] =
-        [&old.table, &new.table].map(|table| (&table.rows.columns, table.parts(&table.rows)));
+/// Whether only their values identify a table's rows, and a rewrite has changed or extended these. The converted form of an updated or deleted
+/// row was never committed, so no old row could match that of a subscriber which has made the same change.
+fn has_converted_identity(old: &Table, new: &Table) -> bool {
+    !old.has_primary_key()
+        && old.identity_index().is_none()
+        && (old.storage_origin.conversions != new.storage_origin.conversions
+            || new.visible_columns().any(|column| old.column(column.id).is_none()))
+}
 
-    Ok(if before == after {
-        Vec::new()
-    } else if before != copied && old_key == new_key {
-        vec![Source::Rewritten(with_common_identity([old, new]))]
-    } else if before != copied && old.publishes(Operation::Delete) && new.publishes(Operation::Insert) {
-        // No key relates the old rows to the new ones, so all are replaced.
-        vec![Source::Discarded(old.clone()), Source::Loaded(new.clone(), None)]
-    } else {
-        vec![Source::Loaded(new.clone(), new.table.storage_origin.rewritten_by)]
-    })
+impl Session {
+    /// `TRUNCATE` discards the transaction's earlier writes. A subscriber that does not receive the `TRUNCATE` would need them.
+    pub(crate) fn refuse_discarding_published_writes(&self, truncated: &[ObjectId]) -> Result<()> {
+        let Some(open) = &self.open else { return Ok(()) };
+        for table in truncated.iter().filter_map(|id| open.catalog.table(*id)) {
+            let mut definitions = open.written_by.table(table.id).into_iter().chain([table]);
+            if definitions.any(|known| open.store.has_written(&known.rows.keyspace))
+                && let Some(publication) = open.catalog.publication_without_truncate(table, truncated)
+            {
+                return Err(SqlError::unsupported(format!(
+                    "truncating table \"{}\" after changing its rows",
+                    table.name
+                ))
+                .detail(format!(
+                    "Publication \"{}\" sends those changes, but not this TRUNCATE.",
+                    publication.name
+                ))
+                .hint("Use separate transactions."));
+            }
+        }
+        Ok(())
+    }
 }
