@@ -225,7 +225,17 @@ def migrations_that_also_change_rows(lab):
         pair.target.sql(migration)
         pair.check(f"{migration}; UPDATE bag SET s = 'x' WHERE n = 6", "ALTER TABLE t ALTER id TYPE int USING id + 1; DELETE FROM t WHERE n = 3")
         pair.check("INSERT INTO t VALUES (9); TRUNCATE t", "CREATE PUBLICATION archive FOR TABLE t WITH (publish = 'insert')")
-    pair.source.fails("0A000", "INSERT INTO t VALUES (9); TRUNCATE t")
+
+    pair.source.sql(
+        "CREATE TABLE tree (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE leaf PARTITION OF tree DEFAULT",
+        "ALTER PUBLICATION p SET (publish_via_partition_root)",
+    )
+    writes = "BEGIN; INSERT INTO t VALUES (9); INSERT INTO tree VALUES (9)"
+    for change in "TRUNCATE t", "TRUNCATE leaf", "DROP TABLE leaf", "ALTER TABLE tree DETACH PARTITION leaf":
+        pair.source.fails("0A000", writes, change)
+    for change in "DROP TABLE t", "SET (publish = 'update')", "SET TABLE t WHERE (id < 5)":
+        pair.source.fails("0A000", writes, f"ALTER PUBLICATION archive {change}")
+    pair.source.sql(writes, "ALTER PUBLICATION archive SET TABLE t, bag", "TRUNCATE tree", "DROP TABLE t, tree")
 
 
 def kills_on_both_sides(lab):

@@ -114,6 +114,7 @@ impl Session {
         };
 
         let Attempt { fill, catalog, changed, notices } = attempt;
+        self.refuse_unpublishing_writes(&catalog)?;
         self.watch_discarded_rows(&catalog, &changed).await?;
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         Arc::make_mut(&mut open.changed).extend(changed);

@@ -17,6 +17,7 @@ mod published;
 mod schema_change;
 mod slots;
 mod sources;
+mod written_tables;
 
 pub use command::{Command, SnapshotAction};
 pub use decoder::Decoder;

@@ -6,15 +6,14 @@
 use super::history::Scan;
 use super::published::{PublishedTable, PublishedTables};
 use super::sources::{Source, VersionReader};
-use crate::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::Operation;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::catalog::{Catalog, Table};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_exec::kv::replication::Replication;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 #[derive(Default)]
@@ -153,28 +152,4 @@ fn has_converted_identity(old: &Table, new: &Table) -> bool {
         && old.identity_index().is_none()
         && (old.storage_origin.conversions != new.storage_origin.conversions
             || new.visible_columns().any(|column| old.column(column.id).is_none()))
-}
-
-impl Session {
-    /// `TRUNCATE` discards the transaction's earlier writes. A subscriber that does not receive the `TRUNCATE` would need them.
-    pub(crate) fn refuse_discarding_published_writes(&self, truncated: &[ObjectId]) -> Result<()> {
-        let Some(open) = &self.open else { return Ok(()) };
-        for table in truncated.iter().filter_map(|id| open.catalog.table(*id)) {
-            let mut definitions = open.written_by.table(table.id).into_iter().chain([table]);
-            if definitions.any(|known| open.store.has_written(&known.rows.keyspace))
-                && let Some(publication) = open.catalog.publication_without_truncate(table, truncated)
-            {
-                return Err(SqlError::unsupported(format!(
-                    "truncating table \"{}\" after changing its rows",
-                    table.name
-                ))
-                .detail(format!(
-                    "Publication \"{}\" sends those changes, but not this TRUNCATE.",
-                    publication.name
-                ))
-                .hint("Use separate transactions."));
-            }
-        }
-        Ok(())
-    }
 }
