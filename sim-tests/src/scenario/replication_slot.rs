@@ -19,7 +19,7 @@ use tokio::time::sleep;
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "replication_slot",
     about: "a consumer follows a replication slot through crashes, rewrites and TRUNCATE",
-    plan: |seed| Plan { partitions: 4, workloads: places(&["register"]), ..Plan::calm(seed, NODES) },
+    plan: |seed| Plan { partitions: 4, workloads: places(&["deadlocks"]), ..Plan::calm(seed, NODES) },
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
 
@@ -31,7 +31,7 @@ const LAST_ATTEMPTS: usize = 30;
 
 const SETUP: [&str; 2] = [
     "CREATE TABLE seats (id int PRIMARY KEY, guest int UNIQUE, visits numeric); \
-     ALTER TABLE seats REPLICA IDENTITY FULL; CREATE PUBLICATION p FOR ALL TABLES",
+     ALTER TABLE seats REPLICA IDENTITY FULL; CREATE PUBLICATION p FOR TABLE seats",
     "SELECT pg_create_logical_replication_slot('s', 'pgoutput')",
 ];
 
