@@ -78,6 +78,7 @@ impl<'a> Inquiry<'a> {
                 ));
             }
             None if !is_built_in => (rights.owns(table_of_index()?.id, catalog), Privileges::NONE),
+            None if kind == AclKind::Relation => (rights.owns_everything, rights.on(id, catalog)),
             _ => (rights.owns_everything, Privileges::SELECT | Privileges::EXECUTE | Privileges::USAGE),
         };
         Some(if has_all { (kind.privileges(), kind.privileges()) } else { (held, Privileges::NONE) })
