@@ -66,6 +66,7 @@ def prisma(app):
     (app.folder / "node_modules").symlink_to(app.installed / "node_modules")
     app.variables = {"CHECKPOINT_DISABLE": "1", "PRISMA_HIDE_UPDATE_MESSAGE": "1"}
     command = "node", "node_modules/prisma/build/index.js"
+    # Each push idles for a minute before it exits, on PostgreSQL too.
     app.run(*command, "db", "push")
     app.run("node", PROGRAMS / "prisma.cjs", node=1)
     assert "already in sync" in app.run(*command, "db", "push", "--skip-generate", node=2)

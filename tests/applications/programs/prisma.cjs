@@ -23,5 +23,4 @@ async function main() {
   await db.$disconnect();
 }
 
-// The timer of a transaction outlives it.
-main().then(() => process.exit());
+main();
