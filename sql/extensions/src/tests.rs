@@ -54,6 +54,7 @@ fn samples(ty: Type) -> Vec<Value> {
         Type::Json | Type::Jsonb => &["null", "[]", r#"{"ä": [1, "x"]}"#],
         Type::Uuid => &["00000000-0000-0000-0000-000000000000"],
         Type::Bytea => &["", r"\xff00"],
+        Type::Internal => return (0..5).map(Value::Int).collect(),
         ty if ty.is_object_number() => return vec![Value::Int(0), Value::Int(1259)],
         _ => &["", "ä", "\\", "%9$s(", "week", "hour", "millennium", "YYYY IW J 999.9", "hex"],
     };
