@@ -105,20 +105,23 @@ def lists_problems_before_it_changes_anything(lab):
 
 
 def a_failed_cutover_leaves_postgres_writable(lab):
-    source, target = owned_database(lab, "busy"), Database(lab.cluster, "busy")
-    source.sql("CREATE TABLE a (n int PRIMARY KEY); CREATE TABLE b (n int PRIMARY KEY)")
+    source, target = owned_database(lab, "busy", "TEMPLATE template0 ENCODING LATIN1"), Database(lab.cluster, "busy")
+    source.sql("CREATE TABLE a (n int PRIMARY KEY); CREATE TABLE b (n int PRIMARY KEY, city text DEFAULT 'Malmö')")
     run(lab, "import", source, "--follow", "--detach")
     with source.connect() as writer, writer.transaction():
         writer.execute("INSERT INTO b VALUES (1)")
         run(lab, "cutover", source, "--wait", "15s", fails="no cutover took place")
         writer.execute("INSERT INTO a VALUES (1)")
-    target.wait_for("SELECT * FROM a, b", [(1, 1)])
+    target.wait_for("SELECT * FROM a, b", [(1, 1, "Malmö")])
 
     source.sql("CREATE TABLE c (n int); INSERT INTO c VALUES (3)")
     run(lab, "cutover", source, fails="schema in PostgreSQL has changed")
+    run(lab, "cutover", source, "--allow-schema-changes", fails="public.c is not imported")
     target.sql("CREATE TABLE c (n int); INSERT INTO a VALUES (2)")
     run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", fails="differ\ntrandb: no cutover took place")
-    source.sql("INSERT INTO b VALUES (2)")
+    with source.connect() as writer, writer.transaction():
+        writer.execute("INSERT INTO b VALUES (2)")
+        run(lab, "cutover", source, "--allow-schema-changes", "--wait", "15s", fails="writers of public.b")
     run(lab, "cutover", source, "--allow-schema-changes", fails="checksums differ")
     assert target.value("TABLE c") == 3
 

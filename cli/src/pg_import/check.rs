@@ -74,7 +74,7 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
                         SELECT FROM pg_index WHERE indrelid = c.oid AND indimmediate AND indisvalid
                         AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)",
                 ),
-                "it has no replica identity: add a primary key, or set REPLICA IDENTITY FULL",
+                "it has no replica identity: add a primary key that is not deferrable, or set REPLICA IDENTITY FULL",
                 false,
             ),
         ]);

@@ -28,6 +28,9 @@ pub(crate) struct Args {
     /// Continue although the schema in PostgreSQL has changed, because you have made the same changes in TranDB.
     #[arg(long)]
     allow_schema_changes: bool,
+    /// After schema changes, continue although TranDB lacks some tables or sequences.
+    #[arg(long, requires = "allow_schema_changes")]
+    skip_missing: bool,
     /// Compare the checksums while writes are paused, and cut over only if they agree.
     #[arg(long)]
     verify_first: bool,
@@ -41,6 +44,8 @@ struct Cutover<'a> {
     target: Connection,
     tables: Vec<Table>,
     sequences: Vec<Table>,
+    /// The OIDs of all tables and sequences of the source, from before the check of its schema.
+    relations: Vec<String>,
     dump: Dump,
     wait: Duration,
     /// The result of `--verify-first`.
@@ -87,6 +92,10 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     })
 }
 
+fn relation_ids() -> String {
+    format!("SELECT c.oid FROM {} AND relkind IN ('r', 'S') ORDER BY 1", tables::RELATIONS)
+}
+
 fn explain(failure: Failure, consequence: &str) -> Failure {
     Failure::new(failure.exit, format!("{}\ntrandb: {consequence}", failure.message))
 }
@@ -104,7 +113,7 @@ fn require_following(migration: &Migration<'_>) -> Result {
     }
     Err(Failure::new(
         FAILED,
-        format!("no database {database} follows this source: run `trandb postgres import --follow` first"),
+        format!("no database {database} follows this source: check --database, or import with --follow"),
     ))
 }
 
@@ -114,6 +123,7 @@ impl<'a> Cutover<'a> {
         require_following(migration)?;
         let mut target = migration.target()?;
 
+        let relations = source.column(&relation_ids())?;
         let imported = source.value(&format!(
             "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = '{name}'"
         ))?;
@@ -135,14 +145,17 @@ impl<'a> Cutover<'a> {
             ))?;
         }
         let sequences = tables::imported('S', &mut source, &mut target)?;
+        if dump.fingerprint() != imported && tables.len() + sequences.len() < relations.len() && !args.skip_missing {
+            return Err(Failure::new(FAILED, "create the missing relations in TranDB, or use --skip-missing"));
+        }
+
         source.execute(&format!("SET lock_timeout = {}", args.wait_ms.max(1)))?;
         Ok(Self {
             name,
             source,
             target,
             tables,
-            sequences,
-            dump,
+            sequences, relations, dump,
             wait: Duration::from_millis(args.wait_ms),
             verified: None,
         })
@@ -166,6 +179,9 @@ impl<'a> Cutover<'a> {
         follow::wait_for(self.name, &end, Instant::now() + self.wait, source, target)?;
 
         source.begin_snapshot()?;
+        if source.column(&relation_ids())? != self.relations {
+            return Err(Failure::new(FAILED, "a table or sequence was created or dropped in PostgreSQL"));
+        }
         for table in self.tables.iter().filter(|table| !table.is_replicated) {
             target.execute(&format!(
                 "BEGIN; SET LOCAL session_replication_role = replica; DELETE FROM ONLY {}",

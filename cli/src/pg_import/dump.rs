@@ -25,6 +25,7 @@ impl Dump {
         let options: &[&str] = if has_owners { &[] } else { &["--no-owner", "--no-privileges"] };
         let original = format!(" DATABASE {} ", source.value("SELECT quote_ident(current_database())")?);
         let staging = format!(" DATABASE {} ", migration.name);
+        let encoding = format!("ENCODING = '{}'", source.value("SHOW server_encoding")?);
         let common = [
             "--encoding=UTF8",
             "--no-blobs",
@@ -56,7 +57,7 @@ impl Dump {
                     .iter()
                     .any(|part| words.contains(part));
                 if words.starts_with("CREATE DATABASE ") {
-                    dump.create_database = text.replacen(&original, &staging, 1);
+                    dump.create_database = text.replacen(&original, &staging, 1).replacen(&encoding, "ENCODING = 'UTF8'", 1);
                 } else if is_on_database && text.contains(&original) {
                     dump.properties.push(text.replacen(&original, &staging, 1));
                 } else if is_early || words.starts_with("ALTER TABLE ") && words.contains(" PRIMARY KEY") {

@@ -6,6 +6,7 @@
 
 use super::connection::{Connection, Result};
 use super::tables::RELATIONS;
+use crate::failure::Failure;
 
 fn define(name: &str, body: &str) -> String {
     format!(
@@ -32,15 +33,18 @@ pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
         define(name, refusal)
     ))?;
 
-    let unfenced = format!(
-        "SELECT c.oid::regclass FROM {RELATIONS} AND relkind IN ('r', 'p')
-         AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{name}')"
+    let tables = format!(
+        "SELECT c.oid::regclass, EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{name}')
+         FROM {RELATIONS} AND relkind IN ('r', 'p')"
     );
-    for table in source.column(&unfenced)? {
-        source.execute(&format!(
-            "CREATE TRIGGER {name} BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON {table} EXECUTE FUNCTION {name}.refuse();
-             ALTER TABLE ONLY {table} ENABLE ALWAYS TRIGGER {name}"
-        ))?;
+    for [table, has_trigger] in source.rows::<2>(&tables)? {
+        let events = "INSERT OR UPDATE OR DELETE OR TRUNCATE";
+        let create = format!("CREATE TRIGGER {name} BEFORE {events} ON {table} EXECUTE FUNCTION {name}.refuse();");
+        let create = if has_trigger == "t" { "" } else { &create };
+
+        // This also waits for the writers that the trigger of a lifted fence has admitted.
+        let enabled = source.execute(&format!("{create} ALTER TABLE ONLY {table} ENABLE ALWAYS TRIGGER {name}"));
+        enabled.map_err(|failure| Failure::new(failure.exit, format!("cannot stop the writers of {table}: {}", failure.message)))?;
     }
 
     // This commit also flushes the triggers, and the application's asynchronous commits.
