@@ -145,8 +145,14 @@ impl<'a> Cutover<'a> {
             ))?;
         }
         let sequences = tables::imported('S', &mut source, &mut target)?;
-        if dump.fingerprint() != imported && tables.len() + sequences.len() < relations.len() && !args.skip_missing {
-            return Err(Failure::new(FAILED, "create the missing relations in TranDB, or use --skip-missing"));
+        if dump.fingerprint() != imported
+            && tables.len() + sequences.len() < relations.len()
+            && !args.skip_missing
+        {
+            return Err(Failure::new(
+                FAILED,
+                "create the missing relations in TranDB, or use --skip-missing",
+            ));
         }
 
         source.execute(&format!("SET lock_timeout = {}", args.wait_ms.max(1)))?;
@@ -155,7 +161,9 @@ impl<'a> Cutover<'a> {
             source,
             target,
             tables,
-            sequences, relations, dump,
+            sequences,
+            relations,
+            dump,
             wait: Duration::from_millis(args.wait_ms),
             verified: None,
         })

@@ -57,7 +57,8 @@ impl Dump {
                     .iter()
                     .any(|part| words.contains(part));
                 if words.starts_with("CREATE DATABASE ") {
-                    dump.create_database = text.replacen(&original, &staging, 1).replacen(&encoding, "ENCODING = 'UTF8'", 1);
+                    dump.create_database =
+                        text.replacen(&original, &staging, 1).replacen(&encoding, "ENCODING = 'UTF8'", 1);
                 } else if is_on_database && text.contains(&original) {
                     dump.properties.push(text.replacen(&original, &staging, 1));
                 } else if is_early || words.starts_with("ALTER TABLE ") && words.contains(" PRIMARY KEY") {

@@ -39,12 +39,16 @@ pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
     );
     for [table, has_trigger] in source.rows::<2>(&tables)? {
         let events = "INSERT OR UPDATE OR DELETE OR TRUNCATE";
-        let create = format!("CREATE TRIGGER {name} BEFORE {events} ON {table} EXECUTE FUNCTION {name}.refuse();");
+        let create =
+            format!("CREATE TRIGGER {name} BEFORE {events} ON {table} EXECUTE FUNCTION {name}.refuse();");
         let create = if has_trigger == "t" { "" } else { &create };
 
         // This also waits for the writers that the trigger of a lifted fence has admitted.
-        let enabled = source.execute(&format!("{create} ALTER TABLE ONLY {table} ENABLE ALWAYS TRIGGER {name}"));
-        enabled.map_err(|failure| Failure::new(failure.exit, format!("cannot stop the writers of {table}: {}", failure.message)))?;
+        let enabled =
+            source.execute(&format!("{create} ALTER TABLE ONLY {table} ENABLE ALWAYS TRIGGER {name}"));
+        enabled.map_err(|failure| {
+            Failure::new(failure.exit, format!("cannot stop the writers of {table}: {}", failure.message))
+        })?;
     }
 
     // This commit also flushes the triggers, and the application's asynchronous commits.

@@ -54,7 +54,9 @@ fn attempt(args: &Args, migration: &Migration<'_>) -> Result<Option<Comparison>>
     let Migration { name, database, .. } = migration;
     let mut lock = migration.lock()?;
     match follow::subscriber(name, &mut migration.cluster()?)?.filter(|subscriber| subscriber != name) {
-        Some(subscriber) if subscriber == *database && args.follow && !args.check => return follow::lag(name, "pg_current_wal_flush_lsn()", &mut lock).map(|_| None),
+        Some(subscriber) if subscriber == *database && args.follow && !args.check => {
+            return follow::lag(name, "pg_current_wal_flush_lsn()", &mut lock).map(|_| None);
+        }
         Some(subscriber) => {
             let message = format!(
                 "the database {subscriber} already follows this source: run `trandb postgres cutover` or `abort`"
