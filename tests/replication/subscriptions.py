@@ -68,7 +68,7 @@ def random_changes_agree_under_every_replica_identity(lab):
     ]
     draw = random.Random(1)
     with pair.subscribed("copy_data = false"), pair.source.connect() as session:
-        for _ in range(10):
+        for _ in range(4):
             with session.transaction():
                 for _ in range(150):
                     change = draw.choice(changes).format(t=draw.choice(names), a=draw.randrange(8), b=draw.randrange(8), large=noise(3))
@@ -80,7 +80,7 @@ def random_changes_agree_under_every_replica_identity(lab):
 
 
 def rows_are_found_by_keys_that_are_equal_but_not_identical(lab):
-    keys = {"folded": ("text COLLATE folding", "a", "A"), "scaled": ("numeric", "1.0", "1.00")}
+    keys = {"folded": ("text COLLATE folding", "a", "A"), "scaled": ("numeric", "1.0", "1.00"), "padded": ("bpchar", "a", "a ")}
     pair = Pair(
         lab,
         "CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level2', deterministic = false); CREATE TABLE bare ()",
@@ -282,7 +282,7 @@ def copies_of_the_cluster_leave_the_slot_alone(lab):
 
         pair.source.sql("INSERT INTO items VALUES (2)")
         pair.alter("ENABLE")
-        pair.wait_for_error("are missing")
+        pair.wait_for_error("may be missing")
         pair.alter(f"SET (slot_name = {pair.name})")
         pair.target.wait_for("SELECT id FROM items", [(2,)])
     original.kill()

@@ -7,6 +7,7 @@ use super::target::{Identity, Target, local_table, quoted_name};
 use crate::catalog_changes::concurrent_change;
 use crate::{Answer, Session};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Table};
 use trandb_sql_catalog::store::Isolation;
@@ -80,10 +81,10 @@ impl Applier {
         commit_lsn: u64,
         session: &Session,
     ) -> Result<Option<&mut Pending>> {
-        if !self.pending.contains_key(&oid) {
+        if let Entry::Vacant(entry) = self.pending.entry(oid) {
             let relation = self.relations.get(&oid).ok_or_else(|| violation("of an unknown table"))?;
             let catalog = session.catalog(false).await?;
-            self.pending.insert(oid, Pending::new(relation, &catalog)?);
+            entry.insert(Pending::new(relation, &catalog)?);
         }
         let start = self.start_positions.get(&self.pending[&oid].table.id).copied().flatten();
         Ok(self.pending.get_mut(&oid).filter(|_| start.is_some_and(|start| start <= commit_lsn)))

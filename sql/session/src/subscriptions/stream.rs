@@ -22,7 +22,7 @@ fn start_lsn(progress: &Progress, (first, last): (u64, u64)) -> Result<u64> {
     let (message, hint) = if progress.has_used_slot && first > progress.lsn {
         (
             format!(
-                "the replication slot has advanced to {}, so the transactions since {own} are missing",
+                "the replication slot has advanced to {}, so transactions since {own} may be missing",
                 Lsn(first)
             ),
             "Copy the data again, or accept the gap with ALTER SUBSCRIPTION ... SET (slot_name = ...).",

@@ -53,8 +53,8 @@ impl ReplicatedRows {
         let (own, sent) = (format!("t.{}", quote_name(&column.name)), format!("r.c{position}"));
         let equality = format!("{own} = {sent}");
         if !self.is_key_unique {
-            // Some types have no equality, and equal values of others can differ.
-            let identity = format!("({own}::text COLLATE \"C\") IS NOT DISTINCT FROM {sent}::text");
+            // Some types have no equality, and equal values of others can differ. A row's text also shows NULL and trailing spaces.
+            let identity = format!("(ROW({own})::text COLLATE \"C\") = ROW({sent})::text");
             let may_use_index = is_exact(column.ty())
                 && !column.ty().lacks_equality()
                 && self.rows[0][position] != Datum::Null;
