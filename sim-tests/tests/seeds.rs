@@ -385,7 +385,7 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
 }
 
 #[test]
-#[ignore = "ci/scenarios"]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn a_replication_slot_loses_no_change_when_nodes_crash() {
     let flags = ["--scenario", "replication_slot", "--seed", "1"];
