@@ -22,9 +22,13 @@ SELECT '92233720368547758.07'::money + '0.01';
 CREATE VIEW doubled AS SELECT amount * 2 AS twice, 5::money AS five FROM prices WHERE fee < '1';
 SELECT pg_get_viewdef('doubled');
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'prices_fee_check';
--- A new type of the same name hides neither the built-in one nor its stored uses.
+-- A new type of the same name does not change stored definitions.
 CREATE DOMAIN money AS int;
-SELECT 1::money, 1::public.money, pg_typeof(1::public.money), * FROM doubled;
+SELECT 1::pg_catalog.money, 1::public.money, * FROM doubled;
+-- differs: scripts for earlier releases mean their own type
+-- trandb: 1
+SELECT 1::money;
+DROP DOMAIN public.money;
 DROP VIEW doubled;
 ALTER TABLE prices ALTER amount TYPE numeric;
 SELECT amount FROM prices ORDER BY 1;

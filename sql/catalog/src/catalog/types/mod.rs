@@ -141,7 +141,7 @@ impl Catalog {
     ///
     /// Stored definitions name built-in types without a schema, so nothing that a user creates may hide one. The exception is an enum
     /// that had the name first. `citext` is found in any schema, as it belongs to an extension.
-    /// They qualify a type of cluster version 11, which a relation or any type that had the name first hides.
+    /// They qualify a type of cluster version 11, which any relation or type on the search path hides.
     pub fn type_oid_named(&self, name: &Name, path: &[String]) -> Option<u32> {
         let schemas = self.schemas_of(name, path);
         let mut own = schemas.iter().filter_map(|schema| self.type_in(*schema, &name.name));
@@ -155,11 +155,9 @@ impl Catalog {
         let Some(built_in) = Type::named(&name.name).filter(is_visible) else { return own.next() };
 
         let hides_it = |oid: &u32| {
-            if built_in.needs_version_11() {
-                return self.user_type(*oid).is_none_or(|own| !own.yields_to_built_in);
-            }
-            built_in.is_extended()
-                && self.user_type(*oid).is_some_and(|own| !own.is_extended() && !own.yields_to_built_in)
+            built_in.needs_version_11()
+                || built_in.is_extended()
+                    && self.user_type(*oid).is_some_and(|own| !own.is_extended() && !own.yields_to_built_in)
         };
         Some(own.find(hides_it).unwrap_or(built_in.oid()))
     }
