@@ -238,6 +238,24 @@ def migrations_that_also_change_rows(lab):
     pair.source.sql(writes, "ALTER PUBLICATION archive SET TABLE t, bag", "TRUNCATE tree", "DROP TABLE t, tree")
 
 
+def unpublished_operations_are_never_sent(lab):
+    database = lab.cluster.create_database("partial")
+    database.sql(
+        "CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE); INSERT INTO t VALUES (1, 1), (2, 2)",
+        "CREATE TABLE bag AS TABLE t; ALTER TABLE bag REPLICA IDENTITY FULL",
+        "CREATE PUBLICATION p FOR ALL TABLES WITH (publish = 'insert, update')",
+        create_slot("partial"),
+    )
+    for missing, transaction in [
+        ("deletes", "UPDATE t SET n = -n; UPDATE t SET n = 3 + n"),
+        ("deletes", "ALTER TABLE t ALTER id TYPE text; UPDATE t SET n = 7 WHERE n = 1"),
+        ("truncates", "ALTER TABLE bag ALTER n TYPE int USING n + 5; UPDATE bag SET id = 0"),
+    ]:
+        assert f"does not publish {missing}" in str(database.fails("0A000", transaction, changes("partial")))
+        database.sql("SELECT pg_replication_slot_advance('partial', pg_current_wal_lsn())")
+    assert kinds(database.sql("UPDATE t SET n = n + 10", changes("partial"))) == "BRUUC"
+
+
 def kills_on_both_sides(lab):
     def write(node):
         numbers = random.Random(node)
@@ -345,6 +363,7 @@ if __name__ == "__main__":
             slots_and_their_errors,
             subscriber_applies_every_order_of_keys,
             migrations_that_also_change_rows,
+            unpublished_operations_are_never_sent,
             rewrites_and_large_transactions,
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,

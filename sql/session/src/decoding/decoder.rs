@@ -10,6 +10,7 @@ use super::schema_change::Transaction;
 use super::sources::{Source, SourceReader, read_change};
 use crate::Session;
 use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, PUBLIC};
 use trandb_sql_exec::kv::replication::Replication;
@@ -224,11 +225,12 @@ async fn send_in_two_passes(
     history: &dyn Replication,
     mut output: Output<'_>,
 ) -> Result<()> {
+    let mut vacated = BTreeSet::new();
     for is_first in [true, false] {
         for source in sources {
             let mut reader = SourceReader::new(source, at)?;
             while let Some(change) = reader.next(is_first, history).await? {
-                let [first, second] = change.split()?;
+                let [first, second] = change.split(&mut vacated)?;
                 output.change(if is_first { first } else { second }).await?;
             }
         }

@@ -6,7 +6,6 @@
 use super::published::Image;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::catalog::publications::Operation;
-use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_types::error::Result;
 
 /// The size of the changes that are ordered in memory. A larger transaction is read twice, and uses [`Change::split`].
@@ -44,18 +43,31 @@ impl Change {
     }
 
     /// Returns its parts for the two passes over a large transaction. The first pass frees all unique keys that the second one takes.
-    pub(super) fn split(self) -> Result<[Self; 2]> {
+    /// `vacated` collects the keyspaces in which a row has left its key.
+    pub(super) fn split(self, vacated: &mut BTreeSet<u32>) -> Result<[Self; 2]> {
+        if !self.is_update() {
+            vacated.extend(self.old.as_ref().map(|old| old.table.keyspace));
+            // The two halves of a changed primary key are not paired here.
+            if let Some(new) =
+                self.new.as_ref().filter(|new| new.was_updated() && vacated.contains(&new.table.keyspace))
+            {
+                new.table.require_published(&[Operation::Delete, Operation::Insert, Operation::Update])?;
+            }
+        }
         let change = self.filtered()?;
         let [old, new] =
             [&change.old, &change.new].map(|image| image.as_ref().map(|image| &image.unique_keys));
         if change.is_update() && old == new && change.exclusion_table().is_none() {
             return Ok([Self::default(), change]);
         }
-        Ok(change.halves())
+        change.halves()
     }
 
-    fn halves(self) -> [Self; 2] {
-        [Self { old: self.old, new: None }, Self { old: None, new: self.new }]
+    fn halves(self) -> Result<[Self; 2]> {
+        if let Some(new) = self.new.as_ref().filter(|_| self.is_update()) {
+            new.table.require_published(&[Operation::Delete, Operation::Insert])?;
+        }
+        Ok([Self { old: self.old, new: None }, Self { old: None, new: self.new }])
     }
 }
 
@@ -89,8 +101,7 @@ impl Changes {
         let mut unpaired: BTreeMap<_, usize> =
             all.iter().flat_map(|change| &change.old).map(row_of).zip(0..).collect();
         for new in self.added {
-            let was_updated = new.version != RowVersion::inserted_by(new.version.xmin().into());
-            match was_updated.then(|| unpaired.remove(&row_of(&new))).flatten() {
+            match new.was_updated().then(|| unpaired.remove(&row_of(&new))).flatten() {
                 Some(nth) => all[nth].new = Some(new),
                 None => all.push(Change { old: None, new: Some(new) }),
             }
@@ -109,7 +120,7 @@ impl Changes {
             let may_conflict = change.exclusion_table().is_some_and(|table| !excluding.insert(table));
             match (&change.old, &change.new) {
                 _ if may_conflict => {
-                    let [delete, insert] = change.halves();
+                    let [delete, insert] = change.halves()?;
                     all.push(delete);
                     inserts.push(insert);
                 }
@@ -121,7 +132,11 @@ impl Changes {
         }
 
         let (order, cyclic) = sort_topologically(prerequisites(&updates));
-        all.extend(cyclic.into_iter().map(|nth| Change { old: updates[nth].old.take(), new: None }));
+        for nth in cyclic {
+            let [delete, insert] = std::mem::take(&mut updates[nth]).halves()?;
+            all.push(delete);
+            updates[nth] = insert;
+        }
         all.extend(order.into_iter().map(|nth| std::mem::take(&mut updates[nth])));
         all.extend(inserts);
         Ok(all)

@@ -64,6 +64,10 @@ impl Image {
         self.matches[operation as usize].clone()
     }
 
+    pub(super) fn was_updated(&self) -> bool {
+        self.version != RowVersion::inserted_by(self.version.xmin().into())
+    }
+
     /// Its approximate size in memory.
     pub(super) fn weight(&self) -> usize {
         let data = self.tuple.iter().map(|datum| match datum {
@@ -183,6 +187,23 @@ impl PublishedTable {
 
     pub(super) fn publishes(&self, operation: Operation) -> bool {
         self.filters.iter().any(|(operations, _)| operations.contains(&operation))
+    }
+
+    /// Fails unless these operations are published, which a transaction can only be sent as.
+    pub(super) fn require_published(&self, needed: &[Operation]) -> Result<()> {
+        let is_sent = |operation: Operation| {
+            self.publishes(operation)
+                && (operation != Operation::Truncate || self.relation.oid == self.table.id)
+        };
+        let Some(missing) = needed.iter().find(|operation| !is_sent(**operation)) else { return Ok(()) };
+        let message = format!(
+            "a transaction cannot be sent, because table \"{}\" does not publish {}s",
+            self.table.name,
+            missing.name()
+        );
+        Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message)
+            .detail("It exchanges keys, changes many keys, or changes rows of a table that it rewrites.")
+            .hint("Create the slot again, and copy the tables again."))
     }
 
     /// The positions of the published columns, or of those that identify an old row.

@@ -90,9 +90,9 @@ impl Transaction {
         let [old_key, new_key] = [&old.table, &new.table].map(|table| {
             (&table.rows.columns, table.parts(&table.rows), table.storage_origin.key_conversions)
         });
-        let can_reload = [Operation::Delete, Operation::Insert].into_iter().all(|it| new.publishes(it));
-        let can_truncate = new.publishes(Operation::Truncate) && new.relation.oid == new.table.id;
-        if can_reload && can_truncate && has_converted_identity(&old.table, &new.table) {
+        let sends_old_rows = new.publishes(Operation::Update) || new.publishes(Operation::Delete);
+        if sends_old_rows && has_converted_identity(&old.table, &new.table) {
+            new.require_published(&[Operation::Truncate, Operation::Delete, Operation::Insert])?;
             // The options of an earlier `TRUNCATE` do not apply.
             let mut plain = PublishedTable::clone(new);
             Arc::make_mut(&mut plain.table).storage_origin = Default::default();
@@ -100,11 +100,10 @@ impl Transaction {
             self.sources.push(all_rows);
         } else if old_key == new_key {
             self.sources.push(Source::Rewritten(with_common_identity([old, new])));
-        } else if can_reload {
+        } else if sends_old_rows || new.publishes(Operation::Insert) {
             // No key relates the old rows to the new ones, so all are replaced.
+            new.require_published(&[Operation::Delete, Operation::Insert])?;
             self.sources.extend([Source::Discarded(old.clone()), all_rows]);
-        } else {
-            self.sources.push(own_rows);
         }
         Ok(())
     }
