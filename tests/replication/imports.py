@@ -87,7 +87,8 @@ def follows_until_a_cutover(lab):
 
 def lists_problems_before_it_changes_anything(lab):
     source, target = owned_database(lab, "rules"), Database(lab.cluster, "rules")
-    source.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1), (1); CREATE RULE keep AS ON DELETE TO t DO INSTEAD NOTHING")
+    source.sql("CREATE TABLE t (n int, r regclass DEFAULT 'pg_class', a regtype[] DEFAULT array[23]::oid[])")
+    source.sql("INSERT INTO t VALUES (1), (1); CREATE RULE keep AS ON DELETE TO t DO INSTEAD NOTHING")
     problems = json.loads(run(lab, "import", source, "--check", "--follow", "--output", "json", fails="replica identity").stdout)
     assert [(problem["object"][:16], problem["skippable"]) for problem in problems] == [("public.t", False), ("CREATE RULE keep", True)], problems
     lab.postgres.admin.sql("CREATE ROLE namesake IN ROLE rules")

@@ -137,7 +137,7 @@ impl Session {
     }
 
     async fn copy_rows(&mut self, copy: &mut CopyIn, bytes: &[u8], is_last: bool) -> Result<()> {
-        let rows = copy.take(bytes, is_last)?;
+        let rows = copy.take(bytes, is_last, &self.environment(self.open_catalog()?))?;
         if !is_last {
             self.plan_large_copy(copy, bytes.len()).await?;
         }

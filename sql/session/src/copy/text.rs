@@ -5,7 +5,8 @@
 use super::{CopyIn, Format, ROW_BYTES_MAX};
 use memchr::{memchr_iter, memchr3};
 use std::borrow::Cow;
-use trandb_sql_expr::functions::fit;
+use trandb_sql_expr::functions::{Environment, cast, fit};
+use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
@@ -30,9 +31,18 @@ fn utf8(bytes: &[u8]) -> Result<&str> {
     })
 }
 
+/// The value of an OID alias type is a name in the catalog.
+fn parse_field(field: &str, ty: Type, objects: &Environment) -> Result<Value> {
+    let element = if let Type::Array(element) = ty { *element } else { ty };
+    match element.is_catalog_name() {
+        true => cast(Value::text(field), Type::Text, ty, Modifier::NONE, false, Some(objects)),
+        false => from_text(field, ty),
+    }
+}
+
 impl CopyIn {
     /// Returns the rows that are complete.
-    pub(super) fn take_text(&mut self, bytes: &[u8], is_last: bool) -> Result<Vec<Vec<Value>>> {
+    pub(super) fn take_text(&mut self, bytes: &[u8], is_last: bool, objects: &Environment) -> Result<Vec<Vec<Value>>> {
         self.buffer.extend(bytes);
         let buffer = std::mem::take(&mut self.buffer);
         let mut rest = &buffer[..];
@@ -48,7 +58,7 @@ impl CopyIn {
             };
             rest = after;
             self.line += 1;
-            rows.extend(self.parse_line(line, line_end, &mut fields).map_err(|error| self.place(error))?);
+            rows.extend(self.parse_line(line, line_end, &mut fields, objects).map_err(|error| self.place(error))?);
         }
         if self.is_over {
             rest = &[];
@@ -66,6 +76,7 @@ impl CopyIn {
         line: &'l [u8],
         line_end: Option<LineEnd>,
         fields: &mut Fields<'l>,
+        objects: &Environment,
     ) -> Result<Option<Vec<Value>>> {
         if line == b"\\." {
             self.is_over = true;
@@ -115,7 +126,7 @@ impl CopyIn {
         for (field, place) in fields.iter().zip(&self.places) {
             let column = &self.change.table.columns[*place];
             let ty = column.ty();
-            let value = field.as_deref().map_or(Ok(Value::Null), |field| from_text(field, ty))?;
+            let value = field.as_deref().map_or(Ok(Value::Null), |field| parse_field(field, ty, objects))?;
             row.push(if column.modifier < 0 { value } else { fit(value, ty, column.modifier(), false)? });
         }
         Ok(Some(row))
