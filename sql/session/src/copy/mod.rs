@@ -184,8 +184,17 @@ impl CopyIn {
     ///
     /// # Errors
     /// `22P04` and those of values, with the line.
-    pub(super) fn take(&mut self, bytes: &[u8], is_last: bool, objects: &Environment) -> Result<Vec<Vec<Value>>> {
-        if self.format.is_binary { self.take_binary(bytes, is_last) } else { self.take_text(bytes, is_last, objects) }
+    pub(super) fn take(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        objects: &Environment,
+    ) -> Result<Vec<Vec<Value>>> {
+        if self.format.is_binary {
+            self.take_binary(bytes, is_last)
+        } else {
+            self.take_text(bytes, is_last, objects)
+        }
     }
 
     fn too_large() -> SqlError {

@@ -6,8 +6,8 @@ use super::{CopyIn, Format, ROW_BYTES_MAX};
 use memchr::{memchr_iter, memchr3};
 use std::borrow::Cow;
 use trandb_sql_expr::functions::{Environment, cast, fit};
-use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Value, from_text};
 
 /// How the lines of a file end.
@@ -42,7 +42,12 @@ fn parse_field(field: &str, ty: Type, objects: &Environment) -> Result<Value> {
 
 impl CopyIn {
     /// Returns the rows that are complete.
-    pub(super) fn take_text(&mut self, bytes: &[u8], is_last: bool, objects: &Environment) -> Result<Vec<Vec<Value>>> {
+    pub(super) fn take_text(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        objects: &Environment,
+    ) -> Result<Vec<Vec<Value>>> {
         self.buffer.extend(bytes);
         let buffer = std::mem::take(&mut self.buffer);
         let mut rest = &buffer[..];
@@ -58,7 +63,9 @@ impl CopyIn {
             };
             rest = after;
             self.line += 1;
-            rows.extend(self.parse_line(line, line_end, &mut fields, objects).map_err(|error| self.place(error))?);
+            rows.extend(
+                self.parse_line(line, line_end, &mut fields, objects).map_err(|error| self.place(error))?,
+            );
         }
         if self.is_over {
             rest = &[];
