@@ -156,7 +156,3 @@ fn majority(voters: &BTreeSet<NodeId>) -> usize {
 pub fn is_overtaken(new: &BTreeSet<NodeId>, asked: Epoch, replicas: &[NodeId], map: Epoch) -> bool {
     map > asked && new.iter().any(|node| !replicas.contains(node))
 }
-
-#[cfg(test)]
-#[path = "shape_tests.rs"]
-mod tests;

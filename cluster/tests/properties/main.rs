@@ -9,5 +9,6 @@ mod memory;
 mod oracle;
 mod partition;
 mod placement;
+mod shape;
 mod steps;
 mod twin;

@@ -1,4 +1,9 @@
-use super::*;
+//! The steps that change the voters and learners of a group.
+
+use std::collections::BTreeSet;
+use trandb_cluster::Epoch;
+use trandb_cluster::ids::NodeId;
+use trandb_cluster::placement::{Members, Presence, is_overtaken, shape_partition, shape_system};
 
 fn nodes(ids: &[u64]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
@@ -6,6 +11,15 @@ fn nodes(ids: &[u64]) -> Vec<NodeId> {
 
 fn members(voters: &[u64], learners: &[u64]) -> Members {
     Members { voters: nodes(voters).into_iter().collect(), learners: nodes(learners).into_iter().collect() }
+}
+
+fn majority(voters: &BTreeSet<NodeId>) -> usize {
+    voters.len() / 2 + 1
+}
+
+/// The number of further failures that a majority survives.
+fn spare_voters(voters: &BTreeSet<NodeId>, alive: &[NodeId]) -> isize {
+    voters.iter().filter(|voter| alive.contains(voter)).count() as isize - majority(voters) as isize
 }
 
 /// These have stayed, and the `new` ones have just come.
