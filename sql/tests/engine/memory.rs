@@ -637,7 +637,7 @@ impl Publishers for Memory {}
 
 impl Runtime for Memory {
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
-        self.time.fetch_add(micros, Ordering::Relaxed);
+        self.time.fetch_add(micros.div_ceil(1_000_000), Ordering::Relaxed);
         // It yields once, so that a loop of sleeps does not starve the work beside it.
         let mut has_yielded = false;
         Box::pin(std::future::poll_fn(move |context| {
