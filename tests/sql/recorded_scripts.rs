@@ -25,7 +25,8 @@ const SESSION_STATE: &str = "declare identity listen prepare sequence serial big
                              temp temporary pg_temp";
 
 /// A script with one of these words needs a superuser.
-const SUPERUSER_WORDS: [&str; 5] = ["role", "pg_has_role", "postgres", "session_replication_role", "disable"];
+const SUPERUSER_WORDS: [&str; 6] =
+    ["role", "pg_has_role", "postgres", "session_replication_role", "disable", "template0"];
 
 /// A statement and its recorded result.
 type Step = (String, String);
@@ -34,7 +35,7 @@ type Step = (String, String);
 fn all_scripts_give_the_recorded_results() {
     check_scripts(|steps| {
         let cluster = Cluster::single(&["--partitions", "2"]);
-        let mut client = sign_in(&cluster.nodes[0], "trandb", "trandb");
+        let mut client = sign_in(&cluster.nodes[0], "trandb", database_for(steps, &cluster));
         steps.iter().filter_map(|step| difference(&mut client, step)).collect()
     });
 }
@@ -45,7 +46,9 @@ fn scripts_give_the_same_results_to_a_plain_owner_in_a_second_database() {
     check_scripts(|steps| {
         let cluster = Cluster::single(&["--partitions", "2"]);
         let is_privileged = |word: String| SUPERUSER_WORDS.contains(&word.as_str());
-        let user = if steps.iter().flat_map(|(statement, _)| words(statement)).any(is_privileged) {
+        let user = if database_for(steps, &cluster) == "shop" {
+            "trandb"
+        } else if steps.iter().flat_map(|(statement, _)| words(statement)).any(is_privileged) {
             run(&mut sign_in(&cluster.nodes[0], "trandb", "trandb"), "CREATE DATABASE shop");
             "trandb"
         } else {
@@ -65,7 +68,8 @@ fn scripts_give_the_same_results_on_disk_across_restarts_splits_and_dropped_tabl
     let scripts_on_disk = AtomicUsize::new(0);
     check_scripts(|steps| {
         let mut cluster = states::evicting_cluster(1);
-        let sessions = |cluster: &Cluster| [0; 2].map(|_| sign_in(&cluster.nodes[0], "trandb", "trandb"));
+        let database = database_for(steps, &cluster);
+        let sessions = |cluster: &Cluster| [0; 2].map(|_| sign_in(&cluster.nodes[0], "trandb", database));
         let [mut client, mut other] = sessions(&cluster);
         let is_idle = outside_of_blocks(steps);
         let stateless = steps.iter().take_while(|(statement, _)| !has_session_state(statement)).count();
@@ -97,6 +101,14 @@ fn scripts_give_the_same_results_on_disk_across_restarts_splits_and_dropped_tabl
         found
     });
     assert!(scripts_on_disk.into_inner() > 0, "no rows were evicted");
+}
+
+/// Creates a database if the script's first line has options for one. Returns the database in which the script runs.
+fn database_for(steps: &[Step], cluster: &Cluster) -> &'static str {
+    let options = steps[0].0.lines().next().and_then(|line| line.strip_prefix("-- database: "));
+    let Some(options) = options else { return "trandb" };
+    run(&mut sign_in(&cluster.nodes[0], "trandb", "trandb"), &format!("CREATE DATABASE shop {options}"));
+    "shop"
 }
 
 /// Replaces the database's name. The word `trandb` also begins the names of settings.

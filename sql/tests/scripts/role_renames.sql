@@ -1,5 +1,5 @@
 CREATE ROLE clerks;
-CREATE USER clerk CREATEDB IN ROLE clerks;
+CREATE ROLE clerk CREATEDB IN ROLE clerks;
 CREATE ROLE trainee IN ROLE clerk;
 ALTER ROLE clerk SET statement_timeout = 5000;
 COMMENT ON ROLE clerk IS 'at the desk';
