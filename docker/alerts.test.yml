@@ -51,3 +51,13 @@ tests:
       - { expr: 'round(trandb:memory_full_in_seconds)', eval_time: 100m, exp_samples: [{ labels: '{instance="filling"}', value: 3000 }] }
     alert_rule_test:
       - { eval_time: 100m, alertname: TranDBDiskFillsSoon, exp_alerts: [{ exp_labels: { instance: filling } }] }
+
+  - name: a forecast alerts once for the cluster, and too little history does not
+    interval: 1m
+    input_series:
+      - { series: 'trandb_capacity_exhausted_in_seconds{instance="a",resource="cpu"}', values: 86400x200 }
+      - { series: 'trandb_capacity_exhausted_in_seconds{instance="b",resource="cpu"}', values: 90000x200 }
+      - { series: 'trandb_capacity_exhausted_in_seconds{instance="a",resource="disk"}', values: NaN+0x200 }
+    alert_rule_test:
+      - { eval_time: 170m, alertname: TranDBCapacityRunsOut }
+      - { eval_time: 190m, alertname: TranDBCapacityRunsOut, exp_alerts: [{ exp_labels: { resource: cpu } }] }

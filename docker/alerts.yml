@@ -28,3 +28,6 @@ groups:
       - record: trandb:memory_full_in_seconds
         expr: (trandb_memory_limit_bytes - trandb_memory_resident_bytes) / (deriv(trandb_memory_resident_bytes[6h]) > 0)
       - { alert: TranDBDiskFillsSoon, expr: 'trandb:disk_full_in_seconds < 2 * 86400', for: 30m }
+
+      # Every node exports the forecast of the whole cluster, from the last five weeks.
+      - { alert: TranDBCapacityRunsOut, expr: 'min without (instance, pod) (trandb_capacity_exhausted_in_seconds < 14 * 86400)', for: 3h }

@@ -17,6 +17,8 @@ mod grpc;
 mod harness;
 mod histories;
 mod kv;
+mod monitoring;
+mod operations;
 mod power_cuts;
 mod recovery;
 mod security;

@@ -67,6 +67,17 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         ControlCall::Sessions(request) => {
             Ok(ControlAnswer::Sessions(crate::database::serve_sessions(context, request).await))
         }
+        ControlCall::Node(request) => {
+            Ok(ControlAnswer::Node(crate::database::serve_node_request(context, &request).await))
+        }
+        ControlCall::Closed(from, published) => {
+            crate::database::receive_closed(context, from, published).await;
+            Ok(ControlAnswer::Done)
+        }
+        ControlCall::WantClosed => {
+            context.closed.want(false, context.uptime_ms());
+            Ok(ControlAnswer::Done)
+        }
         ControlCall::Workload => {
             Ok(ControlAnswer::Workload(context.sql.workload(context.is_under_pressure())))
         }

@@ -28,6 +28,7 @@ mod jobs;
 mod large;
 mod leaders;
 mod mailboxes;
+mod monitoring;
 pub mod node;
 mod oracle;
 mod partition;

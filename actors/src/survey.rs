@@ -8,14 +8,14 @@ use std::time::Duration;
 use trandb_cluster::layout::{
     Departure, LayoutReport, MoveReport, NodeReport, PartitionReport, ReshapeReport,
 };
-use trandb_cluster::placement::{
-    ClusterLoad, CpuReport, Measured, NodeState, Placed, Planner, Spread, Status,
-};
+use trandb_cluster::placement::{ClusterLoad, CpuReport, Spread};
+use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::{DEAD_AFTER, SPLIT_RATE};
 use trandb_cluster::span::Span;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{Error, NodeId, PartitionId};
+use trandb_controller::{Measured, NodeState, Placed, Planner, Status};
 
 /// See the module.
 pub(crate) struct Survey<'a> {
@@ -71,7 +71,12 @@ impl<'a> Survey<'a> {
     /// The partitions whose leaders belong on the oracle's node.
     pub(crate) fn gathered(&self) -> BTreeSet<PartitionId> {
         match self.state.layout.colocation.spread {
-            Spread::No if self.state.colocates() => self.state.live_partitions().map(|(id, _)| id).collect(),
+            Spread::No if self.state.colocates() => self
+                .state
+                .live_partitions()
+                .map(|(id, _)| id)
+                .filter(|id| self.may_join_oracle(*id))
+                .collect(),
             _ => self.homed(),
         }
     }
@@ -80,10 +85,90 @@ impl<'a> Survey<'a> {
     fn homed(&self) -> BTreeSet<PartitionId> {
         match self.state.layout.colocation.spread {
             Spread::No | Spread::BySize if self.state.colocates() => {
-                self.state.small_groups().into_values().collect()
+                self.state.small_groups().into_values().filter(|id| self.may_join_oracle(*id)).collect()
             }
             _ => BTreeSet::new(),
         }
+    }
+
+    /// A group's leader region, if its policy has one. A directory, or an operator's move, can keep a partition out of it.
+    fn leader_region(&self, id: PartitionId) -> Option<String> {
+        let layout = &self.state.layout;
+        let region = layout.regions.has_policies().then(|| self.state.policy_of(id).leader_region)??;
+        let nodes = match layout.pinned.contains(&id) {
+            true => Vec::from_iter(self.planned(id)),
+            false => self.state.seat_of(id).map(|seat| seat.among).unwrap_or_default(),
+        };
+        (nodes.is_empty() || nodes.iter().any(|node| layout.regions.of_node(*node) == region))
+            .then_some(region)
+    }
+
+    /// Whether no node is in the regions of a partition's policy, as after a restart without `--region`. Its replicas then stay where they are.
+    fn has_lost_its_regions(&self, id: PartitionId) -> bool {
+        let regions = &self.state.layout.regions;
+        let policy = self.state.policy_of(id);
+        !policy.regions.is_empty() && !regions.nodes.values().any(|region| policy.regions.contains(region))
+    }
+
+    /// Checks that enough of the nodes that a policy allows are up for a majority, and one in its leader region.
+    pub(crate) fn check_policy_is_up(&self, own: &Policy) -> Result<(), String> {
+        let (regions, policy) = (&self.state.layout.regions, self.state.layout.regions.effective(own));
+        let up = self.state.members().map(|(node, _)| node).filter(|node| self.groups.is_up(*node));
+        let up: Vec<&str> =
+            up.map(|node| regions.of_node(node)).filter(|region| policy.allows(region)).collect();
+        let replicas = policy
+            .replicas
+            .map_or(self.state.members().count().min(self.state.replication as usize), |count| {
+                count as usize
+            });
+        match &own.leader_region {
+            Some(region) if !up.contains(&region.as_str()) => {
+                Err(format!("no node in the leader region {region} is up"))
+            }
+            _ if up.len() * 2 <= replicas => {
+                Err(format!("only {} of the nodes for its {replicas} replicas are up", up.len()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The voters in a group's leader region that can lead it now.
+    pub(crate) fn preferred_leaders(&self, id: PartitionId) -> Vec<NodeId> {
+        let (Some(region), routes) = (self.leader_region(id), &self.groups.routes) else { return Vec::new() };
+        let stays =
+            |node: &NodeId| self.state.partitions.get(&id).is_none_or(|info| info.replicas.contains(node));
+        let can_lead =
+            |node: &NodeId| self.status(*node) == Status::Up && !routes.is_catching_up(*node) && stays(node);
+        let voters = routes.voters(id).unwrap_or_default().iter().copied();
+        voters.filter(|node| self.state.layout.regions.of_node(*node) == region && can_lead(node)).collect()
+    }
+
+    /// Whether a partition's policy lets the oracle's node lead it: that is in the leader region, or no voter there is up.
+    fn may_join_oracle(&self, id: PartitionId) -> bool {
+        let regions = &self.state.layout.regions;
+        let oracle = self.groups.routes.leader(PartitionId::SYSTEM).map(|node| regions.of_node(node));
+        self.preferred_leaders(id).first().is_none_or(|node| Some(regions.of_node(*node)) == oracle)
+    }
+
+    /// Whether a group has its leader in the leader region, and a partition has its replicas where its policy says.
+    pub(crate) fn follows_policy(&self, id: PartitionId) -> bool {
+        let leads_from = self.groups.routes.leader(id).map(|node| self.state.layout.regions.of_node(node));
+        let is_led = self.leader_region(id).is_none_or(|region| leads_from == Some(&region));
+        let Some(seat) = self.state.seat_of(id) else { return is_led };
+        let (planned, regions) = (self.planned(id), &self.state.layout.regions);
+        let members = self.state.members().map(|(node, _)| node);
+        let allowed: BTreeSet<NodeId> =
+            members.filter(|node| seat.among.is_empty() || seat.among.contains(node)).collect();
+        let count_regions = |nodes: &mut dyn Iterator<Item = &NodeId>| {
+            nodes.map(|node| regions.of_node(*node)).collect::<BTreeSet<_>>().len()
+        };
+        let reachable = count_regions(&mut allowed.iter().filter(|node| self.status(**node) == Status::Up));
+        is_led
+            && planned.is_subset(&allowed)
+            && planned.len() == seat.replicas.min(allowed.len())
+            && (count_regions(&mut planned.iter()) >= reachable.min(planned.len())
+                || self.state.layout.pinned.contains(&id))
+            && !self.is_moving(id)
     }
 
     /// The input of the decision whether this node, as the oracle's, keeps the leaders.
@@ -147,10 +232,16 @@ impl<'a> Survey<'a> {
     /// A planner for the partitions that have started. With `unpinned` it ignores the placements of operators.
     pub(crate) fn planner(&self, unpinned: bool) -> Planner {
         let layout = &self.state.layout;
-        let nodes = self
-            .state
-            .members()
-            .map(|(id, _)| (id, NodeState { zone: layout.zone(id).to_owned(), status: self.status(id) }));
+        let nodes = self.state.members().map(|(id, _)| {
+            (
+                id,
+                NodeState {
+                    region: layout.regions.of_node(id).to_owned(),
+                    zone: layout.zone(id).to_owned(),
+                    status: self.status(id),
+                },
+            )
+        });
         let seats = self.state.seats().into_iter().zip(self.state.partitions.values());
         let started = seats.filter(|(seat, _)| !self.members(seat.id).is_empty());
         let (oracle, homed) = (self.groups.routes.leader(PartitionId::SYSTEM), self.homed());
@@ -160,10 +251,13 @@ impl<'a> Survey<'a> {
             replicas: info.replicas.clone(),
             wanted: seat.replicas,
             among: seat.among,
+            leader_region: self.leader_region(seat.id),
             receivers: if self.is_moving(seat.id) { self.receivers(seat.id) } else { Vec::new() },
             bytes: self.bytes(seat.id),
             is_weightless: !layout.is_active(seat.id),
-            is_pinned: !unpinned && layout.pinned.contains(&seat.id) || !layout.is_active(seat.id),
+            is_pinned: !unpinned && layout.pinned.contains(&seat.id)
+                || !layout.is_active(seat.id)
+                || self.has_lost_its_regions(seat.id),
             is_busy: !self.has_majority(seat.id)
                 || layout.is_reshaping(seat.id)
                 || self.is_moving(seat.id) && info.replicas.iter().all(|node| self.groups.is_up(*node)),
@@ -199,6 +293,7 @@ impl<'a> Survey<'a> {
         let node = |id: NodeId| NodeReport {
             id,
             zone: layout.zone(id).to_owned(),
+            region: layout.regions.of_node(id).to_owned(),
             is_up: self.groups.is_up(id),
             departure: layout.leaving.get(&id).copied(),
             replicas: 0,
@@ -286,25 +381,30 @@ impl<'a> Survey<'a> {
         // A request that is repeated after a lost response finds its own move.
         let is_repeated = planned.contains(&to) && self.state.layout.pinned.contains(&id);
         refuse_if(!planned.contains(&from) && !is_repeated, || format!("{from} has no replica of {id}"))?;
-        let zone = |node: &NodeId| self.state.layout.zone(*node);
-        let in_zone = planned.iter().filter(|node| zone(node) == zone(&to)).count() + 1;
-        let survived = |lost: &NodeId| {
-            planned.iter().filter(|node| zone(node) == zone(lost)).count() * 2 < planned.len()
-        };
-        refuse_if(
-            !planned.contains(&to)
-                && zone(&from) != zone(&to)
-                && in_zone * 2 >= planned.len()
-                && planned.iter().all(survived),
-            || format!("after this move, the loss of the zone {:?} would cost {id} its majority", zone(&to)),
-        )?;
-        let is_elsewhere = self
-            .state
-            .seats()
-            .iter()
-            .any(|seat| seat.id == id && !seat.among.is_empty() && !seat.among.contains(&to));
+        let layout = &self.state.layout;
+        for kind in ["region", "zone"] {
+            let domain = |node| {
+                if kind == "zone" { layout.locality(node) } else { ("", layout.regions.of_node(node)) }
+            };
+            let beside =
+                |other: NodeId| planned.iter().filter(|node| domain(**node) == domain(other)).count();
+            refuse_if(
+                !planned.contains(&to)
+                    && domain(from) != domain(to)
+                    && (beside(to) + 1) * 2 >= planned.len()
+                    && planned.iter().all(|lost| beside(*lost) * 2 < planned.len()),
+                || {
+                    format!(
+                        "after this move, the loss of the {kind} {:?} would cost {id} its majority",
+                        domain(to).1
+                    )
+                },
+            )?;
+        }
+        let is_elsewhere =
+            self.state.seat_of(id).is_some_and(|seat| !seat.among.is_empty() && !seat.among.contains(&to));
         refuse_if(is_elsewhere, || {
-            format!("{to} is not in the group of nodes that the keyspace of {id} requires")
+            format!("{to} is not in the group of nodes or the regions that the keyspace of {id} requires")
         })
     }
 

@@ -31,6 +31,7 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
         metrics: Arc::new(String::new),
         version: "test".to_owned(),
         commit: "test".to_owned(),
+        control: None,
     };
     let identity = Identity::fresh(InstanceId(5));
     NodeOptions {

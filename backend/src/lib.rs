@@ -24,7 +24,7 @@ pub use session_transaction::{
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };
-pub use sql_service::{FIRST_SQL_JOB_ID, SqlJobs, SqlService};
+pub use sql_service::{FIRST_SQL_JOB_ID, SqlJobs, SqlPolicy, SqlService};
 pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{

@@ -13,9 +13,23 @@ use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::jobs::JobView;
+use trandb_cluster::regions::Policy;
 
 /// The IDs of SQL jobs start here. Those of the system group's jobs are epochs, which stay far below.
 pub const FIRST_SQL_JOB_ID: u64 = 1_000_000_000_000;
+
+/// The placement policy of a table, or of the other tables of a database.
+#[derive(Debug, Clone)]
+pub struct SqlPolicy {
+    /// `database` or `table`, and its name.
+    pub name: String,
+    /// The OID of the database.
+    pub database: u32,
+    /// Without what it inherits from the cluster.
+    pub policy: Policy,
+    /// The keyspaces of the tables and their indexes.
+    pub keyspaces: Vec<String>,
+}
 
 /// The SQL layer of a node. The node owns it, so it must not keep a [`Backend`]: neither would ever be freed.
 pub trait SqlService: Send + Sync {
@@ -60,6 +74,24 @@ pub trait SqlService: Send + Sync {
         backend: Arc<dyn Backend>,
         copy: &DatabaseCopy,
     ) -> BoxFuture<'static, Result<(), Error>>;
+
+    /// The version of this node's copy of the catalog, which may be some seconds old.
+    fn catalog_version(&self) -> i64 {
+        0
+    }
+
+    /// Whether a database or table in that copy has a placement policy. This visits all tables.
+    fn has_placement_policies(&self) -> bool {
+        false
+    }
+
+    /// The current placement policies: one for each database, and one for each table that differs from its database.
+    fn placement_policies(
+        &self,
+        _backend: Arc<dyn Backend>,
+    ) -> BoxFuture<'static, Result<Vec<SqlPolicy>, Error>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
 
     /// This node's statements, encoded for another node's index advisor.
     fn workload(&self, is_under_pressure: bool) -> Bytes;

@@ -94,6 +94,9 @@ pub(crate) enum Command {
     /// Move a database from PostgreSQL.
     #[command(subcommand)]
     Postgres(Box<crate::pg_import::Command>),
+    /// Apply, revert or list versioned SQL migrations.
+    #[command(subcommand)]
+    Migrate(Box<crate::migrate::Command>),
     /// Back up the cluster to a directory or a bucket, and manage backups.
     #[command(subcommand)]
     Backup(Box<backup::Command>),
@@ -107,6 +110,11 @@ pub(crate) enum Command {
     /// List, wait for or cancel long operations.
     #[command(subcommand)]
     Job(job::Command),
+    /// Print the recent logs of all nodes, merged by time.
+    Logs(crate::logs::Args),
+    /// Examine a running node.
+    #[command(subcommand)]
+    Debug(crate::debug::Command),
     /// Start a temporary three-node cluster with sample data, and a prompt that can kill and restart nodes.
     Demo(demo::Args),
     /// Run a cluster on this machine until ctrl-c; its data is kept.
@@ -125,7 +133,7 @@ pub(crate) enum Command {
     /// Manage TLS certificates.
     #[command(subcommand)]
     Cert(cert::Command),
-    /// Check or show the configuration that a node would start with.
+    /// Check or show the configuration that a node would start with, or reload that of running nodes.
     #[command(subcommand)]
     Config(Box<config::Command>),
     /// Print shell completions.

@@ -1,4 +1,6 @@
-//! `cluster status|nodes|partitions|verify|remove`, `checkpoint` and `health`.
+//! `cluster status|nodes|partitions|verify|forecast|remove`, `checkpoint` and `health`.
+
+mod forecast;
 
 use super::args::{Format, Global};
 use super::confirm::Confirm;
@@ -22,6 +24,8 @@ pub(crate) enum Command {
     Partitions,
     /// Compare all replicas by digest; exit 1 if they differ.
     Verify,
+    /// Predict when CPU or disk capacity runs out, and how many nodes to add.
+    Forecast(forecast::Args),
     /// Invite a new node. A node cannot join without an invitation.
     Invite(Invite),
     /// List invitations, or revoke one.
@@ -31,6 +35,9 @@ pub(crate) enum Command {
     Upgrade(upgrade::Command),
     #[command(flatten)]
     Placement(super::placement::Command),
+    /// Show and set the regions, replica count and leader region of the cluster's data.
+    #[command(subcommand)]
+    Policy(super::policies::Command),
     /// Remove a member permanently. It must be down, and cannot rejoin.
     Remove {
         /// The node id, as shown by `cluster nodes`: 3 or n3.
@@ -49,6 +56,7 @@ pub(crate) async fn run(
     match command {
         Command::Status => status(&client.cluster_status().await?, global.output, out)?,
         Command::Nodes => nodes(&client.cluster_status().await?).print(global.output, out)?,
+        Command::Forecast(args) => forecast::run(args, global.output, client, out).await?,
         Command::Invite(args) => invite::invite(args, global, client, out).await?,
         Command::Invitations(args) => invite::invitations(args, global, client, out).await?,
         Command::Partitions => partitions(&client.cluster_status().await?).print(global.output, out)?,
@@ -60,6 +68,7 @@ pub(crate) async fn run(
             eprintln!("trandb: {node} is removed; the other nodes take over its replicas");
         }
         Command::Placement(command) => super::placement::run(command, global.output, client, out).await?,
+        Command::Policy(command) => super::policies::run(command, global.output, client, out).await?,
         Command::Verify => {
             let report = client.verify().await?;
             verified(&report, global.output, out)?;

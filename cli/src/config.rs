@@ -1,27 +1,50 @@
 //! `config check|show`: the configuration that `trandb-node` would start with, given the same flags, file, and
-//! environment.
+//! environment. `config reload`: makes running nodes read theirs again.
 
 use super::args::{Format, Global};
 use super::failure::Failure;
 use super::output::{self, Rows};
+use crate::members;
 use crate::node_args::NodeArgs;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
+use trandb_client::{Client, ErrorCode};
+use trandb_cluster::NodeId;
 use trandb_runtime::config::{Config, EX_CONFIG};
+use trandb_runtime::node_request::{NodeRequest, ReloadReport};
 
 #[derive(clap::Subcommand)]
+#[allow(clippy::large_enum_variant, reason = "the whole command is boxed")]
 pub(crate) enum Command {
     /// Validate the configuration; exit 78 if it is invalid.
     Check(NodeArgs),
     /// Print every setting with its value; secrets are hidden.
     Show(NodeArgs),
+    /// Make running nodes read their configuration files again, and list the changes; exit 78 if a file is invalid.
+    Reload {
+        /// Only this node, such as n2.
+        #[arg(long)]
+        node: Option<NodeId>,
+    },
+}
+
+impl Command {
+    /// The node's `--tls-dir` shares its name with the client's, but a node does not read `TRANDB_CERTS`.
+    pub(crate) fn ignore_client_certificates(&mut self) {
+        if let Self::Check(args) | Self::Show(args) = self {
+            args.tls_dir = None;
+        }
+    }
 }
 
 pub(crate) fn run(command: Command, global: &Global, out: &mut dyn Write) -> Result<ExitCode, Failure> {
     let (args, show) = match command {
         Command::Check(args) => (args, false),
         Command::Show(args) => (args, true),
+        Command::Reload { node } => {
+            return crate::connected(global, async |client| reload(node, global.output, client, out).await);
+        }
     };
     let config = Config::load(&args.sources()).map_err(|error| Failure::new(EX_CONFIG, error.to_string()))?;
     if show {
@@ -30,6 +53,38 @@ pub(crate) fn run(command: Command, global: &Global, out: &mut dyn Write) -> Res
         eprintln!("the configuration is valid");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn reload(
+    only: Option<NodeId>,
+    format: Format,
+    client: &Client,
+    out: &mut dyn Write,
+) -> Result<(), Failure> {
+    let (mut rows, mut errors) = (Rows::new(&["node", "setting", "status"]), Vec::new());
+    let mut has_reports = false;
+    for (node, response) in members::ask(client, only, &NodeRequest::Reload).await? {
+        match response {
+            Ok(ReloadReport { applied, needs_restart }) => {
+                has_reports = true;
+                if applied.is_empty() && needs_restart.is_empty() {
+                    rows.push(vec![json!(node.to_string()), Value::Null, json!("unchanged")]);
+                }
+                for (keys, status) in [(applied, "applied"), (needs_restart, "needs a restart")] {
+                    keys.iter()
+                        .for_each(|key| rows.push(vec![json!(node.to_string()), json!(key), json!(status)]));
+                }
+            }
+            Err(error) => errors.push((node, error)),
+        }
+    }
+    if has_reports {
+        rows.print(format, out)?;
+    }
+
+    let is_invalid = errors.iter().any(|(_, error)| error.code == ErrorCode::Invalid);
+    members::check(errors)
+        .map_err(|failure| if is_invalid { Failure { exit: EX_CONFIG, ..failure } } else { failure })
 }
 
 fn print(config: &Config, format: Format, out: &mut dyn Write) -> std::io::Result<()> {

@@ -232,6 +232,9 @@ pub(crate) struct Scan {
     /// Read as of this version.
     #[arg(long, value_name = "VERSION")]
     pub(crate) at: Option<Timestamp>,
+    /// Let the replicas nearest to the first node of --addr serve a snapshot that is at most this old.
+    #[arg(long, value_name = "TIME", conflicts_with = "at", value_parser = parse_ms)]
+    pub(crate) staleness: Option<u64>,
 }
 
 pub(crate) async fn scan(
@@ -262,7 +265,7 @@ pub(crate) async fn scan(
     // Page by page, so that scanning everything takes no more memory than one page.
     loop {
         request.limit = left.min(SCAN_PAGE_ENTRIES_MAX) as u32;
-        let page = place.scan(request.clone()).await?;
+        let page = place.scan(request.clone(), args.staleness).await?;
         left = left.saturating_sub(page.entries.len());
         printer.page(page.entries, out)?;
         match page.cursor {

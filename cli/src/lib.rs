@@ -13,6 +13,7 @@ mod config;
 mod confirm;
 mod console;
 mod data;
+mod debug;
 mod demo;
 mod destination;
 mod export;
@@ -23,6 +24,9 @@ mod invite;
 mod job;
 mod keyspace;
 mod local;
+mod logs;
+mod members;
+mod migrate;
 pub mod network;
 mod node_args;
 mod output;
@@ -30,6 +34,7 @@ mod pg_import;
 mod place;
 mod placement;
 mod playground;
+mod policies;
 mod ports;
 mod processes;
 mod repl;
@@ -50,6 +55,7 @@ mod watch;
 pub use node_args::NodeArgs;
 
 use args::{Cli, Command};
+use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use failure::Failure;
 use place::Place;
@@ -63,7 +69,13 @@ use trandb_client::{Client, Credentials, Dialer, Hidden, TcpDialer, TlsDialer};
 /// Runs the program. The caller passes the text of `--version`, so that a new commit does not recompile this crate.
 pub fn main(version: &'static str) -> ExitCode {
     let parsed = definition(version).try_get_matches().and_then(|mut matches| {
-        Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut definition(version)))
+        let has_tls_variable = matches.value_source("tls_dir") == Some(ValueSource::EnvVariable);
+        let mut cli = Cli::from_arg_matches_mut(&mut matches)
+            .map_err(|error| error.format(&mut definition(version)))?;
+        if has_tls_variable && let Some(Command::Config(command)) = &mut cli.command {
+            command.ignore_client_certificates();
+        }
+        Ok(cli)
     });
     let cli = parsed.unwrap_or_else(|error| habits::advise(error, &definition(version)).exit());
     match run(cli, version) {
@@ -92,6 +104,7 @@ fn run(cli: Cli, version: &'static str) -> Result<ExitCode, Failure> {
         Command::Repl(args) => repl::run(&cli.global, args),
         Command::Sql(args) => sql::run(&cli.global, args),
         Command::Postgres(command) => pg_import::run(*command, &cli.global),
+        Command::Migrate(command) => migrate::run(*command, &cli.global),
         Command::Bench(args) => bench::run(&cli.global, args),
         Command::Import(args) => import::run(&cli.global, &args),
         Command::Export(args) => export::run(&cli.global, &args),
@@ -109,6 +122,12 @@ fn run(cli: Cli, version: &'static str) -> Result<ExitCode, Failure> {
         }
         Command::Job(command) => {
             connected(&cli.global, async |client| job::run(command, &cli.global, client).await)
+        }
+        Command::Logs(args) => {
+            connected(&cli.global, async |client| logs::run(args, &cli.global, client).await)
+        }
+        Command::Debug(command) => {
+            connected(&cli.global, async |client| debug::run(command, &cli.global, client).await)
         }
         Command::Demo(args) => demo::run(&args, &cli.global),
         Command::Local(args) => local::run(args, &cli.global),
@@ -269,5 +288,24 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         definition("1").debug_assert();
+    }
+
+    /// Clap copies the value of a global option to every argument with its id, and panics if the types differ.
+    #[test]
+    fn arguments_that_share_the_id_of_a_global_option_have_its_type() {
+        let mut root = definition("1");
+        root.build();
+        let mut commands = vec![&root];
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands());
+            for global in root.get_arguments().filter(|argument| argument.is_global_set()) {
+                for argument in
+                    command.get_arguments().filter(|argument| argument.get_id() == global.get_id())
+                {
+                    let types = [argument, global].map(|argument| argument.get_value_parser().type_id());
+                    assert_eq!(types[0], types[1], "{} of {}", global.get_id(), command.get_name());
+                }
+            }
+        }
     }
 }

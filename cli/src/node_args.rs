@@ -58,9 +58,12 @@ pub struct NodeArgs {
     /// Host name to advertise to clients and other nodes [default: the hosts of the listen addresses]
     #[arg(long, value_name = "HOST")]
     advertise: Option<String>,
-    /// This node's group, such as a region or machine type, for keyspace placement
+    /// This node's group, such as a machine type, for keyspace placement
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
+    /// This node's region; replicas are spread over regions, and placement policies name them
+    #[arg(long, value_name = "NAME")]
+    region: Option<String>,
     /// This node's failure domain; replicas are spread over zones
     #[arg(long, value_name = "NAME")]
     zone: Option<String>,
@@ -96,7 +99,7 @@ pub struct NodeArgs {
     recover_from_minority: Option<String>,
     /// Use TLS for all connections: directory with ca.pem, node.pem and node.key from `trandb cert create`
     #[arg(long, value_name = "DIR")]
-    tls_dir: Option<String>,
+    pub(crate) tls_dir: Option<PathBuf>,
     /// Allow listening on non-loopback addresses without authentication
     #[arg(long)]
     insecure: bool,
@@ -143,6 +146,7 @@ impl NodeArgs {
             ("--resp", "resp.addr", self.resp),
             ("--advertise", "node.advertise", self.advertise),
             ("--group", "node.group", self.group),
+            ("--region", "node.region", self.region),
             ("--zone", "node.zone", self.zone),
             ("--partitions", "node.partitions", self.partitions),
             ("--replication", "node.replication", self.replication),
@@ -150,7 +154,7 @@ impl NodeArgs {
             ("--peer-secret", "peer.secret", self.peer_secret),
             ("--peer-secret-file", "peer.secret_file", self.peer_secret_file),
             ("--log-format", "node.log_format", self.log_format),
-            ("--tls-dir", "tls.dir", self.tls_dir),
+            ("--tls-dir", "tls.dir", self.tls_dir.map(|dir| dir.display().to_string())),
         ];
         let switches = [
             ("--ephemeral", "node.ephemeral", self.ephemeral),

@@ -29,7 +29,7 @@ impl<'a> Place<'a> {
             (Self::Cluster(client), _) if let Some(ms) = args.staleness => {
                 client.get_nearby(&args.key, std::time::Duration::from_millis(ms)).await?
             }
-            (Self::Txn(..), _) if args.staleness.is_some() => return Err(own_time()),
+            (Self::Txn(..), _) if args.staleness.is_some() => return Err(stale_in_transaction()),
             (Self::Cluster(client), Some(at)) => client.get_at(&args.key, at).await?,
             (Self::Cluster(client), None) => client.get(&args.key).await?,
             (Self::Txn(..), Some(_)) => return Err(own_time()),
@@ -81,9 +81,13 @@ impl<'a> Place<'a> {
         })
     }
 
-    pub(crate) async fn scan(self, scan: ScanRequest) -> Result<Page, Failure> {
+    pub(crate) async fn scan(self, scan: ScanRequest, staleness_ms: Option<u64>) -> Result<Page, Failure> {
         Ok(match self {
+            Self::Cluster(client) if let Some(ms) = staleness_ms => {
+                client.scan_nearby(scan, std::time::Duration::from_millis(ms)).await?
+            }
             Self::Cluster(client) => client.scan(scan).await?,
+            Self::Txn(..) if staleness_ms.is_some() => return Err(stale_in_transaction()),
             Self::Txn(..) if scan.at.is_some() => return Err(own_time()),
             Self::Txn(_, txn) => txn.scan(scan).await?,
         })
@@ -92,4 +96,8 @@ impl<'a> Place<'a> {
 
 fn own_time() -> Failure {
     Failure::new(USAGE, "--at cannot be used in a transaction, which reads at its own timestamp")
+}
+
+fn stale_in_transaction() -> Failure {
+    Failure::new(USAGE, "--staleness cannot be used in a transaction, which reads at its own timestamp")
 }

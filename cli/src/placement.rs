@@ -26,7 +26,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(120);
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show each node's zone, replicas and data.
+    /// Show each node's region, zone, replicas and data.
     Placement,
     /// List SQL databases with their partitions and leaders.
     Databases,
@@ -258,7 +258,7 @@ async fn wait(
 }
 
 fn nodes(report: &LayoutReport) -> Rows {
-    let mut rows = Rows::new(&["id", "state", "zone", "replicas", "leads", "bytes"]);
+    let mut rows = Rows::new(&["id", "state", "zone", "replicas", "leads", "bytes", "region"]);
     for node in &report.nodes {
         let state = match node.departure {
             _ if !node.is_up => "down",
@@ -274,6 +274,7 @@ fn nodes(report: &LayoutReport) -> Rows {
             json!(node.replicas),
             json!(node.leads),
             json!(node.bytes),
+            json!(Some(&node.region).filter(|region| !region.is_empty())),
         ]);
     }
     rows

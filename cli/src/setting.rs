@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use trandb_client::Client;
 use trandb_cluster::layout::LayoutRequest;
 use trandb_cluster::settings;
+use trandb_runtime::maintenance::NOTATION;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
@@ -45,7 +46,7 @@ pub(crate) async fn run(
         settings::ALL.iter().filter(|setting| only.as_ref().is_none_or(|name| name == setting.name))
     {
         let [value, default] =
-            [values.get(*setting), setting.default].map(|value| json!(setting.format(value)));
+            [values.get(*setting), setting.default].map(|value| json!(setting.format(value, &NOTATION)));
         rows.push(vec![json!(setting.name), value, default, json!(setting.about)]);
     }
     rows.print(global.output, out)?;

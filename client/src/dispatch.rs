@@ -127,6 +127,12 @@ impl Dispatch {
             let joined = self.join(task.deadline).await;
             if joined.is_ok() {
                 self.refresh_if_old();
+                // The cluster may have been chosen before the first seed answered.
+                if task.target == Target::FirstSeed
+                    && let Some(seed) = self.routes().seeds().first()
+                {
+                    Box::pin(seed.wait_for_greeting(task.deadline)).await;
+                }
             }
             let node = joined.and_then(|()| {
                 self.pick(&self.routes(), task.target, failed_at.as_ref()).ok_or_else(all_failing)
@@ -346,7 +352,7 @@ impl Dispatch {
         failed_at: Option<&Arc<Node>>,
     ) -> Option<Arc<Node>> {
         let failed = |node: &Arc<Node>| failed_at.is_some_and(|failed| Arc::ptr_eq(failed, node));
-        if self.options.leader_hints
+        if (self.options.leader_hints || target == Target::FirstSeed)
             && let Some(node) = routes.find(target)
             && !failed(node)
         {

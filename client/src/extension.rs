@@ -4,6 +4,7 @@ use crate::channel::Body;
 use crate::client::Client;
 use crate::dispatch::{Task, mismatch};
 use crate::routing::Target;
+use crate::scan::{Pages, Source};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,8 +12,9 @@ use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::jobs::{JobRequest, JobResponse};
 use trandb_cluster::layout::{FollowerRead, LayoutReport, LayoutRequest};
+use trandb_cluster::regions::{PolicyReport, PolicyRequest};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
-use trandb_cluster::wire::{self, Response, Versioned};
+use trandb_cluster::wire::{self, Page, Response, ScanRequest, Versioned};
 use trandb_cluster::{Error, ErrorCode, NodeId};
 
 /// The size of a response that arrives in parts. A larger one is `too_large`.
@@ -20,6 +22,10 @@ const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 
 /// How often such a response is started if its node fails or discards it.
 const STARTS_MAX: usize = 3;
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
 
 impl Client {
     /// Returns the encoded response. The request goes to `node` if that is healthy.
@@ -100,6 +106,18 @@ impl Client {
         wire::decode(&self.extension(Extension::Databases(request), None).await?)
     }
 
+    /// For the command line; not a stable interface.
+    #[doc(hidden)]
+    pub async fn policies(&self, request: PolicyRequest) -> Result<Vec<PolicyReport>, Error> {
+        wire::decode(&self.extension(Extension::Policies(request), None).await?)
+    }
+
+    /// For the command line; not a stable interface.
+    #[doc(hidden)]
+    pub async fn ask_node(&self, node: NodeId, request: Bytes) -> Result<Bytes, Error> {
+        self.extension(Extension::Node(node, request), None).await
+    }
+
     /// Reads a key at the first node that this client was given. It is served by that node's replica, or by the nearest one.
     ///
     /// The value may lack the writes of the last `staleness`. With zero the read is linearizable, and costs one small message to the leader.
@@ -111,14 +129,32 @@ impl Client {
         key: impl AsRef<[u8]>,
         staleness: Duration,
     ) -> Result<Option<Versioned>, Error> {
-        let staleness_ms = u64::try_from(staleness.as_millis()).unwrap_or(u64::MAX);
         let read = FollowerRead {
             keyspace: self.keyspace.clone(),
             key: Bytes::copy_from_slice(key.as_ref()),
-            staleness_ms,
+            staleness_ms: millis(staleness),
         };
-        let nearest = self.dispatch.routes().seeds().first().map(|seed| seed.id());
-        wire::decode(&self.extension(Extension::Read(read), nearest).await?)
+        wire::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)
+    }
+
+    /// Returns one page of a range, through the same node as [`get_nearby`](Self::get_nearby). All pages of a scan read the same
+    /// snapshot, which is at most `staleness` old, so that the nearest replicas can serve it.
+    ///
+    /// # Errors
+    /// `invalid` if `at` is set, or from a node of an earlier release; otherwise as [`scan`](Self::scan).
+    pub async fn scan_nearby(&self, mut scan: ScanRequest, staleness: Duration) -> Result<Page, Error> {
+        if scan.at.is_some() {
+            return Err(Error::invalid("at and staleness cannot be combined"));
+        }
+        if scan.keyspace.is_none() {
+            scan.keyspace.clone_from(&self.keyspace);
+        }
+        wire::decode(&self.frame_to(Extension::StaleScan(scan, millis(staleness)), Target::FirstSeed).await?)
+    }
+
+    /// All pages of a [`scan_nearby`](Self::scan_nearby), fetched one by one. The request's `limit` is the page size.
+    pub fn pages_nearby(&self, scan: ScanRequest, staleness: Duration) -> Pages {
+        Pages::new(Source::Nearby(self.clone(), staleness), scan)
     }
 
     /// For standby clusters; not a stable interface.

@@ -123,10 +123,12 @@ impl Lock {
         self.lost.cancelled().await;
     }
 
-    /// Makes a serializable transaction commit only if no other holder has taken the lock. A concurrent renewal causes a conflict.
+    /// Makes a transaction's writes commit only if no other holder has taken the lock. A concurrent renewal causes a conflict.
+    ///
+    /// Below serializable, this locks the key until the transaction ends, so the holder's checked transactions run one at a time.
     ///
     /// # Errors
-    /// `condition_failed` if the lock is lost; otherwise as [`Txn::get`].
+    /// `condition_failed` if the lock is lost; otherwise as [`Txn::get_for_update`].
     pub async fn check(&self, txn: &Txn) -> Result<(), Error> {
         self.claim.read(txn).await.map(drop)
     }
@@ -145,7 +147,7 @@ impl Claim {
     /// Returns the key's value if it is still this claim's.
     async fn read(&self, txn: &Txn) -> Result<Bytes, Error> {
         let keyspace = self.client.keyspace.as_deref().unwrap_or(trandb_cluster::keyspace::DEFAULT_KEYSPACE);
-        let value = txn.with_keyspace(keyspace).get(&self.key).await?.map(|found| found.value);
+        let value = txn.with_keyspace(keyspace).get_validated(&self.key).await?.map(|found| found.value);
         value
             .filter(|value| parse(value).is_ok_and(|(token, _)| token == self.token))
             .ok_or_else(|| Error::condition_failed("the lock was lost"))

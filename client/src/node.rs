@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use trandb_cluster::{ClusterId, NodeId};
 
@@ -78,6 +79,7 @@ pub(crate) struct Node {
     slots: Vec<Slot>,
     /// Greetings that have no answer yet.
     greetings: AtomicUsize,
+    greeting_ended: Notify,
     /// The connection of the last greeting, and when it was opened.
     greeted: Mutex<Option<(Instant, Connection)>>,
     /// The other cluster that this address belonged to when it was last dialled.
@@ -92,6 +94,7 @@ impl Node {
             breaker: Mutex::new(Breaker::new(options.breaker)),
             slots: (0..options.connections_per_node.max(1)).map(|_| Slot::default()).collect(),
             greetings: AtomicUsize::new(0),
+            greeting_ended: Notify::new(),
             greeted: Mutex::default(),
             foreign_cluster: Mutex::default(),
         }
@@ -166,7 +169,18 @@ impl Node {
                 }
             };
             node.greetings.fetch_sub(1, Ordering::Relaxed);
+            node.greeting_ended.notify_waiters();
             answer
+        }
+    }
+
+    /// Waits briefly for an outstanding greeting, and leaves half of the time to another node.
+    pub(crate) async fn wait_for_greeting(&self, deadline: Instant) {
+        let ended = self.greeting_ended.notified();
+        if self.greetings.load(Ordering::Relaxed) > 0 {
+            let patience = SLOW_DIAL.min(deadline.saturating_duration_since(Instant::now()) / 2);
+            // After a timeout the node is not healthy, so the caller picks another.
+            let _ = tokio::time::timeout(patience, ended).await;
         }
     }
 

@@ -20,6 +20,8 @@ pub(crate) enum Target {
     Leader(PartitionId),
     /// The node itself.
     Node(NodeId),
+    /// The first address that the client was given, even before its node id is known.
+    FirstSeed,
 }
 
 /// An immutable view; a refresh replaces it.
@@ -90,6 +92,10 @@ impl Routes {
             Target::Any => return None,
             Target::Leader(partition) => *self.leaders.get(&partition)?,
             Target::Node(node) => node,
+            Target::FirstSeed => match self.seeds().first()? {
+                seed if seed.is_healthy() => return Some(seed),
+                seed => seed.id(),
+            },
         };
         self.nodes.iter().find(|node| node.id() == wanted && node.is_healthy())
     }
@@ -163,6 +169,15 @@ mod tests {
         let three = two.updated(topology(&[(4, "d:4")]), &options);
         let addrs: Vec<_> = three.nodes().iter().map(|node| node.addr()).collect();
         assert_eq!(addrs, ["seed:1", "tunnel:9", "d:4"]);
+    }
+
+    #[test]
+    fn the_first_seed_is_found_before_and_after_its_id_is_known() {
+        let options = crate::options::Builder::default().options();
+        let routes = Routes::from_seeds(&["near:1".to_owned(), "far:1".to_owned()], &options);
+        assert_eq!(routes.find(Target::FirstSeed).expect("is healthy").addr(), "near:1");
+        routes.nodes()[0].set_id(NodeId(2));
+        assert_eq!(routes.find(Target::FirstSeed).expect("is healthy").addr(), "near:1");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::txn::Txn;
 use futures_util::stream::{self, Stream};
+use std::time::Duration;
 use trandb_cluster::Error;
 use trandb_cluster::wire::{Entry, Page, ScanRequest};
 
@@ -16,6 +17,8 @@ pub struct Pages {
 /// Who fetches.
 pub(crate) enum Source {
     Client(Client),
+    /// With a staleness.
+    Nearby(Client, Duration),
     Txn(Txn),
 }
 
@@ -32,6 +35,7 @@ impl Pages {
         let Some(scan) = &self.next else { return Ok(None) };
         let page = match &self.source {
             Source::Client(client) => client.scan(scan.clone()).await?,
+            Source::Nearby(client, staleness) => client.scan_nearby(scan.clone(), *staleness).await?,
             Source::Txn(txn) => txn.scan(scan.clone()).await?,
         };
         self.next = page

@@ -1,14 +1,15 @@
 //! Colocation groups, which keep the tables and indexes of an SQL database in one partition. Needs cluster version 9.
 //!
 //! A group is a ring of tokens like the shared one, but it starts as a single partition. It splits and merges like any ring, and is
-//! never removed: a group without members is given to the next new database. A member whose keys are in order has a single token, so
-//! it stays in one partition until a *relocation* gives it partitions of its own.
+//! not removed unless it has a [policy](crate::regions): a group without members is given to the next new database.
+//! A member whose keys are in order has a single token, so it stays in one partition until a *relocation* gives it partitions of its own.
 //!
 //! A ring is identified like [`Territory::keyspace`](crate::span::Territory::keyspace): none is the shared ring, otherwise it is a group
 //! or the keyspace that owns it.
 
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
 use crate::placement::Spread;
+use crate::regions::Policy;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_collections::IndexedMap;
@@ -45,6 +46,9 @@ pub struct Relocation {
     pub to: KeyspaceId,
     /// The database that the group is given to.
     pub database: Option<u32>,
+    /// The policy of the destination once it is published. Until then, and without one, a new ring has that of the first source. Needs cluster version 11.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Policy>,
 }
 
 /// A published [`Relocation`], which tells the keys that older partitions held.
@@ -63,6 +67,9 @@ pub struct TableHome {
     pub database: u32,
     /// The keyspace of one of its tables, if it has any.
     pub neighbor: Option<String>,
+    /// The table's placement policy. Needs cluster version 11.
+    #[serde(default, skip_serializing_if = "Policy::is_empty")]
+    pub policy: Policy,
 }
 
 /// A request about the placement of SQL databases. It returns a [`DatabasePlacement`] for each database that it concerns.

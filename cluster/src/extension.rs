@@ -7,8 +7,10 @@ use crate::feed::WatchRequest;
 use crate::ids::NodeId;
 use crate::jobs::JobRequest;
 use crate::layout::{FollowerRead, LayoutRequest};
+use crate::regions::PolicyRequest;
 use crate::replication::ReplicationRequest;
 use crate::timestamp::Timestamp;
+use crate::wire::ScanRequest;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +35,12 @@ pub enum Extension {
     ImportClock,
     /// Returns the number of existing values that were kept, as a `u32`.
     Import(Import),
+    /// An encoded `NodeRequest` of the runtime crate, for this node. Needs cluster version 11.
+    Node(NodeId, Bytes),
+    /// See [`PolicyRequest`]. Needs cluster version 11.
+    Policies(PolicyRequest),
+    /// A scan whose snapshot may be so many milliseconds old, so that the nearest replicas can serve it. Returns a [`Page`](crate::wire::Page).
+    StaleScan(ScanRequest, u64),
 }
 
 /// Puts that their partitions apply as [sorted batches](crate::ingest). The error is `invalid` if the keyspace cannot take those.
@@ -86,6 +94,9 @@ impl Extension {
             | Self::Read(_)
             | Self::Part(_)
             | Self::ImportClock
+            | Self::Node(..)
+            | Self::Policies(_)
+            | Self::StaleScan(..)
             | Self::Import(_) => None,
         }
     }

@@ -176,6 +176,10 @@ pub enum Planted {
     EvictedValuesNeverExpire,
     /// A leveled merge leaves out its oldest input, which then hides the newer versions.
     LeveledMergeSkipsRun,
+    /// A leader closes a timestamp without waiting for its writes in flight.
+    ClosingIgnoresWrites,
+    /// A leader closes a timestamp without waiting for its prepared transactions.
+    ClosingIgnoresIntents,
 }
 
 /// All of them, by name.
@@ -262,6 +266,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("staged-parts-unguarded", Planted::StagedPartsUnguarded),
     ("evicted-values-never-expire", Planted::EvictedValuesNeverExpire),
     ("leveled-merge-skips-run", Planted::LeveledMergeSkipsRun),
+    ("closing-ignores-writes", Planted::ClosingIgnoresWrites),
+    ("closing-ignores-intents", Planted::ClosingIgnoresIntents),
 ];
 
 #[cfg(debug_assertions)]

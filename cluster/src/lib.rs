@@ -54,6 +54,7 @@ pub mod placement;
 #[cfg(feature = "raft")]
 pub mod raft;
 pub mod recovery;
+pub mod regions;
 pub mod removal;
 pub mod replication;
 pub mod reshape;

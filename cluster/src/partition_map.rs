@@ -29,6 +29,8 @@ pub struct PartitionMap {
     members: SharedMap<KeyspaceId, KeyspaceId>,
     /// See [`Colocation::past`].
     relocations: Vec<PastRelocation>,
+    /// The groups that may be removed with their last member.
+    removable: BTreeSet<KeyspaceId>,
 }
 
 impl PartitionMap {
@@ -57,6 +59,22 @@ impl PartitionMap {
     #[must_use]
     pub fn with_colocation(self, colocation: &Colocation) -> Self {
         Self { members: SharedMap::clone(&colocation.members), relocations: colocation.past.clone(), ..self }
+    }
+
+    /// The same map, which also knows the groups that may be removed with their last member.
+    #[must_use]
+    pub fn with_removable(self, removable: BTreeSet<KeyspaceId>) -> Self {
+        Self { removable, ..self }
+    }
+
+    /// The group of a partition, if it is one of those.
+    pub fn removable_group_of(&self, partition: PartitionId) -> Option<KeyspaceId> {
+        let has_it = |group: &KeyspaceId| {
+            self.own
+                .get(group)
+                .is_some_and(|places| self.partitions[places.clone()].iter().any(|(_, id)| *id == partition))
+        };
+        self.removable.iter().copied().find(has_it)
     }
 
     /// All partitions with their bounds, in order.

@@ -5,8 +5,11 @@ use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-const MINUTES_PER_DAY: u64 = 24 * 60;
-const DAY_MS: u64 = MINUTES_PER_DAY * 60_000;
+const DAY_MS: u64 = 24 * 60 * 60_000;
+
+/// The kinds of SQL jobs that can wait for the maintenance window. Their positions are stored.
+const DEFERRABLE: &[&str] =
+    &["analyze", "auto_index", "compression", "orphan_cleanup", "refresh", "retention"];
 
 /// Changes of settings that are remembered for backups. A moment before the oldest one is restored with the settings at that change.
 const CHANGES_MAX: usize = 256;
@@ -16,12 +19,25 @@ enum Kind {
     Flag,
     /// One of these words, stored as its position.
     Choice(&'static [&'static str]),
+    /// Any of these words, stored as one bit for each position.
+    List(&'static [&'static str]),
     /// Each of these three has a minimum and a maximum.
     Count(u64, u64),
     Bytes(u64, u64),
     Millis(u64, u64),
-    /// The minutes of the day at which it starts and ends, as two digits of one number. Equal ones mean the whole day.
+    /// Zero means always.
     Window,
+}
+
+/// The text of sizes and of maintenance windows. `runtime` provides it, because windows need the time zone database.
+#[derive(Debug, Clone, Copy)]
+pub struct Notation {
+    /// Returns bytes.
+    pub parse_size: fn(&str) -> Option<u64>,
+    /// Its error says what is expected.
+    pub parse_window: fn(&str) -> Result<u64, &'static str>,
+    /// The inverse of that.
+    pub format_window: fn(u64) -> String,
 }
 
 /// The definition of a setting. Every value is stored as a number.
@@ -52,7 +68,8 @@ settings! {
     FEEDS "feature.change_feeds", Kind::Flag, 1, "serve change feeds";
     FOLLOWER_READS "feature.follower_reads", Kind::Flag, 1, "if off, leaders serve all follower reads";
     FORWARDING "feature.forwarding", Kind::Flag, 1, "run autocommit statements and batches at their leader";
-    WINDOW "maintenance.window", Kind::Window, 0, "UTC hours for balancing, splits and merges";
+    DEFER "maintenance.defer", Kind::List(DEFERRABLE), 0, "SQL jobs that also wait for the maintenance window";
+    WINDOW "maintenance.window", Kind::Window, 0, "days and hours for balancing, splits and merges";
     MERGE "merge.enabled", Kind::Flag, 1, "undo automatic splits that are no longer needed";
     MERGE_AFTER "merge.idle_after", Kind::Millis(1000, 30 * DAY_MS), 300_000, "age of a partition before it can be merged";
     DEAD_AFTER "node.dead_after", Kind::Millis(1000, 365 * DAY_MS), 600_000, "downtime after which replicas are replaced";
@@ -82,15 +99,8 @@ pub fn find(name: &str) -> Result<Setting, String> {
     })
 }
 
-fn parse_window(text: &str) -> Option<u64> {
-    let minute = |text: &str| {
-        let (hours, minutes) = text.split_once(':')?;
-        let (hours, minutes): (u64, u64) = (hours.parse().ok()?, minutes.parse().ok()?);
-        (hours < 24 && minutes < 60).then(|| hours * 60 + minutes)
-    };
-    let Some((from, to)) = text.split_once('-') else { return (text == "always").then_some(0) };
-    let (from, to) = (minute(from)?, minute(to)?);
-    (from != to).then_some(from * MINUTES_PER_DAY + to)
+fn listed(words: &[&'static str], value: u64) -> Vec<&'static str> {
+    words.iter().enumerate().filter(|(nth, _)| value & (1 << nth) != 0).map(|(_, word)| *word).collect()
 }
 
 /// A number in the largest unit that divides it.
@@ -104,11 +114,11 @@ impl Setting {
     ///
     /// # Errors
     /// A sentence that says what is expected.
-    pub fn parse(&self, text: &str, parse_size: impl Fn(&str) -> Option<u64>) -> Result<u64, String> {
+    pub fn parse(&self, text: &str, notation: &Notation) -> Result<u64, String> {
         let within = |value: Option<u64>, min: u64, max: u64| {
             (
                 value.filter(|value| (min..=max).contains(value)),
-                format!("{} to {}", self.format(min), self.format(max)),
+                format!("{} to {}", self.format(min, notation), self.format(max, notation)),
             )
         };
         let (value, expected) = match self.kind {
@@ -122,34 +132,41 @@ impl Setting {
             Kind::Choice(words) => {
                 (words.iter().position(|word| *word == text).map(|nth| nth as u64), words.join(" or "))
             }
+            Kind::List(words) => {
+                let bit =
+                    |item: &str| words.iter().position(|word| *word == item.trim()).map(|nth| 1_u64 << nth);
+                let value = text.split(',').try_fold(0, |bits, item| Some(bits | bit(item)?));
+                (value.or((text == "none").then_some(0)), format!("none, or any of {}", words.join(",")))
+            }
             Kind::Count(min, max) => within(text.parse().ok(), min, max),
             Kind::Bytes(min, max) => {
-                let (value, range) = within(parse_size(text), min, max);
+                let (value, range) = within((notation.parse_size)(text), min, max);
                 (value, format!("{range}, in KiB, MiB or GiB"))
             }
             Kind::Millis(min, max) => within(parse_ms(text).ok(), min, max),
             Kind::Window => {
-                (parse_window(text), "always, or two different times as in 22:00-04:00".to_owned())
+                let parsed = (notation.parse_window)(text);
+                (parsed.ok(), parsed.err().unwrap_or_default().to_owned())
             }
         };
         value.ok_or_else(|| format!("invalid value {text:.64?} for {}: expected {expected}", self.name))
     }
 
     /// A value as [`Self::parse`] accepts it.
-    pub fn format(&self, value: u64) -> String {
-        let time = |minute: u64| format!("{:02}:{:02}", minute / 60, minute % 60);
+    pub fn format(&self, value: u64, notation: &Notation) -> String {
         match self.kind {
             Kind::Flag => if value == 0 { "off" } else { "on" }.to_owned(),
             Kind::Choice(words) => {
                 words.get(value as usize).map_or_else(|| value.to_string(), ToString::to_string)
             }
+            Kind::List(_) if value == 0 => "none".to_owned(),
+            Kind::List(words) => listed(words, value).join(","),
             Kind::Count(..) => value.to_string(),
             Kind::Bytes(..) => in_units(value, &[(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]),
             Kind::Millis(..) => {
                 in_units(value, &[(DAY_MS, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s"), (1, "ms")])
             }
-            Kind::Window if value == 0 => "always".to_owned(),
-            Kind::Window => format!("{}-{}", time(value / MINUTES_PER_DAY), time(value % MINUTES_PER_DAY)),
+            Kind::Window => (notation.format_window)(value),
         }
     }
 }
@@ -183,11 +200,9 @@ impl Settings {
         self.get(setting) != 0
     }
 
-    /// Whether a time lies in the maintenance window.
-    pub fn is_in_window(&self, now: Timestamp) -> bool {
-        let (from, to) = (self.get(WINDOW) / MINUTES_PER_DAY, self.get(WINDOW) % MINUTES_PER_DAY);
-        let minute = now.millis() / 60_000 % MINUTES_PER_DAY;
-        if from < to { (from..to).contains(&minute) } else { !(to..from).contains(&minute) }
+    /// Whether the value of a list includes a word.
+    pub fn lists(&self, setting: Setting, word: &str) -> bool {
+        matches!(setting.kind, Kind::List(words) if listed(words, self.get(setting)).contains(&word))
     }
 }
 
@@ -230,27 +245,5 @@ impl SettingsHistory {
             settings.set(name, *previous);
         }
         settings
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_window_may_span_midnight() {
-        let open_hours = |text| {
-            let settings = Settings([(WINDOW.name.to_owned(), WINDOW.parse(text, |_| None).unwrap())].into());
-            assert_eq!(WINDOW.format(settings.get(WINDOW)), text);
-            (0..24)
-                .filter(|hour| settings.is_in_window(Timestamp::from_millis(DAY_MS + hour * 3_600_000)))
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(open_hours("22:30-02:00"), [0, 1, 23]);
-        assert_eq!(open_hours("00:00-02:01"), [0, 1, 2]);
-        assert_eq!(open_hours("always").len(), 24);
-        for bad in ["", "24:00-01:00", "01:00-01:00", "1-2", "never"] {
-            assert!(WINDOW.parse(bad, |_| None).is_err(), "{bad}");
-        }
     }
 }

@@ -34,7 +34,7 @@ pub enum ClusterVersion {
     V9 = 9,
     /// Ingested and shared runs, transactions that spill, large values stored out of line, and groups that sleep.
     V10 = 10,
-    /// Collations, exclusion constraints, large objects, further SQL types, and logical replication.
+    /// Collations, exclusion constraints, large objects, further SQL types, logical replication, regions and closed timestamps.
     V11 = 11,
 }
 

@@ -31,28 +31,23 @@ pub(crate) struct Connection {
 #[derive(Debug)]
 pub(crate) struct Slots {
     used: AtomicUsize,
-    max: usize,
     gauge: Gauge,
 }
 
 impl Slots {
-    pub(crate) fn new(max: usize, gauge: Gauge) -> Arc<Self> {
+    pub(crate) fn new(gauge: Gauge) -> Arc<Self> {
         gauge.set(0.0);
-        Arc::new(Self { used: AtomicUsize::new(0), max, gauge })
+        Arc::new(Self { used: AtomicUsize::new(0), gauge })
     }
 
-    /// A place for one more connection, if there is one.
-    pub(crate) fn take(self: &Arc<Self>) -> Option<Slot> {
+    /// A place for one more connection, if fewer than `max` are taken.
+    pub(crate) fn take(self: &Arc<Self>, max: usize) -> Option<Slot> {
         let descriptor = Descriptor::for_connection()?;
         self.used
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < self.max).then_some(used + 1))
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < max).then_some(used + 1))
             .ok()?;
         self.gauge.increment(1.0);
         Some(Slot { slots: Arc::clone(self), _descriptor: descriptor })
-    }
-
-    pub(crate) fn max(&self) -> usize {
-        self.max
     }
 
     pub(crate) fn used(&self) -> usize {
@@ -80,12 +75,12 @@ mod tests {
 
     #[test]
     fn places_are_limited_and_come_back() {
-        let slots = Slots::new(2, Gauge::noop());
-        let first = slots.take().expect("free");
-        let _second = slots.take().expect("free");
-        assert!(slots.take().is_none());
+        let slots = Slots::new(Gauge::noop());
+        let first = slots.take(2).expect("free");
+        let _second = slots.take(2).expect("free");
+        assert!(slots.take(2).is_none());
         drop(first);
         assert_eq!(slots.used(), 1);
-        assert!(slots.take().is_some());
+        assert!(slots.take(2).is_some());
     }
 }

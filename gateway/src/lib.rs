@@ -17,6 +17,7 @@ mod native;
 mod options;
 mod postgres;
 mod probes;
+mod scan;
 mod share;
 #[cfg(test)]
 mod testing;

@@ -21,6 +21,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
+use trandb_runtime::config::LiveConfig;
 use trandb_runtime::descriptors::{self, Descriptor};
 use trandb_sql_service::connection::{Session, SessionArguments, SessionMessage};
 
@@ -63,15 +64,14 @@ impl ractor::Message for ListenerMessage {}
 pub(crate) struct ListenerArguments {
     pub(crate) listener: Box<dyn Listener>,
     pub(crate) protocol: Arc<dyn Protocol>,
-    pub(crate) connections_max: usize,
-    pub(crate) drain_ms: u64,
+    pub(crate) config: LiveConfig,
     pub(crate) shutdown: CancellationToken,
 }
 
 pub(crate) struct ListenerState {
     protocol: Arc<dyn Protocol>,
     slots: Arc<Slots>,
-    drain: Duration,
+    config: LiveConfig,
     draining: bool,
     accept: JoinHandle<()>,
 }
@@ -92,15 +92,10 @@ impl Actor for ListenerActor {
         myself: ActorRef<ListenerMessage>,
         arguments: ListenerArguments,
     ) -> Result<ListenerState, ActorProcessingErr> {
-        let ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown } = arguments;
-        // Where descriptors are short, clients of one protocol must not lock out health probes and operators.
-        let of_all = descriptors::connections_max();
-        let connections_max = connections_max.min(of_all - (of_all / 8).min(64));
-        let slots =
-            Slots::new(connections_max, metrics::gauge!("trandb_connections", "door" => protocol.name()));
-        let accept =
-            tokio::spawn(accept(listener, myself, Arc::clone(&protocol), Arc::clone(&slots), shutdown));
-        Ok(ListenerState { protocol, slots, drain: Duration::from_millis(drain_ms), draining: false, accept })
+        let ListenerArguments { listener, protocol, config, shutdown } = arguments;
+        let slots = Slots::new(metrics::gauge!("trandb_connections", "door" => protocol.name()));
+        let accepting = accept(listener, myself, protocol.clone(), slots.clone(), config.clone(), shutdown);
+        Ok(ListenerState { protocol, slots, config, draining: false, accept: tokio::spawn(accepting) })
     }
 
     async fn handle(
@@ -130,7 +125,8 @@ impl Actor for ListenerActor {
                     let _ = session
                         .send_message(SessionMessage::Close(Error::unavailable("the node is stopping")));
                 }
-                myself.send_after(state.drain, || ListenerMessage::DrainExpired);
+                let drain = Duration::from_millis(state.config.get().shutdown.drain_ms);
+                myself.send_after(drain, || ListenerMessage::DrainExpired);
                 stop_if_drained(&myself, state);
             }
             ListenerMessage::DrainExpired => {
@@ -176,6 +172,7 @@ async fn accept(
     actor: ActorRef<ListenerMessage>,
     protocol: Arc<dyn Protocol>,
     slots: Arc<Slots>,
+    config: LiveConfig,
     shutdown: CancellationToken,
 ) {
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
@@ -185,14 +182,18 @@ async fn accept(
             () = shutdown.cancelled() => break,
             accepted = listener.accept_client() => accepted,
         };
+        let max = connections_max(&config);
         match accepted {
-            Ok(client) => match slots.take() {
+            Ok(client) => match slots.take(max) {
                 Some(slot) => {
                     if actor.cast(ListenerMessage::Accepted { client, slot }).is_err() {
                         return;
                     }
                 }
-                None => refuse(client.0, client.1, &protocol, &slots, &refusals),
+                None => {
+                    let reached = if slots.used() < max { descriptors::connections_max() } else { max };
+                    refuse(client.0, client.1, &protocol, reached, &refusals);
+                }
             },
             // One client that went too soon says nothing about the next.
             Err(error)
@@ -211,16 +212,20 @@ async fn accept(
     let _ = actor.cast(ListenerMessage::Drain);
 }
 
+/// The connections of one listener. Where descriptors are short, clients of one protocol must not lock out health probes and operators.
+fn connections_max(config: &LiveConfig) -> usize {
+    let of_all = descriptors::connections_max();
+    (config.get().limits.connections as usize).min(of_all - (of_all / 8).min(64))
+}
+
 /// Turns a connection over the limit away.
 fn refuse(
     stream: BoxedStream,
     peer: SocketAddr,
     protocol: &Arc<dyn Protocol>,
-    slots: &Slots,
+    connections_max: usize,
     refusals: &Arc<Semaphore>,
 ) {
-    let connections_max =
-        if slots.used() < slots.max() { descriptors::connections_max() } else { slots.max() };
     metrics::counter!("trandb_connections_refused_total", "door" => protocol.name()).increment(1);
     tracing::warn!(target: LOG_TARGET, door = protocol.name(), %peer, connections_max, "connection over the limit refused");
     if let (Ok(permit), Some(descriptor)) =

@@ -179,7 +179,11 @@ impl RequestMetrics {
 
     /// Counts one request.
     pub(crate) fn count(&self, kind: Kind, outcome: Outcome) {
-        self.counter(kind, outcome).increment(1);
+        self.count_many(kind, outcome, 1);
+    }
+
+    pub(crate) fn count_many(&self, kind: Kind, outcome: Outcome, count: u64) {
+        self.counter(kind, outcome).increment(count);
     }
 
     /// Notes how long `count` requests of one kind took each.

@@ -2,25 +2,19 @@
 
 use std::time::Duration;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_runtime::config::LiveConfig;
 use trandb_runtime::strangers::Places;
 
 /// Limits of one listener. Each field says what happens at it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct GatewayOptions {
-    /// Connections at once; one more is told so (`overloaded`) and closed.
-    pub connections_max: usize,
-    /// Requests in flight on one native connection; beyond it the connection is not read from.
-    pub in_flight_max: u32,
+    /// The node's current settings.
+    pub config: LiveConfig,
     /// Bytes of requests in flight that came in frames or bodies of up to [`trandb_backend::LARGE_BYTES`], over all
     /// connections of the listener. At it the native listener stops reading, and HTTP waits before it answers `overloaded`.
     pub small_bytes_max: usize,
     /// The same for larger ones. Separate, so that slow senders of large values hold up only each other.
     pub large_bytes_max: usize,
-    /// How long a request may take when its client names no deadline, in milliseconds.
-    pub request_timeout_ms: u32,
-    /// How long connections may take to finish what is in flight when the node stops, in milliseconds;
-    /// those left then are cut.
-    pub drain_ms: u64,
     /// Where clients are sent that come to the wrong listener.
     pub places: Places,
 }
@@ -38,21 +32,31 @@ pub(crate) const MEMORY_WAIT: Duration = Duration::from_secs(5);
 impl Default for GatewayOptions {
     fn default() -> Self {
         Self {
-            connections_max: 10_000,
-            in_flight_max: 1024,
+            config: LiveConfig::default(),
             small_bytes_max: 64 << 20,
             large_bytes_max: 192 << 20,
-            request_timeout_ms: 5_000,
-            drain_ms: 30_000,
             places: Places::default(),
         }
     }
 }
 
 impl GatewayOptions {
+    /// The default options, with other settings.
+    #[cfg(test)]
+    pub(crate) fn with(change: impl FnOnce(&mut trandb_runtime::config::Config)) -> Self {
+        let mut config = trandb_runtime::config::Config::default();
+        change(&mut config);
+        Self { config: LiveConfig::new(config), ..Self::default() }
+    }
+
+    /// Requests in flight on a new connection; beyond it the connection is not read from.
+    pub(crate) fn in_flight_max(&self) -> u32 {
+        self.config.get().limits.in_flight_per_connection
+    }
+
     /// How long a request may take: what its client asked for within the bounds; zero means the default.
     pub(crate) fn timeout(&self, asked_ms: u32) -> Duration {
-        let ms = if asked_ms == 0 { self.request_timeout_ms } else { asked_ms };
+        let ms = if asked_ms == 0 { self.config.get().limits.request_timeout_ms as u32 } else { asked_ms };
         Duration::from_millis(u64::from(ms.clamp(1, REQUEST_TIMEOUT_MAX_MS)))
     }
 
@@ -75,7 +79,7 @@ mod tests {
     #[test]
     fn a_deadline_is_the_asked_one_within_bounds() {
         let options = GatewayOptions::default();
-        assert_eq!(options.timeout(0), Duration::from_secs(5));
+        assert_eq!(options.timeout(0), Duration::from_secs(10));
         assert_eq!(options.timeout(7), Duration::from_millis(7));
         assert_eq!(options.timeout(u32::MAX), Duration::from_secs(60));
     }

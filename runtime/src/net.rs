@@ -1,6 +1,7 @@
 //! The network's door: whoever dials or listens gets a [`Net`], which is TCP in production and a simulated
 //! network in tests. What comes out of it is a plain byte stream, so TLS would wrap it here too.
 
+use crate::monitoring::traffic;
 use futures_util::future::BoxFuture;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
@@ -80,7 +81,7 @@ impl Net for RealNet {
         Box::pin(async move {
             let stream = TcpStream::connect(addr).await?;
             configure(&stream)?;
-            Ok(Box::new(stream) as BoxedStream)
+            Ok(traffic::dialed(stream))
         })
     }
 
@@ -94,7 +95,7 @@ impl Listener for TcpListener {
         Box::pin(async move {
             let (stream, from) = TcpListener::accept(self).await?;
             configure(&stream)?;
-            Ok((Box::new(stream) as BoxedStream, from))
+            Ok((traffic::accepted(stream), from))
         })
     }
 

@@ -32,10 +32,9 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let (probes, http) = Probes::start(listeners.http, opened.startup(), http_options.clone());
 
     let sessions = Arc::<Sessions>::default();
-    let statement_bytes_max = config.postgres.statement_bytes_max as usize;
+    let live = http_options.gateway.config.clone();
     let bulk_rows = config.postgres.bulk_rows as usize;
-    let options =
-        SqlOptions { statement_bytes_max, bulk_rows, scratch: None, clock, net, random: random.clone() };
+    let options = SqlOptions { config: live, bulk_rows, scratch: None, clock, net, random: random.clone() };
     let mut node = match opened.start(sql_service(sessions.clone(), options.clone())).await {
         Ok(node) => node,
         Err(error) => {
@@ -80,20 +79,9 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
 pub(crate) fn http_options(config: &Config, places: Places, process: ProcessInfo) -> HttpOptions {
     HttpOptions {
         admission: Admission::new(config, &process.machine),
-        gateway: gateway_options(config, places),
+        gateway: GatewayOptions { config: process.live_config(config), places, ..GatewayOptions::default() },
         metrics: process.metrics,
         version: process.version,
         commit: process.commit,
-    }
-}
-
-fn gateway_options(config: &Config, places: Places) -> GatewayOptions {
-    GatewayOptions {
-        connections_max: config.limits.connections as usize,
-        in_flight_max: config.limits.in_flight_per_connection,
-        request_timeout_ms: config.limits.request_timeout_ms as u32,
-        drain_ms: config.shutdown.drain_ms,
-        places,
-        ..GatewayOptions::default()
     }
 }

@@ -37,6 +37,8 @@ enum Order {
     Slow(usize, Duration),
     /// See [`Cluster::set_latency`].
     Latency(Duration),
+    /// See [`Cluster::set_link_latency`].
+    LinkLatency(usize, usize, Duration),
 }
 
 /// What the scenario wants done to hosts, with whom to tell when it is; taken between two steps of the simulation.
@@ -231,6 +233,11 @@ impl Cluster {
         self.order(Order::Latency(latency)).await;
     }
 
+    /// The same for the messages between two nodes.
+    pub async fn set_link_latency(&self, one: usize, other: usize, latency: Duration) {
+        self.order(Order::LinkLatency(one, other, latency)).await;
+    }
+
     /// The node that leads a group, as the first node that answers believes; groups are counted in a circle.
     pub async fn leader_of(&self, group: usize) -> Option<usize> {
         let groups = self.groups().await?;
@@ -388,6 +395,9 @@ impl Crew {
                                 sim.set_link_latency(&**name, &**other, latency);
                             }
                         }
+                    }
+                    Order::LinkLatency(one, other, latency) => {
+                        sim.set_link_latency(&*self.names[one], &*self.names[other], latency);
                     }
                     Order::Slow(node, latency) => {
                         for other in self.names.iter().filter(|&name| *name != self.names[node]) {

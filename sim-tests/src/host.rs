@@ -44,6 +44,7 @@ const MEMORY_BYTES: u64 = 1 << 30;
 #[derive(Clone)]
 pub struct SimMemory {
     is_full: Arc<AtomicBool>,
+    is_scarce: Arc<AtomicBool>,
     /// Draws a level for each reading, at which the node evicts keys, keeps them, or loads them again. None: it is always empty.
     levels: Option<Random>,
 }
@@ -53,15 +54,22 @@ impl SimMemory {
     pub fn fill(&self, full: bool) {
         self.is_full.store(full, Ordering::Relaxed);
     }
+
+    /// While this is set, the node evicts all keys that it can, and still accepts writes.
+    pub fn set_scarce(&self, is_scarce: bool) {
+        self.is_scarce.store(is_scarce, Ordering::Relaxed);
+    }
 }
 
 impl Meter for SimMemory {
     fn usage(&self) -> Option<Usage> {
         // Of the machine, of which the default limit is 70 %.
         const PERCENTS: [u64; 8] = [0, 42, 42, 49, 49, 49, 49, 53];
+        const EVICTING_PERCENT: u64 = 49;
         let drawn =
             self.levels.as_ref().map_or(0, |levels| PERCENTS[levels.next_u64() as usize % PERCENTS.len()]);
-        let percent = if self.is_full.load(Ordering::Relaxed) { 100 } else { drawn };
+        let least = if self.is_scarce.load(Ordering::Relaxed) { EVICTING_PERCENT } else { 0 };
+        let percent = if self.is_full.load(Ordering::Relaxed) { 100 } else { drawn.max(least) };
         Some(Usage { allocated: None, resident: MEMORY_BYTES * percent / 100 })
     }
 }
@@ -123,6 +131,7 @@ pub struct Host {
     partitions: u32,
     replication: u32,
     zone: String,
+    region: String,
     /// The runtime of its current boot.
     runtime: Mutex<Option<runtime::Id>>,
     work: DiskWork,
@@ -177,6 +186,7 @@ impl Host {
             partitions: plan.partitions,
             replication: plan.replication,
             zone: index.checked_rem(plan.zones).map(|zone| format!("z{zone}")).unwrap_or_default(),
+            region: plan.region_of(index),
             runtime: Mutex::default(),
             work: match plan.sync_max {
                 Duration::ZERO => DiskWork::Callers,
@@ -197,6 +207,7 @@ impl Host {
             media: Mutex::new(Media::blank(Identity::fresh(InstanceId(seed | 1)))),
             memory: SimMemory {
                 is_full: Arc::default(),
+                is_scarce: Arc::default(),
                 levels: plan
                     .settings
                     .iter()
@@ -426,6 +437,7 @@ impl Host {
                 metrics: Arc::new(String::new),
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 commit: "simulated".to_owned(),
+                control: None,
             },
         }
     }
@@ -444,6 +456,7 @@ impl Host {
         config.node.insecure = true;
         config.node.group = GROUP.to_owned();
         config.node.zone = self.zone.clone();
+        config.node.region = self.region.clone();
         // Else what a node does at once would depend on the machine's cores.
         config.node.threads = 1;
         config.native.addr = format!("{}:{NATIVE_PORT}", self.name);

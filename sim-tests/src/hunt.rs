@@ -58,6 +58,8 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::CachedSnapshot, "hot_rows"),
     (Planted::GrantIgnoresPendingWrites, "hot_rows"),
     (Planted::StagedPartsUnguarded, "spills"),
+    (Planted::ClosingIgnoresWrites, "stale_reads"),
+    (Planted::ClosingIgnoresIntents, "stale_reads"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

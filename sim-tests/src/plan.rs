@@ -30,6 +30,8 @@ pub struct Plan {
     pub partitions: u32,
     /// The zones that nodes are assigned to in turn; zero for none.
     pub zones: usize,
+    /// The same for regions.
+    pub regions: usize,
     /// Replicas of each.
     pub replication: u32,
     /// What the node in the first place is set to, the one in the next, and so on, anew from the end; at its next boot each takes
@@ -179,6 +181,7 @@ impl Plan {
             nodes,
             partitions,
             zones: 0,
+            regions: 0,
             replication: 3,
             settings: vec![Settings::default()],
             latency_min: Duration::from_millis(1),
@@ -254,6 +257,11 @@ impl Plan {
         lost != Some(node) && !(one_stays && (node == 0 || lost == Some(0)))
     }
 
+    /// The name of a node's region; empty if the plan has none.
+    pub fn region_of(&self, node: usize) -> String {
+        node.checked_rem(self.regions).map(|region| format!("r{region}")).unwrap_or_default()
+    }
+
     /// Nodes that are there from the beginning: the first ones.
     pub fn founders(&self) -> usize {
         self.nodes - self.joins.len() - self.strangers
@@ -310,6 +318,9 @@ impl fmt::Display for Plan {
         if let Some(keyspace) = &self.keyspace {
             let own = if keyspace.settings.replicas.is_some() { ", partitions of its own" } else { "" };
             write!(f, "\nkeyspace   {} {:?}{own}", keyspace.placement, keyspace.bounds)?;
+        }
+        if self.regions > 0 {
+            write!(f, "\nregions    {}, to which nodes are assigned in turn", self.regions)?;
         }
         if !self.joins.is_empty() {
             write!(

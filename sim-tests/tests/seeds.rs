@@ -493,6 +493,39 @@ fn a_subscription_that_applies_a_transaction_twice_is_found() {
     assert!(code == Some(1) && report.contains("not applied exactly once"), "{report}");
 }
 
+/// Three nodes, of which the one in the leader region crashes.
+#[test]
+#[ignore = "ci/scenarios"]
+fn regions_have_their_latencies_and_survive_a_loss() {
+    let (ok, report) = simulate(&["--scenario", "regions", "--seed", "1"]);
+    assert!(ok && report.contains("after r1 crashed"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+fn stale_reads_are_consistent_and_recent() {
+    let (ok, report) = simulate(&["--scenario", "stale_reads", "--seed", "1"]);
+    assert!(ok && covered(&report, "splits and merges") > 0, "{report}");
+}
+
+/// With the first seed, these lose each region in both ways, with three nodes and with six.
+#[test]
+#[ignore = "long/searches"]
+fn further_seeds_with_regions_hold() {
+    for (scenario, seeds) in [("regions", "2..13"), ("stale_reads", "2..9")] {
+        let (ok, report) = simulate(&["--scenario", scenario, "--seeds", seeds, "--jobs", "1"]);
+        assert!(ok, "{scenario}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "long/searches"]
+#[cfg(debug_assertions)]
+fn timestamps_that_are_closed_too_early_are_found() {
+    find("closing-ignores-writes", 1);
+    find("closing-ignores-intents", 1);
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

@@ -9,25 +9,29 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 /// The pages that need only a running node, in the order in which a reader meets them.
-const BASIC: [&str; 7] = [
+const BASIC: [&str; 8] = [
     "README.md",
     "docs/command-line.md",
     "docs/import-export.md",
     "docs/keyspaces.md",
     "docs/transactions.md",
     "docs/testing.md",
-    "docs/scaling.md",
+    "docs/migrations.md",
+    "docs/troubleshooting.md",
 ];
 
 /// The pages that have a test of their own. That of `clients.md` is in `sdk/conformance`.
-const OTHERS: [&str; 7] = [
+const OTHERS: [&str; 10] = [
     "docs/backup.md",
     "docs/client.md",
     "docs/clients.md",
     "docs/monitoring.md",
     "docs/operations.md",
+    "docs/regions.md",
+    "docs/scaling.md",
     "docs/security.md",
     "docs/sql.md",
+    "docs/upgrading.md",
 ];
 
 /// Commands that are not typed. They build, or they run until they are stopped; `local.rs`, `demo.rs`, `prompt.rs`, `cluster/recovery.rs`
@@ -87,6 +91,27 @@ fn every_command_of_the_docs_works_in_order() {
     assert!(run > 15, "only {run} commands were found");
 }
 
+/// The page names partitions of a new cluster, which a gather of the other pages' tables would replace.
+#[test]
+#[ignore = "ci"]
+fn the_scaling_page_works() {
+    let cluster = Cluster::single(&["--partitions", "4"]);
+    let run = Shell::start(&cluster.nodes[0].ports).run_all(commands(&read("docs/scaling.md")));
+    assert!(run > 5, "only {run} commands were found");
+}
+
+#[test]
+#[ignore = "ci"]
+fn the_regions_page_works() {
+    let (cluster, page) = (crate::cluster::regions::start(3), read("docs/regions.md"));
+    let ports = &cluster.nodes[0].ports;
+    assert!(Shell::start(ports).run_all(commands(&page)) > 5);
+    let mut session = crate::sql::statements::connect(&ports.postgres);
+    sql_blocks(&page)
+        .split_terminator(";\n")
+        .for_each(|statement| session.batch_execute(statement).expect(statement));
+}
+
 #[test]
 #[ignore = "ci"]
 fn the_operations_page_works() {
@@ -95,7 +120,7 @@ fn the_operations_page_works() {
     let other = (third + 1) % 3;
     let mut shell = Shell::start(&cluster.nodes[other].ports);
     let mut run = 0;
-    for command in commands(&read("docs/operations.md")) {
+    for command in ["docs/operations.md", "docs/upgrading.md"].iter().flat_map(|page| commands(&read(page))) {
         if command.ends_with("remove n3") {
             cluster.nodes[third].kill9();
             // It is refused until the others have noticed.

@@ -141,6 +141,18 @@ fn configuration_is_checked_and_shown_as_the_node_would_take_it() {
 }
 
 #[test]
+fn the_shown_tls_directory_is_the_nodes_and_not_the_clients() {
+    let shown = |flags: &[&str]| {
+        let mut command = trandb(&["config", "show", "-o", "json"]);
+        let output = command.args(flags).env("TRANDB_CERTS", "client").output().expect("runs");
+        assert!(output.status.success(), "{output:?}");
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("is JSON")["tls"]["dir"].clone()
+    };
+    assert_eq!(shown(&[]), "");
+    assert_eq!(shown(&["--tls-dir", "node"]), "node");
+}
+
+#[test]
 fn a_local_cluster_without_its_program_says_so() {
     let folder = tempfile::tempdir().expect("a folder");
     let alone = folder.path().join("trandb");

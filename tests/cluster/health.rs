@@ -1,6 +1,7 @@
 //! What nodes say of their health, beside what they really do.
 
 use crate::harness::{Cluster, Node, Ports, eventually, request, trandb};
+use std::time::{Duration, Instant};
 use trandb_cluster::health::Health;
 
 /// Waits until the node says that it is not ready, and for this reason.
@@ -107,6 +108,19 @@ fn a_missing_node_is_reported_and_is_ready_again_only_with_all_that_it_missed() 
     cluster.nodes[0].kill9();
     cluster.nodes[1].kill9();
     wait_metric(&cluster.nodes[2], "trandb_partition_keys", 24.0);
+}
+
+/// Before that, it would ignore the leadership transfers of the next node in a rolling restart.
+#[test]
+#[ignore = "ci"]
+fn a_restarted_node_is_ready_only_after_its_last_lease() {
+    let lease = Duration::from_secs(4);
+    let environment = vec![("TRANDB_RAFT__ELECTION_MAX_MS", lease.as_millis().to_string())];
+    let mut cluster = Cluster::start_with(3, &["--partitions", "2"], environment);
+    stop(&mut cluster.nodes[2]);
+    let stopped = Instant::now();
+    cluster.nodes[2].restart();
+    assert!(stopped.elapsed() >= lease, "ready after {:?}", stopped.elapsed());
 }
 
 #[test]

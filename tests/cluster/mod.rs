@@ -13,6 +13,8 @@ mod joining;
 mod orchestrated;
 mod placement;
 mod recovery;
+pub(crate) mod regions;
+mod regions_apart;
 mod removal;
 mod repair;
 mod shared_runs;

@@ -1,5 +1,6 @@
 //! The web console.
 
 mod browser;
+mod diagnosis;
 mod kv;
 mod sql;

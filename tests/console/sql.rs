@@ -55,7 +55,7 @@ fn submit(browser: &mut Browser, button: &str, sql: &str) {
     browser.run(&format!("document.querySelector('#sql-{button}').click()"));
 }
 
-fn wait_for_text(browser: &mut Browser, selector: &str, text: &str) {
+pub(super) fn wait_for_text(browser: &mut Browser, selector: &str, text: &str) {
     browser.wait(&format!("document.querySelector('{selector}')?.innerText.includes({})", json!(text)));
 }
 

@@ -3,8 +3,10 @@
 mod feeds;
 mod kv;
 mod limits;
+mod lock_fencing;
 mod parameters;
 mod sql;
+mod stale_reads;
 mod streams;
 
 use crate::harness::Node;

@@ -61,6 +61,32 @@ impl Cluster {
         cluster
     }
 
+    /// A node in each of these regions, once all have reported theirs. The others reach each at its ports on `host`.
+    pub(crate) fn start_in_regions(nodes: Vec<(Ports, &str)>, host: &str, extra: &[&str]) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        let seeds =
+            Vec::from_iter(nodes.iter().map(|(ports, _)| ports.peer.replace("127.0.0.1", host))).join(",");
+        let start = |(at, (ports, region)): (usize, (Ports, &str))| {
+            let own = ["--region", region, "--advertise", host, "--seeds", &seeds];
+            let arguments = Vec::from_iter(own.iter().chain(extra).map(|&argument| argument.to_owned()));
+            Node::start(&folder.path().join(at.to_string()), ports, &arguments)
+        };
+        let mut nodes = Vec::from_iter(nodes.into_iter().enumerate().map(start));
+        wait_ready(&mut nodes).unwrap_or_else(|why| panic!("{why}"));
+        for node in &nodes {
+            eventually("the regions of all nodes", || {
+                let report = node.http("GET", "/admin/placement", &[], b"").json();
+                let members = report["nodes"].as_array().ok_or_else(|| report.to_string())?;
+                if members.iter().all(|member| member["region"] != "") {
+                    Ok(())
+                } else {
+                    Err(report.to_string())
+                }
+            });
+        }
+        Self { nodes, extra: Vec::new(), environment: Vec::new(), folder }
+    }
+
     fn spawn(
         hosts: Vec<(Ports, Vec<String>)>,
         extra: Vec<String>,

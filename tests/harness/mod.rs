@@ -308,6 +308,11 @@ impl Node {
         self.signal(Signal::CONT);
     }
 
+    /// Asks it to reload its configuration.
+    pub(crate) fn sighup(&self) {
+        self.signal(Signal::HUP);
+    }
+
     /// Asks it to end.
     pub(crate) fn sigterm(&self) {
         self.signal(Signal::TERM);

@@ -152,6 +152,7 @@ pub(crate) fn options(config: Config, storage: StorageSource) -> NodeOptions {
         metrics: Arc::new(String::new),
         version: "test".to_owned(),
         commit: "test".to_owned(),
+        control: None,
     };
     NodeOptions { storage, ..NodeOptions::real(config, process) }
 }

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import psycopg
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "applications"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "applications"))
 from servers import PASSWORD, eventually, free_port, kill, wait_for_http
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -151,8 +151,8 @@ class Cluster(Server):
 
     def __init__(self, folder, program, size, environment):
         super().__init__(folder, size, "trandb")
-        self.program, self.environment = program, RELAXED_TIMEOUTS | environment
-        self.native, self.peers, self.http = ([free_port() for _ in range(size)] for _ in range(3))
+        self.program, self.environment = program, environment
+        self.native, self.peers, self.http, self.grpc = ([free_port() for _ in range(size)] for _ in range(4))
 
     def start(self, *nodes):
         nodes = nodes or range(len(self.ports))
@@ -160,7 +160,7 @@ class Cluster(Server):
             command = [self.program, "--data-dir", f"node{node}", "--port-base", "0", "--admin-password-file", "password"]
             if len(self.peers) > 1:
                 command += ["--seeds", ",".join(f"127.0.0.1:{port}" for port in self.peers)]
-            for flag, ports in ("--pg", self.ports), ("--native", self.native), ("--peer", self.peers), ("--http", self.http):
+            for flag, ports in ("--pg", self.ports), ("--native", self.native), ("--peer", self.peers), ("--http", self.http), ("--grpc", self.grpc):
                 command += [flag, f"127.0.0.1:{ports[node]}"]
             self.spawn(node, command, env=os.environ | self.environment)
         for node in nodes:
@@ -185,9 +185,9 @@ class Cluster(Server):
 class Lab(contextlib.ExitStack):
     """Starts servers, and kills them at its end. Tests share `postgres` and `cluster`, which start at their first use."""
 
-    def __init__(self, program, folder, size=3):
+    def __init__(self, program, folder, size=3, timeouts=RELAXED_TIMEOUTS):
         super().__init__()
-        self.program, self.folder, self.size = program, folder, size
+        self.program, self.folder, self.size, self.timeouts = program, folder, size, timeouts
         self.numbers = itertools.count(1)
         folder.chmod(0o755)
 
@@ -200,7 +200,7 @@ class Lab(contextlib.ExitStack):
         return self.started(Postgres(self.folder / f"postgres{next(self.numbers)}", settings))
 
     def new_cluster(self, size=3, **environment):
-        return self.started(Cluster(self.folder / f"trandb{next(self.numbers)}", self.program, size, environment))
+        return self.started(Cluster(self.folder / f"trandb{next(self.numbers)}", self.program, size, self.timeouts | environment))
 
     @functools.cached_property
     def postgres(self):
@@ -230,6 +230,7 @@ def main(tests):
     parser.add_argument("names", nargs="*", default=list(tests), help=f"default: {' '.join(tests)}")
     parser.add_argument("--node", type=Path, default=ROOT / "target/debug/trandb-node", help="the server program, with trandb beside it")
     parser.add_argument("--size", type=int, default=3, help="the number of nodes in the shared cluster")
+    parser.add_argument("--default-timeouts", action="store_true", help="do not relax the election timeouts; for an optimized build")
     parser.add_argument("--keep", type=Path, help="keep data and logs in this directory")
     options = parser.parse_args()
     if unknown := set(options.names) - set(tests):
@@ -239,7 +240,8 @@ def main(tests):
     failed = []
     with contextlib.ExitStack() as stack:
         folder = tempfile.mkdtemp(dir=options.keep) if options.keep else stack.enter_context(tempfile.TemporaryDirectory())
-        lab = stack.enter_context(Lab(options.node.resolve(), Path(folder).resolve(), options.size))
+        timeouts = {} if options.default_timeouts else RELAXED_TIMEOUTS
+        lab = stack.enter_context(Lab(options.node.resolve(), Path(folder).resolve(), options.size, timeouts))
         for name in options.names:
             began = time.monotonic()
             if not passes(tests[name], lab):

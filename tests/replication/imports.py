@@ -79,7 +79,10 @@ def follows_until_a_cutover(lab):
     assert target.value("TABLE totals") == 100
     assert target.value("INSERT INTO items (name) VALUES ('moved') RETURNING id") == 1102
 
-    run(lab, "cutover", source, fails="already taken place")
+    assert "warning" not in run(lab, "cutover", source, fails="unchanged in PostgreSQL").stderr
+    source.sql("SELECT nextval('items_id_seq'), lo_put(4001, 0, 'late'); CREATE TABLE late (n int)")
+    report = run(lab, "cutover", source, fails="already taken place").stderr
+    assert all(f"\n  {name}\n" in report for name in ("sequence public.items_id_seq", "large objects", "CREATE TABLE public.late")), report
     assert target.value("SELECT nextval('items_id_seq')") == 1103
     assert PASSWORD not in lab.cluster.logs()
     assert_clean(lab, source)
@@ -105,6 +108,21 @@ def lists_problems_before_it_changes_anything(lab):
     run(lab, "verify", source, fails="checksums differ")
 
 
+def refuses_replica_triggers_and_shows_no_password(lab):
+    source = lab.postgres.create_database("remote")
+    source.sql(
+        "CREATE FOREIGN DATA WRAPPER w; CREATE SERVER s FOREIGN DATA WRAPPER w",
+        f"CREATE USER MAPPING FOR admin SERVER s OPTIONS (password '{PASSWORD}')",
+        "CREATE TABLE t (id int PRIMARY KEY); CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN new; END'",
+        *(f"CREATE TRIGGER {name} AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION f()" for name in "abc"),
+        "ALTER TABLE t ENABLE ALWAYS TRIGGER a, ENABLE REPLICA TRIGGER b",
+    )
+    options = "--follow", "--detach", "--skip-unsupported", "--output", "json"
+    problems = json.loads(run(lab, "import", source, *options, fails="CREATE USER MAPPING FOR admin").stdout)
+    assert [problem["object"] for problem in problems if not problem["skippable"]] == ["trigger a on public.t", "trigger b on public.t"], problems
+    assert "CREATE USER MAPPING FOR admin" in run(lab, "import", source, "--skip-unsupported").stderr
+
+
 def a_failed_cutover_leaves_postgres_writable(lab):
     source, target = owned_database(lab, "busy", "TEMPLATE template0 ENCODING LATIN1"), Database(lab.cluster, "busy")
     source.sql("CREATE TABLE a (n int PRIMARY KEY); CREATE TABLE b (n int PRIMARY KEY, city text DEFAULT 'Malmö')")
@@ -114,9 +132,16 @@ def a_failed_cutover_leaves_postgres_writable(lab):
         run(lab, "cutover", source, "--wait", "15s", fails="no cutover took place")
         writer.execute("INSERT INTO a VALUES (1)")
     target.wait_for("SELECT * FROM a, b", [(1, 1, "Malmö")])
+    with source.as_user("admin").connect() as writer, writer.transaction(force_rollback=True):
+        writer.execute("SELECT lo_create(0)")
+        run(lab, "cutover", source, "--wait", "5s", fails=f"process {writer.info.backend_pid} is still open")
+
+    source.sql("ALTER DATABASE busy SET timezone = 'Asia/Tokyo'")
+    run(lab, "cutover", source, fails='SET "TimeZone" TO')
+    source.sql("ALTER DATABASE busy RESET timezone")
 
     source.sql("CREATE TABLE c (n int); INSERT INTO c VALUES (3)")
-    run(lab, "cutover", source, fails="schema in PostgreSQL has changed")
+    run(lab, "cutover", source, fails="since the import:\n  ALTER TABLE public.c OWNER TO busy\n  CREATE TABLE public.c\ntrandb:")
     run(lab, "cutover", source, "--allow-schema-changes", fails="public.c is not imported")
     target.sql("CREATE TABLE c (n int); INSERT INTO a VALUES (2)")
     run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", fails="differ\ntrandb: no cutover took place")
@@ -213,4 +238,4 @@ def moves_in_and_out_under_load_and_kills(lab):
 
 if __name__ == "__main__":
     main([follows_until_a_cutover, lists_problems_before_it_changes_anything, a_failed_cutover_leaves_postgres_writable,
-          moves_in_and_out_under_load_and_kills])
+          refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

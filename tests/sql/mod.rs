@@ -14,6 +14,7 @@ mod functions;
 mod ingest;
 pub(crate) mod large_schemas;
 mod large_values;
+mod maintenance;
 mod migrations;
 mod pushdown;
 mod recency;

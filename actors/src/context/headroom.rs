@@ -13,14 +13,14 @@
 //! The meter cannot tell how much of a reservation is in use, so each counts in full. The other calls ignore those of requests, because
 //! their holders make these calls.
 
-use super::memory::FILLED_PER_SECOND;
+use super::memory::{FILLED_PER_SECOND, Limit};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use trandb_backend::{LARGE_BYTES, MemoryReservation, NODE_USES};
 use trandb_cluster::Error;
-use trandb_runtime::memory::Meter;
+use trandb_runtime::memory::{Meter, meter_for};
 
 /// Resident memory may exceed the limit by one part in so many, because it includes free space that the allocator will reuse.
 const RESIDENT_EXCESS_PART: u64 = 16;
@@ -59,7 +59,7 @@ impl Reading {
 
 /// Reads the meter for requests, as rarely as is safe.
 pub(crate) struct Headroom {
-    limit: Option<u64>,
+    limit: Limit,
     meter: Arc<dyn Meter>,
     last: Mutex<Option<Reading>>,
     /// The sum of the reservations of requests, and of loads.
@@ -67,20 +67,26 @@ pub(crate) struct Headroom {
     loading: Arc<AtomicU64>,
     /// See [`Self::take_missing`].
     missing: AtomicU64,
-    /// One permit for each KiB.
+    /// One permit for each KiB, under the limit at the start.
     merges: Semaphore,
+    merge_permits: u64,
 }
 
-fn merge_permits(limit: Option<u64>) -> u32 {
+fn merge_permits(limit: Option<u64>) -> u64 {
     const PERMITS_MAX: u64 = 1 << 24;
-    limit.map_or(PERMITS_MAX, |limit| PERMITS_MAX.min((limit / MERGES_PART) >> 10)) as u32
+    limit.map_or(PERMITS_MAX, |limit| PERMITS_MAX.min((limit / MERGES_PART) >> 10)).max(1)
 }
 
 impl Headroom {
     pub(crate) fn new(limit: Option<u64>, meter: Arc<dyn Meter>) -> Self {
         let (last, reserved, loading, missing) = Default::default();
-        let merges = Semaphore::new(merge_permits(limit) as usize);
-        Self { limit, meter, last, reserved, loading, missing, merges }
+        let merge_permits = merge_permits(limit);
+        let merges = Semaphore::new(merge_permits as usize);
+        Self { limit: Limit::new(limit), meter, last, reserved, loading, missing, merges, merge_permits }
+    }
+
+    pub(super) fn set_limit(&self, bytes: u64) {
+        self.limit.set(bytes);
     }
 
     /// Whether a statement may allocate so many more bytes.
@@ -96,7 +102,7 @@ impl Headroom {
     /// Reserves the memory that a request will take.
     pub(crate) fn reserve(&self, bytes: u64, now: Duration) -> Result<MemoryReservation, Error> {
         // Even an idle node uses some of its memory.
-        if let Some(limit) = self.limit.filter(|limit| bytes > limit - limit / 8) {
+        if let Some(limit) = self.limit.get().filter(|limit| bytes > limit - limit / 8) {
             let [bytes, limit] = [bytes, limit].map(|bytes| bytes.div_ceil(1 << 20));
             return Err(Error::too_large(format!(
                 "the request needs {bytes} MiB of memory, and memory.limit is {limit} MiB: send it in parts"
@@ -108,7 +114,7 @@ impl Headroom {
 
     /// Reserves the memory that a load from disk will take, unless it is small.
     pub(crate) fn reserve_load(&self, bytes: u64, now: Duration) -> Result<MemoryReservation, Error> {
-        let Some(limit) = self.limit.filter(|_| bytes > LARGE_BYTES as u64) else {
+        let Some(limit) = self.limit.get().filter(|_| bytes > LARGE_BYTES as u64) else {
             return Ok(MemoryReservation::default());
         };
         let bytes = bytes.min(limit / 4);
@@ -118,7 +124,8 @@ impl Headroom {
 
     /// Reserves memory for the blocks of a merge. A merge that needs more than the whole allowance runs alone.
     pub(crate) async fn admit_merge(&self, bytes: u64) -> SemaphorePermit<'_> {
-        let permits = (bytes >> 10).min(merge_permits(self.limit).into()) as u32;
+        let allowance = merge_permits(self.limit.get());
+        let permits = ((bytes >> 10).min(allowance) * self.merge_permits / allowance) as u32;
         self.merges.acquire_many(permits).await.expect("it is never closed")
     }
 
@@ -134,7 +141,7 @@ impl Headroom {
 
     /// Promises `bytes` if they fit below the limit together with those that `others` have reserved.
     fn admit(&self, bytes: u64, others: u64, caller: Caller, now: Duration) -> Result<(), Error> {
-        let Some(limit) = self.limit else { return Ok(()) };
+        let Some(limit) = self.limit.get() else { return Ok(()) };
         let needed = bytes.saturating_add(others);
         let free = |reading: &Reading| limit.saturating_sub(reading.used(caller, limit));
         let is_current = |reading: &Reading| {
@@ -148,7 +155,8 @@ impl Headroom {
         let mut reading = match last.filter(is_current) {
             Some(reading) => reading,
             None => {
-                let Some(usage) = self.meter.usage_within(limit.saturating_sub(needed)) else {
+                let meter = meter_for(Some(limit), self.meter.clone());
+                let Some(usage) = meter.usage_within(limit.saturating_sub(needed)) else {
                     return Ok(());
                 };
                 let allocated = usage.allocated.unwrap_or(usage.resident);

@@ -26,7 +26,7 @@ use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::memory::{Budget, CacheAdvice, Usage};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, PartitionId};
-use trandb_runtime::memory::Meter;
+use trandb_runtime::memory::{Meter, meter_for};
 
 /// Between two readings. In that time a busy node puts some 10 MB.
 const READ: Duration = Duration::from_millis(100);
@@ -57,11 +57,38 @@ const STALL: Duration = Duration::from_secs(3);
 /// Evicting less than this between two readings is no progress.
 const PROGRESS_BYTES: u64 = 256 << 10;
 
+/// The cache of decoded blocks takes this part of a node's memory, and at most so many bytes.
+const BLOCK_CACHE_PART: u64 = 12;
+const BLOCK_CACHE_BYTES_MAX: u64 = 1 << 30;
+
+/// The size of the cache of decoded blocks under this memory limit.
+pub(crate) fn block_cache_bytes(limit: Option<u64>) -> u64 {
+    limit.map_or(u64::MAX, |bytes| bytes / BLOCK_CACHE_PART).min(BLOCK_CACHE_BYTES_MAX)
+}
+
+/// A memory limit that a reload can change.
+#[derive(Debug, Default)]
+pub(super) struct Limit(AtomicU64);
+
+impl Limit {
+    pub(super) fn new(bytes: Option<u64>) -> Self {
+        Self(AtomicU64::new(bytes.unwrap_or(0)))
+    }
+
+    /// None where nothing is limited.
+    pub(super) fn get(&self) -> Option<u64> {
+        Some(self.0.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
+    pub(super) fn set(&self, bytes: u64) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+}
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    /// None where nothing is limited.
-    limit: Option<u64>,
+    limit: Limit,
     full: AtomicBool,
     /// The node is full or nearly so, or it has recently refused a write with little room left.
     short: AtomicBool,
@@ -99,11 +126,11 @@ fn cost(count: usize, bytes: usize) -> u64 {
 impl Memory {
     /// With so many bytes; without a limit, nothing is refused. Nothing is before the first reading, either.
     pub(crate) fn new(limit: Option<u64>) -> Self {
-        Self { limit, allowance: AtomicU64::new(u64::MAX), ..Self::default() }
+        Self { limit: Limit::new(limit), allowance: AtomicU64::new(u64::MAX), ..Self::default() }
     }
 
     pub(crate) fn limit(&self) -> Option<u64> {
-        self.limit
+        self.limit.get()
     }
 
     /// Whether there is room for evicted keys.
@@ -144,12 +171,12 @@ impl Memory {
 
     /// Whether the reserve between the bound for values and the limit has room.
     fn has_reserve(&self) -> bool {
-        self.limit.is_none_or(|limit| self.allocated.load(Ordering::Relaxed) < limit)
+        self.limit().is_none_or(|limit| self.allocated.load(Ordering::Relaxed) < limit)
     }
 
     /// Takes `count` values of so many bytes in all, if there is room.
     pub(crate) fn admit(&self, count: usize, bytes: usize) -> bool {
-        if self.limit.is_none() {
+        if self.limit().is_none() {
             return true;
         }
         let take = |left: u64| left.checked_sub(cost(count, bytes));
@@ -182,7 +209,7 @@ impl Memory {
     fn described(&self) -> String {
         let mib = |bytes: u64| bytes >> 20;
         let of = |bytes: &AtomicU64| mib(bytes.load(Ordering::Relaxed));
-        let limit = mib(self.limit.unwrap_or(0));
+        let limit = mib(self.limit().unwrap_or(0));
         format!(
             "{} MiB allocated and {} MiB resident of {limit} MiB",
             of(&self.allocated),
@@ -230,13 +257,13 @@ impl NodeContext {
 
     /// Whether a put that finds no room should wait for it.
     pub(crate) fn is_freeing_memory(&self) -> bool {
-        self.memory.limit.is_some() && self.can_evict() && self.memory.stalled_for() < STALL
+        self.memory.limit().is_some() && self.can_evict() && self.memory.stalled_for() < STALL
     }
 
     /// The memory that must be freed for puts to be accepted again. Zero unless they are rejected and eviction cannot help.
     pub(crate) fn missing_memory_bytes(&self) -> u64 {
         let is_exhausted = (self.memory.is_full() || self.memory.is_short()) && !self.is_freeing_memory();
-        self.memory.limit.filter(|_| is_exhausted).map_or(0, |limit| limit / 8)
+        self.memory.limit().filter(|_| is_exhausted).map_or(0, |limit| limit / 8)
     }
 
     /// The history that a partition keeps next, after `before_ms` a second ago. While it takes space that is short, the oldest history goes first.
@@ -330,7 +357,7 @@ fn lacks_progress(context: &NodeContext) -> bool {
     let memory = &context.memory;
     let freed = memory.evicted_bytes.swap(0, Ordering::Relaxed);
     let is_other_full = context.routes.borrow().full.iter().any(|&node| node != context.node);
-    let is_flushing = memory.limit.is_some_and(|limit| context.storage.unflushed_bytes() > limit / 32);
+    let is_flushing = memory.limit().is_some_and(|limit| context.storage.unflushed_bytes() > limit / 32);
     let lacks_room = memory.is_full()
         || memory.wanted_bytes.load(Ordering::Relaxed) > 0
         || memory.refused.load(Ordering::Relaxed) > 0;
@@ -344,8 +371,15 @@ fn pause(limit: u64, usage: Usage) -> Duration {
 }
 
 /// Reads the meter again and again. Runs until the node stops; not at all where nothing is limited.
-pub(crate) async fn watch_memory(context: Arc<NodeContext>, meter: Arc<dyn Meter>) {
-    let Some(limit) = context.memory.limit else { return };
+///
+/// A percentage in `memory.limit` refers to the `available` bytes.
+pub(crate) async fn watch_memory(
+    context: Arc<NodeContext>,
+    process_meter: Arc<dyn Meter>,
+    available: Option<u64>,
+) {
+    let Some(limit) = context.memory.limit() else { return };
+    let mut meter = meter_for(Some(limit), process_meter.clone());
     gauge!("trandb_memory_limit_bytes").set(limit as f64);
     gauge!("trandb_memory_full").set(0.0);
     counter!("trandb_memory_refused_writes_total").increment(0);
@@ -354,6 +388,15 @@ pub(crate) async fn watch_memory(context: Arc<NodeContext>, meter: Arc<dyn Meter
 
     loop {
         tokio::time::sleep(rest).await;
+        let limit = context.live.get().memory.limit.of(available).unwrap_or(budget.limit());
+        if limit != budget.limit() {
+            (budget, meter) = (Budget::new(limit), meter_for(Some(limit), process_meter.clone()));
+            context.memory.limit.set(limit);
+            context.headroom.set_limit(limit);
+            context.runs.resize_cache(block_cache_bytes(Some(limit)));
+            gauge!("trandb_memory_limit_bytes").set(limit as f64);
+        }
+
         let Some(usage) = meter.usage_within(budget.release_bytes()) else { return };
         stalled_for = if lacks_progress(&context) { stalled_for + rest } else { Duration::ZERO };
         context.memory.stalled_ms.store(stalled_for.as_millis() as u64, Ordering::Relaxed);

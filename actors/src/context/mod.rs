@@ -3,6 +3,7 @@
 
 mod bulk_reads;
 mod checkpointed;
+mod closed;
 mod cluster_clock;
 mod cpu;
 mod fatal;
@@ -15,6 +16,7 @@ pub(crate) mod limits;
 mod load;
 mod memory;
 mod meters;
+mod node_requests;
 mod observed;
 mod others;
 mod primary_client;
@@ -34,6 +36,7 @@ mod version;
 
 pub(crate) use bulk_reads::BulkReads;
 pub(crate) use checkpointed::Checkpointed;
+pub(crate) use closed::ClosedTimestamps;
 pub(crate) use cluster_clock::{ClusterClock, watch_clocks};
 pub(crate) use cpu::watch_cpu;
 pub use fatal::Fatal;
@@ -42,7 +45,7 @@ pub(crate) use granted::Granted;
 pub(crate) use headroom::Headroom;
 pub(crate) use large_responses::LargeResponses;
 pub(crate) use load::{Load, tell_loads};
-pub(crate) use memory::{Memory, Rejection, watch_memory};
+pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
 pub(crate) use meters::{Held, Meters, Whose};
 pub(crate) use observed::Observed;
 pub(crate) use others::Others;
@@ -86,12 +89,13 @@ use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
 use trandb_replica::Now;
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
-use trandb_runtime::config::Config;
+use trandb_runtime::config::{Config, LiveConfig};
 use trandb_runtime::engine;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::jwt::Issuer;
 use trandb_runtime::net::Net;
 use trandb_runtime::peer::PeerHub;
+use trandb_runtime::process_control::ProcessControl;
 use trandb_runtime::random::Random;
 use trandb_runtime::runs::RunStore;
 use trandb_runtime::wal::{WalError, WalReader};
@@ -102,8 +106,12 @@ pub(crate) struct NodeContext {
     pub node: NodeId,
     /// Its data directory's own number.
     pub instance: InstanceId,
-    /// Its settings.
+    /// Its settings at the start. Read those that a reload can change from [`Self::live`].
     pub config: Arc<Config>,
+    /// Its current settings.
+    pub(crate) live: LiveConfig,
+    /// None unless the node has a process to itself.
+    pub(crate) process_control: Option<Arc<ProcessControl>>,
     /// Keeps earlier releases out once an upgrade is finalized.
     pub(crate) version_fence: VersionFence,
     /// Its links to other nodes.
@@ -118,6 +126,8 @@ pub(crate) struct NodeContext {
     pub(crate) timestamps: Timestamps,
     /// The newest timestamp that the oracle gave to this node.
     pub(crate) granted: Granted,
+    /// The snapshots for stale reads.
+    pub(crate) closed: ClosedTimestamps,
     /// This machine's wall time.
     pub clock: Arc<dyn Clock>,
     /// The time on which a majority of the nodes agree.
@@ -176,6 +186,8 @@ pub(crate) struct NodeContext {
     pub audit: Option<AuditLog>,
     /// Gauges and counters.
     pub gauges: Gauges,
+    /// Past values of the metrics.
+    pub(crate) metric_history: trandb_runtime::monitoring::MetricHistory,
     /// What is wrong with replicas.
     pub alarms: Alarms,
     /// Notifications (`NOTIFY` of SQL) for the clients of this node.

@@ -13,12 +13,13 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trandb_cluster::layout::{Departure, LayoutCommand};
-use trandb_cluster::placement::{Planner, Resize, ResizePolicy};
 use trandb_cluster::reshape::{ANCHOR_MS, ReshapeStep};
 use trandb_cluster::settings::{BALANCE, MOVES_MAX, RETIRED_KEEP};
 use trandb_cluster::system::SystemCommand;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
+use trandb_controller::{Planner, Resize, ResizePolicy};
+use trandb_runtime::maintenance;
 
 /// Failed attempts of a reshape after which it is cancelled.
 const ATTEMPTS_MAX: u32 = 3;
@@ -76,7 +77,7 @@ impl Elastic {
         }
 
         let (layout, now) = (&survey.state.layout, Timestamp::from_millis(context.clock.now_ms()));
-        let is_due = is_calm && (layout.is_rebalancing || layout.settings.is_in_window(now));
+        let is_due = is_calm && (layout.is_rebalancing || maintenance::is_open(&layout.settings, now));
         let may_balance = is_due
             && (layout.is_rebalancing || layout.settings.is_on(BALANCE))
             && survey.check_all_up().is_ok()

@@ -1,4 +1,4 @@
-//! The controller's work on leaders: it gathers them on its own node, spreads them, and takes them off draining nodes.
+//! The controller's work on leaders: it moves them to their preferred region, gathers them on its own node, spreads them, and takes them off draining nodes.
 
 use super::copy::request;
 use super::{Controller, ControllerMessage};
@@ -7,9 +7,10 @@ use crate::mailboxes::ControlCall;
 use crate::survey::Survey;
 use std::collections::BTreeMap;
 use trandb_cluster::layout::LayoutCommand;
-use trandb_cluster::placement::{Status, rebalance_leaders, relieve_busiest};
+use trandb_cluster::placement::rebalance_leaders;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_controller::{Status, relieve_busiest};
 
 /// Above so many requests per second in the cluster, leaders are balanced by load instead of by number.
 const BUSY_RATE: u64 = 2000;
@@ -48,6 +49,27 @@ impl Controller {
             }
             let _ = me.cast(ControllerMessage::Placed);
         });
+    }
+
+    /// Transfers leadership into each group's leader region. That of the system group takes the oracle along.
+    pub(super) fn prefer_regions(&mut self, survey: &Survey<'_>, is_calm: bool) {
+        if !is_calm || !survey.state.layout.regions.has_policies() {
+            return;
+        }
+        for group in survey.state.live_partitions().map(|(id, _)| id).chain([PartitionId::SYSTEM]) {
+            let (preferred, me) = (survey.preferred_leaders(group), self.context.node);
+            let is_elsewhere = |leader: &NodeId| !preferred.contains(leader) && survey.groups.is_up(*leader);
+            let Some(leader) = survey.groups.routes.leader(group).filter(is_elsewhere) else { continue };
+            let any =
+                || preferred.get(self.context.random.next_u64() as usize % preferred.len().max(1)).copied();
+            if let Some(to) = preferred.contains(&me).then_some(me).or_else(any)
+                && !self.busy.contains(&group)
+                && self.busy.len() < self.changing.len() + GATHERED_MAX
+                && self.gathering.try_transfer(self.context.uptime_ms(), group)
+            {
+                self.ask(group, leader, ControlCall::Transfer { group, to });
+            }
+        }
     }
 
     /// Transfers leadership to this node, which issues the timestamps, where its replica is ready for that.
@@ -97,6 +119,17 @@ impl Controller {
         };
         let mut replicas: BTreeMap<_, _> =
             state.live_partitions().map(|(id, info)| (id, voting(id, &info.replicas))).collect();
+        for (id, leader) in &mut leaders {
+            match survey.preferred_leaders(*id) {
+                preferred if preferred.contains(leader) => _ = replicas.insert(*id, preferred),
+                preferred if preferred.is_empty() => {}
+                // It is on its way there.
+                preferred => {
+                    *leader = preferred[0];
+                    replicas.insert(*id, vec![*leader]);
+                }
+            }
+        }
         for id in survey.gathered() {
             if replicas.get(&id).is_some_and(|voters| voters.contains(&self.context.node)) {
                 leaders.insert(id, self.context.node);

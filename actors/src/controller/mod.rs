@@ -3,12 +3,14 @@
 //!
 //! 1. The map follows the members, their zones and the data (`elastic`). Before cluster version 5 it follows the ring.
 //! 2. Groups follow the map: their leaders are told the members that they should have.
-//! 3. Leaders gather on this node, or are spread evenly over the nodes that are up (`leaders`).
-//! 4. Keys of dropped keyspaces are removed.
+//! 3. Leaders go to their preferred region. Otherwise they gather on this node, or are spread evenly over the nodes that are up (`leaders`).
+//! 4. Keyspaces follow their placement policies (`policies`).
+//! 5. Keys of dropped keyspaces are removed.
 
 mod copy;
 mod elastic;
 mod leaders;
+mod policies;
 mod reshape;
 mod share;
 
@@ -20,6 +22,7 @@ use crate::mailboxes::{ControlCall, ControlMessage};
 use crate::survey::Survey;
 use elastic::Elastic;
 use futures_util::{StreamExt, stream};
+use policies::Policies;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,6 +91,7 @@ pub(crate) struct Controller {
     calm_since: Instant,
     elastic: Elastic,
     gathering: Gathering,
+    policies: Policies,
     sweep: Sweep,
 }
 
@@ -114,6 +118,7 @@ impl Actor for ControllerActor {
             calm_since: Instant::now(),
             elastic: Elastic::default(),
             gathering: Gathering::default(),
+            policies: Policies::default(),
         })
     }
 
@@ -150,6 +155,9 @@ impl Controller {
         if !self.busy.is_empty() || self.emptying || awaits_newcomer {
             self.sweep.hurry();
         }
+        if self.context.leader(PartitionId::SYSTEM) == Some(self.context.node) {
+            self.policies.look(&self.context);
+        }
         if !self.sweep.is_due(&self.context) {
             return;
         }
@@ -158,7 +166,7 @@ impl Controller {
         observe(&context, &survey);
         let state = &survey.state;
         if context.leader(PartitionId::SYSTEM) != Some(context.node) || state.cluster_id.is_none() {
-            (self.elastic, self.gathering) = Default::default();
+            (self.elastic, self.gathering, self.policies) = Default::default();
             return;
         }
         let is_calm = self.calm_since.elapsed() >= CALM;
@@ -170,6 +178,7 @@ impl Controller {
         self.reconfigure(&survey);
         self.empty(state);
         self.decide_spread(&survey);
+        self.prefer_regions(&survey, is_calm);
         self.gather(&survey);
         if is_calm {
             self.spread(&survey);
@@ -266,7 +275,9 @@ impl Controller {
         let candidates = if state.version() >= ClusterVersion::V5 {
             survey
                 .planner(false)
-                .system_voters(|node| state.layout.leaving.get(&node) != Some(&Departure::Decommission))
+                .system_voters(state.layout.regions.cluster.leader_region.as_deref(), |node| {
+                    state.layout.leaving.get(&node) != Some(&Departure::Decommission)
+                })
         } else {
             nodes.clone()
         };

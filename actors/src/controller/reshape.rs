@@ -25,6 +25,11 @@ const DRAIN_ATTEMPTS_MAX: u32 = 5;
 /// transaction that another one refuses.
 const RELOCATION_ROUNDS: u32 = 4;
 
+/// Round trips between regions that a pass takes for each source, and that a transaction takes from its prepare to its resolution. They are
+/// added to the times above.
+const PASS_ROUND_TRIPS: u32 = 6;
+const DRAIN_ROUND_TRIPS: u32 = 8;
+
 /// Between two questions whether they have drained.
 const POLL: Duration = Duration::from_millis(2);
 
@@ -113,6 +118,14 @@ impl Driver<'_> {
         };
         reach("reshape-filled");
 
+        let context = self.copier.database.context();
+        let distance = if context.system().layout.regions.are_several() {
+            context.hub.round_trip()
+        } else {
+            Duration::ZERO
+        };
+        let pass_max = PASS_MAX + distance * PASS_ROUND_TRIPS * sources.len() as u32;
+
         let mut copied = filled;
         let rounds = if self.reshape.relocation.is_some() { RELOCATION_ROUNDS } else { 1 };
         for attempt in (0..rounds).flat_map(|_| 0..DRAIN_ATTEMPTS_MAX) {
@@ -120,12 +133,12 @@ impl Driver<'_> {
                 let (began, upto) = (Instant::now(), self.copier.database.timestamp(&request()).await?);
                 self.copy_all(Some(copied), upto, copied == filled).await?;
                 copied = upto;
-                if began.elapsed() < PASS_MAX {
+                if began.elapsed() < pass_max {
                     break;
                 }
             }
 
-            let patience = DRAIN * (1 << attempt);
+            let patience = DRAIN * (1 << attempt) + distance * DRAIN_ROUND_TRIPS;
             let until = Instant::now() + patience;
             while Instant::now() < until {
                 let closed = self.all(sources, ReshapeStep::Close(patience.as_millis() as u64)).await?;

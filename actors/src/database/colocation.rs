@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use trandb_cluster::access::Need;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::layout::LayoutCommand;
+use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::{SPLIT, SPLIT_BYTES};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
@@ -34,8 +35,9 @@ impl Database {
         Ok(())
     }
 
-    /// The voters of the system group: its leader first, and those that are down last. Other members follow if more replicas are needed.
-    pub(super) fn nodes_for_group(&self) -> Vec<NodeId> {
+    /// The voters of the system group: its leader first, and those that are down last. Other members follow if more replicas are needed,
+    /// and all of them if regions or a policy decide.
+    pub(super) fn nodes_for_group(&self, policy: &Policy) -> Vec<NodeId> {
         let routes = self.routes.borrow().clone();
         let (oracle, mut nodes) = (
             routes.leader(PartitionId::SYSTEM),
@@ -47,7 +49,9 @@ impl Database {
         let mut others: Vec<NodeId> =
             system.members().map(|(node, _)| node).filter(|node| !nodes.contains(node)).collect();
         others.sort_by_key(|node| !self.context.is_node_up(*node));
-        others.truncate(if nodes.is_empty() {
+        others.truncate(if !policy.is_empty() || !system.layout.regions.is_empty() {
+            usize::MAX
+        } else if nodes.is_empty() {
             0
         } else {
             (system.replication as usize).saturating_sub(nodes.len())

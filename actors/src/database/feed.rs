@@ -132,7 +132,12 @@ impl Database {
             if has_caught_up && !is_probe {
                 self.subscribe_feed(&step.prefixes, now);
             }
-            if !step.changes.is_empty() || step.schema.is_some() || Instant::now() >= until && from != *start
+            // A client must learn that its transaction is complete before it receives the next schema event.
+            let ends_transaction = start.key.is_some() && from.key.is_none();
+            if !step.changes.is_empty()
+                || step.schema.is_some()
+                || ends_transaction
+                || Instant::now() >= until && from != *start
             {
                 return Ok(page(step.changes, step.schema, from));
             }

@@ -1,5 +1,7 @@
 //! Gets that the nearest replica serves as a follower. It first applies the log up to the leader's *read index*: one that was requested for
 //! this get if it must be linearizable, otherwise any that is recent enough. Whatever the follower cannot serve goes to the leader.
+//!
+//! With a closed timestamp that is recent enough, a get needs no read index.
 
 use super::{Database, Group, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, PartitionMessage};
@@ -10,7 +12,7 @@ use trandb_cluster::layout::FollowerRead;
 use trandb_cluster::settings::FOLLOWER_READS;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult, Versioned};
-use trandb_cluster::{EncodedKey, Error, Key, NodeId, PartitionId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, Key, Timestamp};
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// How long the leader may take to return its read index.
@@ -26,11 +28,17 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Option<Versioned>, Error> {
         let keyspace = self.keyspace(read.keyspace.as_deref())?;
-        let get = KeyOp::Get { key: EncodedKey::new(keyspace, &Key::of(keyspace, read.key)?), at: None };
+        let (key, staleness) = (
+            EncodedKey::new(keyspace, &Key::of(keyspace, read.key)?),
+            Duration::from_millis(read.staleness_ms),
+        );
+        let at = self
+            .closed_snapshot(staleness)
+            .map(|closed| self.newest_readable(&key).map_or(closed, |newest| newest.max(closed)));
+        let get = KeyOp::Get { key, at };
         let system = self.context.system();
         let is_on = system.version() >= ClusterVersion::V5 && system.layout.settings.is_on(FOLLOWER_READS);
-        let database =
-            Self { staleness: is_on.then(|| Duration::from_millis(read.staleness_ms)), ..self.clone() };
+        let database = Self { staleness: is_on.then_some(staleness), ..self.clone() };
         match database
             .execute_allowed(vec![get], context)
             .await
@@ -41,6 +49,24 @@ impl Database {
             Some(KeyResult::Value(value)) => Ok(value),
             other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
         }
+    }
+
+    /// The newest timestamp at which this node's replica can read a key from memory without any other node.
+    fn newest_readable(&self, key: &EncodedKey) -> Option<Timestamp> {
+        let (context, partition) = (&self.context, self.partition_of(key)?);
+        let leads = context.leader(partition) == Some(context.node);
+        let newest = context.replica(partition)?.core_now(|core| {
+            let at = core.state().last_timestamp();
+            let get = [KeyOp::Get { key: key.clone(), at: Some(at) }];
+            let found = if leads {
+                core.read_at_once(&get, context.now(), context.granted_lease())
+            } else {
+                core.past_keys(&get)
+            };
+            found.map(|_| at)
+        })??;
+        context.granted.note_past(newest);
+        Some(newest)
     }
 
     pub(super) async fn get_at_follower(
@@ -64,16 +90,6 @@ impl Database {
                 .await
                 .ok()??,
         ])
-    }
-
-    /// The voter in this node's zone, or else the one with the shortest round trip.
-    fn nearest_replica(&self, partition: PartitionId) -> Option<NodeId> {
-        let (system, routes) = (self.context.system(), self.routes.borrow().clone());
-        let zone = system.layout.zone(self.node());
-        let distance = |&node: &NodeId| {
-            Some((system.layout.zone(node) != zone, self.context.hub.round_trip_to(node)?, node))
-        };
-        routes.voters(partition)?.iter().filter_map(distance).min().map(|(.., node)| node)
     }
 
     /// Reads a key at this node's replica, if that is a follower and recent enough.

@@ -58,10 +58,12 @@ impl Database {
         Some(found)
     }
 
-    /// Asks this node's replica for a read of the past, if it follows and `holds_past` says that its runs have the answer.
-    pub(super) async fn past_from_disk<T>(
+    /// Asks a follower for a read at `at`: the nearest one if that timestamp is closed, or else this node's if `holds_past` says that its runs
+    /// have the answer.
+    pub(super) async fn past_at_follower<T>(
         &self,
         call: &Call,
+        at: Timestamp,
         context: &RequestContext,
         holds_past: impl FnOnce(&Replica<Asker>) -> bool,
         make: &impl Fn(Reply<Answer<T>>) -> PartitionMessage,
@@ -70,10 +72,9 @@ impl Database {
         T: Send + 'static,
         Answer<T>: Message,
     {
-        let node = self.context.node;
-        if self.context.leader(call.partition) == Some(node)
-            || !self.context.replica(call.partition)?.core_now(holds_past)?
-        {
+        let own = || self.context.replica(call.partition)?.core_now(holds_past)?.then_some(self.context.node);
+        let node = self.stale_reader(call.partition, at).or_else(own)?;
+        if self.context.leader(call.partition) == Some(node) {
             return None;
         }
         let Ok(Answer::Done(found)) = self.call(node, call, context.deadline, make).await else {

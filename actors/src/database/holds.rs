@@ -69,7 +69,7 @@ pub(crate) fn unservable_keyspaces(context: &NodeContext, state: &SystemState) -
         if lost_for(context, state, seat.id).is_some_and(|lost| lost >= patience)
             || must_move && staying < info.replicas.len()
         {
-            keyspaces.extend(info.territory.keyspace);
+            keyspaces.extend(state.owners_of(seat.id));
         }
     }
     keyspaces
@@ -104,7 +104,7 @@ impl Database {
             let is_member =
                 info.replicas.contains(&node) || voters(&self.context, &state, id).contains(&node);
             if is_member && lost_for(&self.context, &state, id).is_some() {
-                lost.extend(info.territory.keyspace);
+                lost.extend(state.owners_of(id));
             }
         }
 

@@ -95,6 +95,7 @@ fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token
     let peer = &config.peer;
     let seed = system.nodes.get(&at).map_or("", |info| &info.addresses.peer);
     let mut command = format!("trandb-node --seeds {seed} --join {}", token.expose());
+    let mut is_unprotected = false;
     if is_loopback(seed) {
         let taken: Vec<u16> = system
             .members()
@@ -107,7 +108,15 @@ fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token
         let nth = (first - FIRST_PORT) / PORTS_APART + 1;
         command += &format!(" --port-base {first} --data-dir trandb-data-{nth}");
     } else {
-        command += " --peer 0.0.0.0:7401 --advertise \"$(hostname)\"";
+        command += " --peer 0.0.0.0:7401";
+        is_unprotected = peer.secret.is_empty() && peer.secret_file.as_os_str().is_empty();
+        let listeners =
+            [(&config.native.addr, " --native 0.0.0.0:7400"), (&config.http.addr, " --http 0.0.0.0:7402")];
+        for (_, flag) in listeners.into_iter().filter(|(addr, _)| !is_loopback(addr)) {
+            command += flag;
+            is_unprotected = true;
+        }
+        command += " --advertise \"$(hostname)\"";
     }
     if config.tls.is_on() {
         command += &format!(" --tls-dir {}", config.tls.dir.display());
@@ -116,7 +125,8 @@ fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token
         command += &format!(" --peer-secret-file {}", peer.secret_file.display());
     } else if !peer.secret.is_empty() {
         command += " --peer-secret-file FILE";
-    } else if !is_loopback(seed) && !config.tls.is_on() {
+    }
+    if is_unprotected && !config.tls.is_on() {
         command += " --insecure";
     }
     command

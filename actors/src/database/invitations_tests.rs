@@ -39,3 +39,13 @@ fn what_is_to_be_typed_on_another_machine_says_where_that_is() {
     let in_file = PeerConfig { secret_file: "/etc/trandb/secret".into(), ..secret };
     assert_eq!(command(in_file), format!("{there} --peer-secret-file /etc/trandb/secret"));
 }
+
+#[test]
+fn the_new_node_accepts_remote_clients_if_the_inviting_node_does() {
+    let mut config = Config::default();
+    config.peer.secret = Secret::new("s");
+    config.native.addr = "10.0.0.1:7400".to_owned();
+    let command = join_command(&system(&[("a", 7400)]), NodeId(1), &config, &Token::new("t0ken"));
+    assert!(command.contains(" --native 0.0.0.0:7400 ") && !command.contains("--http"), "{command}");
+    assert!(command.ends_with(" --peer-secret-file FILE --insecure"), "{command}");
+}

@@ -79,7 +79,11 @@ impl Database {
         let command = match home.filter(|_| self.context.cluster_version() >= ClusterVersion::V9) {
             Some(home) => {
                 self.decide_colocation(context).await?;
-                SystemCommand::MakeTableKeyspace { new, home, nodes: self.nodes_for_group() }
+                SystemCommand::MakeTableKeyspace {
+                    new,
+                    nodes: self.nodes_for_group(&home.policy),
+                    home: Box::new(home),
+                }
             }
             None => SystemCommand::MakeKeyspace(new),
         };
@@ -186,10 +190,13 @@ impl Database {
         let at_once = system.version() >= ClusterVersion::V3;
         let step = Arc::new(TxnStep::DropKeys { keyspace: id, at_once, keeps_history });
         let steps = self.partitions_of(id).into_iter().map(|partition| {
-            let own = system.partitions.get(&partition).filter(|info| info.territory.owner().is_some());
+            let is_owned =
+                system.partitions.get(&partition).is_some_and(|info| info.territory.owner().is_some());
+            // A group with a policy is removed too, once its last member is dropped.
+            let is_removed = move || is_owned || self.context.system().is_of_dropped_keyspace(partition);
             let (step, system) = (&step, &*system);
             async move {
-                if own.is_some() && lost_for(&self.context, system, partition).is_some() {
+                if is_removed() && lost_for(&self.context, system, partition).is_some() {
                     return Ok(false);
                 }
                 if keeps_history {
@@ -197,8 +204,9 @@ impl Database {
                     self.settle(partition, id, context).await?;
                 }
                 match self.txn_step_once(partition, step, context).await {
-                    Ok(TxnApplied::KeysDropped { has_unresolved, .. }) if own.is_some() => {
-                        Ok(has_unresolved && !is_planted(Planted::DropIgnoresIntents))
+                    Ok(TxnApplied::KeysDropped { has_unresolved, has_more, .. }) if is_removed() => {
+                        Ok(has_unresolved && !is_planted(Planted::DropIgnoresIntents)
+                            || has_more && !is_owned)
                     }
                     Ok(TxnApplied::KeysDropped { has_more, .. }) => Ok(has_more),
                     Ok(TxnApplied::Refused(Conflict::Moved)) => {
@@ -225,7 +233,9 @@ impl Database {
         let system = self.context.system();
         let has_own = system.active_partitions().any(|(_, info)| info.territory.keyspace == Some(id));
         while self.drop_keys(id, &context()).await? {
-            if has_own {
+            if has_own
+                || self.partitions_of(id).iter().any(|it| self.context.system().is_of_dropped_keyspace(*it))
+            {
                 // The controller tries again, so that a stalled partition costs one entry per attempt.
                 return Err(Error::unavailable("commits that its partitions decided are not resolved yet"));
             }

@@ -26,7 +26,7 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
             bounds: Vec::new(),
             settings: KeyspaceSettings::default(),
         };
-        let home = TableHome { database: 1, neighbor: None };
+        let home = TableHome { database: 1, ..TableHome::default() };
         database.make_keyspace(new, Some(home), &request()).await.unwrap();
     }
     let key = EncodedKey::from_parts(database.context.system().keyspaces["sql-1.1"], b"k");

@@ -12,7 +12,7 @@ use trandb_cluster::layout::{Departure, LayoutCommand, LayoutReport, LayoutReque
 use trandb_cluster::span::Territory;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId, PartitionId, settings};
-use trandb_runtime::config::MemorySize;
+use trandb_runtime::maintenance::{self, NOTATION};
 
 /// How long a leader may take to sample its keys.
 const SAMPLE_MAX: Duration = Duration::from_secs(3);
@@ -32,8 +32,11 @@ fn describe(request: &LayoutRequest) -> String {
     }
 }
 
-fn parse_size(text: &str) -> Option<u64> {
-    if let MemorySize::Bytes(bytes) = text.parse().ok()? { Some(bytes) } else { None }
+/// Names what a node below cluster version 11 would ignore or misread in a setting.
+fn version_11_feature(name: &str, value: u64) -> Option<&'static str> {
+    let has_calendar = name == settings::WINDOW.name && maintenance::has_calendar(value);
+    let window = has_calendar.then_some("a maintenance window with weekdays or a time zone");
+    window.or((name == settings::DEFER.name).then_some(settings::DEFER.name))
 }
 
 impl Database {
@@ -92,7 +95,13 @@ impl Database {
                     self.check_colocation_version()?;
                 }
                 let value =
-                    value.map(|text| setting.parse(&text, parse_size)).transpose().map_err(Error::invalid)?;
+                    value.map(|text| setting.parse(&text, &NOTATION)).transpose().map_err(Error::invalid)?;
+                if let Some(feature) = value.and_then(|value| version_11_feature(&name, value))
+                    && self.context.cluster_version() < ClusterVersion::V11
+                {
+                    let why = format!("{feature} needs cluster version 11: finalize the upgrade first");
+                    return Err(Error::invalid(why));
+                }
                 LayoutCommand::Set(name, value)
             }
         };
@@ -103,7 +112,7 @@ impl Database {
 
     /// Waits for elections and leadership transfers, during which a healthy partition seems to have no majority.
     pub(super) async fn survey_with_leaders(&self, context: &RequestContext) -> Survey<'_> {
-        let config = &self.context.config;
+        let config = self.context.live.get().clone();
         let patience = Duration::from_millis(config.limits.leader_wait_ms + 2 * config.raft.election_max_ms);
         let until =
             Instant::now() + patience.min(context.deadline.saturating_duration_since(Instant::now()) / 2);

@@ -9,6 +9,7 @@ mod announce;
 mod audit;
 mod backend;
 mod checkpoint;
+mod closing;
 mod colocation;
 pub(crate) mod coordinators;
 mod destinations;
@@ -27,11 +28,14 @@ mod invitations;
 mod jobs;
 mod keyspaces;
 mod layout;
+mod node_requests;
 mod orphans;
+mod policies;
 mod promotion;
 mod pushdown;
 mod quota;
 mod removal;
+mod replaced_rows;
 mod replication;
 mod reroute;
 mod results;
@@ -41,6 +45,7 @@ mod scan;
 mod scram;
 mod sessions;
 mod slot_feed;
+mod stale_reads;
 mod standby_change;
 mod standby_version;
 mod switchover;
@@ -53,11 +58,13 @@ mod verify;
 mod view;
 
 pub(crate) use announce::{ANNOUNCEMENTS_MAX, tell_clients};
+pub(crate) use closing::receive_closed;
 pub(crate) use coordinators::CoordinatorsActor;
 pub(crate) use for_partitions::ForPartitions;
 pub(crate) use history::{history_is_gone, partitions_since};
 pub(crate) use holds::unservable_keyspaces;
 pub(crate) use ingest::{Ingestion, may_repeat_ingest};
+pub(crate) use node_requests::serve_node_request;
 pub(crate) use pushdown::serve_fragment;
 pub(crate) use removal::remove;
 pub(crate) use replication::{STANDBY_POSITION, StandbyPosition};
@@ -421,9 +428,10 @@ impl Database {
         let make = |reply| {
             PartitionMessage::Execute(Execute { ops: group.ops.clone(), epoch, trace: context.trace }, reply)
         };
-        if matches!(group.ops.first(), Some(KeyOp::Get { at: Some(_), .. }))
-            && let Some(results) =
-                self.past_from_disk(&call, context, |core| core.holds_past_keys(&group.ops), &make).await
+        if let Some(KeyOp::Get { at: Some(at), .. }) = group.ops.first()
+            && let Some(results) = self
+                .past_at_follower(&call, *at, context, |core| core.holds_past_keys(&group.ops), &make)
+                .await
         {
             return Ok((results, false));
         }
@@ -446,7 +454,7 @@ impl Database {
     {
         let wait_until = context
             .deadline
-            .min(Instant::now() + Duration::from_millis(self.context.config.limits.leader_wait_ms));
+            .min(Instant::now() + Duration::from_millis(self.context.live.get().limits.leader_wait_ms));
         let memory_until = match call.writes && call.weight > LARGE_BYTES {
             true => last_start(context.deadline),
             false => context.deadline - MEMORY_MARGIN,

@@ -7,11 +7,10 @@ use super::feed::{FEED_PAGE_BYTES, start_over};
 use super::{Database, RequestContext};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use trandb_backend::TableRows;
+use trandb_backend::{SlotFeeds, TableRows};
 use trandb_cluster::feed::{FeedChange, FeedPosition};
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::keyspace::SQL_LARGE_VALUES;
-use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
 
 /// Previous versions that are read at once.
@@ -43,7 +42,7 @@ fn changes_of(
     Ok(replaced.into_iter().chain([put]).collect())
 }
 
-fn size(change: &FeedChange) -> usize {
+pub(super) fn size(change: &FeedChange) -> usize {
     change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
 }
 
@@ -83,7 +82,7 @@ impl Database {
     }
 
     /// The large values of a row, as of its version.
-    async fn large_values(
+    pub(super) async fn large_values(
         &self,
         rows: &dyn TableRows,
         version: &KeyVersion,
@@ -91,16 +90,14 @@ impl Database {
     ) -> Result<BTreeMap<Bytes, Bytes>, Error> {
         let mut large = BTreeMap::new();
         let Some(row) = &version.value else { return Ok(large) };
-        let (keyspace, at) = (version.key.keyspace(), Some(version.timestamp));
+        let (keyspace, at) = (version.key.keyspace(), version.timestamp);
         for keys in rows.value_requests(row).map_err(start_over)? {
-            let gets: Vec<KeyOp> = keys
-                .iter()
-                .map(|key| KeyOp::Get { key: EncodedKey::from_parts(keyspace, key), at })
-                .collect();
-            let replies = Box::pin(self.execute_settled(gets, context)).await;
-            for (key, reply) in keys.into_iter().zip(replies) {
-                if let KeyResult::Value(Some(found)) = reply.result? {
-                    large.insert(key, found.value);
+            let mut keys: Vec<_> =
+                keys.iter().map(|key| (EncodedKey::from_parts(keyspace, key), at)).collect();
+            while !keys.is_empty() {
+                let values = self.values_at(&keys, *context).await?;
+                for ((key, _), value) in keys.drain(..values.len()).zip(values) {
+                    large.extend(value.map(|value| (key.user_key(), value)));
                 }
             }
         }
@@ -115,6 +112,6 @@ impl Database {
     ) -> Result<Vec<Option<Bytes>>, Error> {
         let before = |version: &KeyVersion| (version.key.clone(), Timestamp(version.timestamp.0 - 1));
         let keys: Vec<_> = versions.iter().map(before).collect();
-        self.past_values(&keys, context).await
+        self.values_at(&keys, *context).await
     }
 }

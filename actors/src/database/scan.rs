@@ -95,17 +95,18 @@ impl Database {
         Ok(())
     }
 
-    /// The partitions that can have keys of a range, and who leads them, as far as this node knows.
+    /// The partitions that can have keys of a range, and the node that serves each: its leader, or for a closed snapshot the nearest replica.
     ///
     /// # Errors
     /// As of [`Self::scan`].
     pub(super) fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         let range = Range::of(scan, self.keyspace(scan.keyspace.as_deref())?)?;
-        let routes = self.routes.borrow();
+        let routes = self.routes.borrow().clone();
         if routes.table.is_forgotten(range.start.keyspace()) {
             return Err(keyspace_dropped());
         }
-        Ok(range.partitions(&routes.table).into_iter().map(|id| (id, routes.leader(id))).collect())
+        let reader = |id| scan.at.and_then(|at| self.stale_reader(id, at)).or_else(|| routes.leader(id));
+        Ok(range.partitions(&routes.table).into_iter().map(|id| (id, reader(id))).collect())
     }
 
     /// The first page of a range that lies in one partition which this node leads, if nothing has to be waited for.
@@ -211,8 +212,9 @@ impl Database {
         let call = Call { partition, writes: false, weight: 256 };
         let scan = || ScanCall { scan: part.clone(), epoch, trace: context.trace };
         let make = |reply| PartitionMessage::Scan(scan(), reply);
-        if let Some(page) =
-            self.past_from_disk(&call, context, |core| core.past_state_for_scan(part).is_some(), &make).await
+        if let Some(page) = self
+            .past_at_follower(&call, part.at, context, |core| core.past_state_for_scan(part).is_some(), &make)
+            .await
         {
             return self.with_room(page);
         }

@@ -12,7 +12,7 @@ use trandb_backend::{SlotFeeds, VersionPage};
 use trandb_cluster::feed::{FeedPosition, Window};
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
 use trandb_cluster::jobs::{JobCommand, SlotCommand, SlotOwner};
-use trandb_cluster::keyspace::{SQL_CATALOG, SQL_LARGE_VALUES};
+use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::settings::FEEDS;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::{KeyOp, KeyResult};
@@ -24,10 +24,13 @@ const WINDOW_BYTES: usize = 4 << 20;
 /// Keys of dropped keyspaces that are read at once, each by a history scan.
 const SCANS_AT_ONCE: usize = 16;
 
+/// The end of a table's rows and change records (`trandb_sql::change_record`). Its large values follow.
+const RECORDS_END: &[u8] = &[u8::MAX, 1];
+
 type KeyRange = (EncodedKey, EncodedKey);
 
 fn rows_of(table: KeyspaceId) -> KeyRange {
-    (EncodedKey::from_parts(table, b""), EncodedKey::from_parts(table, SQL_LARGE_VALUES))
+    (EncodedKey::from_parts(table, b""), EncodedKey::from_parts(table, RECORDS_END))
 }
 
 fn dropped_among(tables: &BTreeSet<KeyspaceId>, state: &SystemState) -> BTreeSet<KeyspaceId> {
@@ -72,7 +75,7 @@ impl Database {
         let dropped = dropped_among(&tables, &self.context.system());
         let window = Mutex::new(Window::new(FeedPosition::after(since), upto, WINDOW_BYTES));
         let is_row = |version: &KeyVersion| {
-            tables.contains(&version.key.keyspace()) && !version.key.user_key().starts_with(SQL_LARGE_VALUES)
+            tables.contains(&version.key.keyspace()) && version.key.user_key()[..] < *RECORDS_END
         };
         for scans in self.table_scans(&tables, &dropped)?.chunks(PARTITIONS_AT_ONCE) {
             let fills: Vec<_> = scans
@@ -89,7 +92,7 @@ impl Database {
         Ok((window.take_page(WINDOW_BYTES), window.start().clone()))
     }
 
-    async fn read_versions_at(
+    pub(super) async fn read_versions_at(
         &self,
         range: KeyRange,
         (since, upto): (Option<Timestamp>, Timestamp),
@@ -123,7 +126,7 @@ impl Database {
     }
 
     /// The values of the first keys at their timestamps, at least one.
-    pub(super) async fn past_values(
+    async fn past_values(
         &self,
         mut keys: &[(EncodedKey, Timestamp)],
         context: &RequestContext,

@@ -28,7 +28,7 @@ impl Database {
         let led = async {
             routes.wait_for(|routes| routes.leader(PartitionId::SYSTEM).is_some_and(leads)).await.is_ok()
         };
-        let wait_max = Duration::from_millis(self.context.config.limits.leader_wait_ms);
+        let wait_max = Duration::from_millis(self.context.live.get().limits.leader_wait_ms);
         let wait_until = context.deadline.min(Instant::now() + wait_max);
         if tokio::time::timeout_at(wait_until, led).await != Ok(true) {
             return Err(Error::unavailable("the system group has no leader"));

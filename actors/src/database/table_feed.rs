@@ -5,12 +5,12 @@ use super::{Database, RequestContext};
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::time::timeout_at;
-use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, TableRows};
-use trandb_cluster::feed::{FeedPosition, SchemaEvent};
+use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, SlotFeeds, TableRows};
+use trandb_cluster::feed::{FeedChange, FeedPosition, SchemaEvent};
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_cluster::wire::{Entry, KeyOp, KeyResult, ScanRequest, Versioned};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 
 /// The size of a page whose keys need the previous version of each row.
 const LOOKUP_PAGE_BYTES: usize = 256 << 10;
@@ -20,7 +20,7 @@ type TableName<'a> = (Option<&'a str>, &'a str);
 
 fn replaced(table: &str) -> Error {
     start_over(Error::not_found(format!(
-        "the table {table} was dropped, renamed, truncated or rewritten after the cursor"
+        "the table {table} was dropped or renamed after the cursor, or truncated or rewritten while no replication slot held its history"
     )))
 }
 
@@ -33,10 +33,7 @@ fn schema_event(
     ((_, table), wants_events): (TableName<'_>, bool),
     version: Timestamp,
 ) -> Result<Option<SchemaEvent>, Error> {
-    if old.keyspace() != new.keyspace() {
-        return Err(replaced(table));
-    }
-    let Some(change) = new.changes_since(old)? else { return Ok(None) };
+    let Some(change) = new.changes_since(old).map_err(start_over)? else { return Ok(None) };
     match change.alteration {
         _ if wants_events => Ok(Some(SchemaEvent { version, json: change.json })),
         Some(how) => Err(start_over(Error::not_found(format!(
@@ -69,7 +66,7 @@ impl Database {
             _ => error,
         })?;
 
-        let (catalog, rows, schema, upto) = match next_change {
+        let (catalog, rows, discarded, schema, upto) = match next_change {
             Some(at) if at == from.resolved().plus(1) => {
                 let after = self.catalog_at(at, context).await?;
                 let new = find(&*after).map_err(|error| match error.code {
@@ -80,19 +77,24 @@ impl Database {
                     _ => gone(error),
                 })?;
                 let event = schema_event((&*old, &*new), (table, wants_events), at)?;
-                (after, new, event.filter(|_| from.key.is_none()), at)
+                let discarded = (old.keyspace() != new.keyspace()).then_some(old);
+                (after, new, discarded, event.filter(|_| from.key.is_none()), at)
             }
-            Some(at) => (before, old, None, Timestamp(at.0 - 1)),
-            None => (before, old, None, now),
+            Some(at) => (before, old, None, None, Timestamp(at.0 - 1)),
+            None => (before, old, None, None, now),
         };
 
-        let keyspace = self.keyspace(Some(rows.keyspace())).map_err(gone)?;
-        let prefix = EncodedKey::from_parts(keyspace, b"");
-        let page_bytes = if rows.has_exact_keys() { FEED_PAGE_BYTES } else { LOOKUP_PAGE_BYTES };
-        let (versions, end) =
-            self.prefix_changes(&prefix, from, (upto, page_bytes), context).await.map_err(gone)?;
-        let (changes, mut position) =
-            self.row_changes(&*rows, &versions, end, context).await.map_err(gone)?;
+        let keyspace = self.feed_keyspace(&*rows, upto, context).await.map_err(gone)?;
+        let page = match &discarded {
+            // Whether the feed continues must not depend on how soon the old keyspace is purged.
+            Some(_) if !self.has_slot_before(upto) => return Err(replaced(table.1)),
+            Some(old) => {
+                let old_keyspace = self.feed_keyspace(&**old, upto, context).await.map_err(gone)?;
+                self.replaced_rows([(&**old, old_keyspace), (&*rows, keyspace)], from, context).await
+            }
+            None => self.written_rows((&*rows, keyspace), from, upto, context).await,
+        };
+        let (changes, mut position) = page.map_err(gone)?;
         if let Some(last) = changes.last() {
             find(&*catalog)?;
             // The next page is then a progress event, which precedes the error if the schema change ends the feed.
@@ -103,7 +105,46 @@ impl Database {
         self.pay_for_changes((keyspace, &Bytes::new()), &changes, context)?;
 
         let catalog_version = EncodedKey::from_parts(self.keyspace(Some(SQL_CATALOG))?, CATALOG_VERSION);
-        Ok(Step { changes, schema, position, prefixes: vec![catalog_version, prefix] })
+        let prefixes = vec![catalog_version, EncodedKey::from_parts(keyspace, b"")];
+        Ok(Step { changes, schema, position, prefixes })
+    }
+
+    fn has_slot_before(&self, at: Timestamp) -> bool {
+        let state = self.context.system();
+        state.jobs.slots.by_name.values().any(|slot| slot.loss.is_none() && slot.progress.confirmed < at)
+    }
+
+    /// The keyspace of a table's rows. A dropped one is found while it is held for a replication slot.
+    async fn feed_keyspace(
+        &self,
+        rows: &dyn TableRows,
+        at: Timestamp,
+        context: &RequestContext,
+    ) -> Result<KeyspaceId, Error> {
+        let missing = match self.keyspace(Some(rows.keyspace())) {
+            Ok(keyspace) => return Ok(keyspace),
+            Err(error) => error,
+        };
+        let held = self.held_keyspace(rows.keyspace(), at, *context).await;
+        held.map_err(|error| if error.code == ErrorCode::Conflict { missing } else { error })
+    }
+
+    /// The next page of the writes to a keyspace, and the position after it.
+    async fn written_rows(
+        &self,
+        (rows, keyspace): (&dyn TableRows, KeyspaceId),
+        from: &FeedPosition,
+        upto: Timestamp,
+        context: &RequestContext,
+    ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
+        let prefix = EncodedKey::from_parts(keyspace, b"");
+        let page_bytes = if rows.has_exact_keys() { FEED_PAGE_BYTES } else { LOOKUP_PAGE_BYTES };
+        let (versions, end) = self.prefix_changes(&prefix, from, (upto, page_bytes), context).await?;
+        // A scan finds no partitions for a keyspace that has been purged.
+        if self.routes.borrow().table.is_forgotten(keyspace) {
+            return Err(Error::not_found("the keyspace was dropped"));
+        }
+        self.row_changes(rows, &versions, end, context).await
     }
 
     /// Also records how long the catalog at `since` has remained current.

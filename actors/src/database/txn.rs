@@ -153,7 +153,7 @@ impl Database {
 
     /// The idle timeout of a transaction whose client asks for this one. Zero: the default.
     pub(super) fn idle_timeout(&self, asked_ms: u32) -> Duration {
-        let most = self.context.config.txn.idle_timeout_ms;
+        let most = self.context.live.get().txn.idle_timeout_ms;
         Duration::from_millis(match u64::from(asked_ms) {
             0 if self.is_job => most.max(JOB_IDLE_MS_MIN),
             0 => most,
@@ -211,7 +211,18 @@ impl Database {
         // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
         let is_removable =
             |anchor: &PartitionId| map.is_owned(*anchor) && !is_planted(Planted::DropIgnoresIntents);
-        let may_decide = |anchor: PartitionId| !(core.writes_several_keyspaces() && is_removable(&anchor));
+        // The same goes for a group with a placement policy, and the partitions outside it.
+        let group_of = |partition: PartitionId| map.removable_group_of(partition);
+        let is_in_one_group = match &plan {
+            Plan::Commit { anchor, prepares, .. } => {
+                prepares.keys().all(|other| group_of(*other) == group_of(*anchor))
+            }
+            _ => true,
+        };
+        let outlives = |anchor| group_of(anchor).is_none() || is_in_one_group;
+        let may_decide = |anchor: PartitionId| {
+            !(core.writes_several_keyspaces() && is_removable(&anchor)) && outlives(anchor)
+        };
 
         // An anchor on the oracle's node saves a round trip. Every run of a named batch must choose the same anchor wherever the leaders
         // are, and other key-value transactions keep its order so that the two do not block each other. So only SQL has this preference.

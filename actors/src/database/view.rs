@@ -61,6 +61,7 @@ impl Database {
             id,
             grpc: state.layout.grpc.get(&id).cloned().unwrap_or_default(),
             zone: state.layout.zone(id).to_owned(),
+            region: state.layout.regions.of_node(id).to_owned(),
             is_up: id == self.context.node || peers.get(&id).is_some_and(|peer| peer.name() == "up"),
         };
         state.members().map(endpoint).collect()

@@ -12,6 +12,7 @@ use trandb_cluster::jobs::{Destination, RestorePoint, RestoreScope};
 use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG, is_hidden};
 use trandb_cluster::{EncodedKey, Error, settings};
 use trandb_runtime::calendar::format_time;
+use trandb_runtime::maintenance::NOTATION;
 
 pub(super) async fn restore(
     run: &Run,
@@ -62,7 +63,7 @@ fn omitted_settings(run: &Run, source: &Source) -> String {
     let own = run.context.system().layout.settings.clone();
     let differing = settings::ALL.iter().filter(|setting| theirs.get(**setting) != own.get(**setting));
     let omitted: Vec<String> = differing
-        .map(|setting| format!("{} {}", setting.name, setting.format(theirs.get(*setting))))
+        .map(|setting| format!("{} {}", setting.name, setting.format(theirs.get(*setting), &NOTATION)))
         .collect();
     match omitted.is_empty() {
         true => String::new(),

@@ -1,6 +1,7 @@
 //! The second half of a start: from resources that are taken to a node that serves.
 
 use super::forming::{self, Formed, Newcomer, Receptionist};
+use super::options::ProcessInfo;
 use super::parts::Parts;
 use super::root::{self, RootArguments};
 use super::status::NodeStatus;
@@ -46,6 +47,7 @@ pub(super) struct Beginning {
     pub(super) status: Arc<NodeStatus>,
     pub(super) config: Arc<Config>,
     pub(super) memory_bytes: Option<u64>,
+    pub(super) available_bytes: Option<u64>,
     pub(super) owed_lease: Duration,
     pub(super) storage: Storage,
     pub(super) seeds: Vec<String>,
@@ -55,6 +57,7 @@ pub(super) struct Beginning {
     pub(super) random: Random,
     pub(super) net: Arc<dyn trandb_runtime::net::Net>,
     pub(super) meter: Arc<dyn Meter>,
+    pub(super) process: ProcessInfo,
 }
 
 /// What it has become, beside its parts.
@@ -102,6 +105,7 @@ impl Beginning {
             changing: Mutex::default(),
             timestamps: Timestamps::default(),
             granted: Granted::default(),
+            closed: Default::default(),
             clock: self.clock,
             cluster_clock: ClusterClock::default(),
             replica_health: ReplicaHealth::default(),
@@ -122,6 +126,7 @@ impl Beginning {
             memory,
             headroom: Arc::new(Headroom::new(self.memory_bytes, self.meter.clone())),
             gauges: Gauges::default(),
+            metric_history: Default::default(),
             alarms: Alarms::default(),
             sql,
             announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),
@@ -149,6 +154,8 @@ impl Beginning {
             audit,
             others: &ForPartitions,
             config: config.clone(),
+            live: self.process.live_config(&config),
+            process_control: self.process.control,
         });
         self.status.attach(&context);
         let (engine, published) = (context.engine.clone(), context.system.clone());
@@ -185,8 +192,14 @@ impl Beginning {
             tokio::spawn(monitor::watch(context.clone())),
             tokio::spawn(tell_loads(context.clone())),
             tokio::spawn(watch_cpu(context.clone())),
+            tokio::spawn(Database::new(context.clone()).close_timestamps()),
+            tokio::spawn(crate::monitoring::record(
+                context.clone(),
+                self.process.metrics,
+                storage.directory().map(Into::into),
+            )),
             tokio::spawn(members::catch_up(context.clone())),
-            tokio::spawn(watch_memory(context.clone(), self.meter)),
+            tokio::spawn(watch_memory(context.clone(), self.meter, self.available_bytes)),
             tokio::spawn(watch_storage(context.clone(), storage.directory().map(Into::into))),
             tokio::spawn(members::report(context.clone(), own.clone())),
             tokio::spawn(members::knock(context.clone(), own)),

@@ -26,7 +26,7 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
 
 /// Keeps the listeners closed for a moment, so that the first clients of a healthy cluster are not refused.
 pub(super) async fn wait(context: &NodeContext) {
-    let patience = Duration::from_millis(context.config.limits.leader_wait_ms);
+    let patience = Duration::from_millis(context.live.get().limits.leader_wait_ms);
     if tokio::time::timeout(patience, context.caught_up.wait()).await.is_err() {
         tracing::info!("data is unavailable until the node has caught up with the system group");
     }

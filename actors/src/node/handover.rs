@@ -7,8 +7,8 @@ use futures_util::stream::FuturesUnordered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::placement::Handover;
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_controller::Handover;
 
 /// How long a stopping node may take; what is not handed over by then is elected away from it.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use trandb_cluster::calls::Gossip;
 use trandb_cluster::forming::normalize;
 use trandb_cluster::layout::LayoutCommand;
+use trandb_cluster::regions::RegionCommand;
 use trandb_cluster::system::{
     Admission, NodeAddresses, NodeInfo, Shown, SystemApplied, SystemCommand, SystemState,
 };
@@ -213,12 +214,17 @@ pub(super) async fn report(context: Arc<NodeContext>, addresses: NodeAddresses) 
     }
 }
 
-/// Keeps the system group informed of this node's zone and gRPC address. Runs until the node stops.
+/// Keeps the system group informed of this node's region, zone and gRPC address. Runs until the node stops.
 pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<String>) {
     let (mut states, zone) = (context.system.subscribe(), &context.config.node.zone);
+    let region = &context.config.node.region;
     let correction = |state: &SystemState| {
         if state.version() < ClusterVersion::V5 || state.members().all(|(node, _)| node != context.node) {
             None
+        } else if state.version() >= ClusterVersion::V11
+            && state.layout.regions.of_node(context.node) != region
+        {
+            Some(LayoutCommand::Regions(RegionCommand::SetRegion(context.node, region.clone())))
         } else if state.layout.zone(context.node) != zone {
             Some(LayoutCommand::SetZone(context.node, zone.clone()))
         } else {
@@ -230,8 +236,13 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
         let waited =
             states.wait_for(|state| correction(state).is_some()).await.map(|state| correction(&state));
         let Ok(Some(command)) = waited else { return };
+        if let (LayoutCommand::Regions(_), Some(previous)) =
+            (&command, context.system().layout.regions.nodes.get(&context.node))
+        {
+            tracing::warn!(previous, region, "this node's region has changed, so replicas may move");
+        }
         if let Err(why) = propose_anywhere(&context, SystemCommand::Layout(command), DEADLINE).await {
-            tracing::debug!(why, "this node's zone or gRPC address is not recorded yet");
+            tracing::debug!(why, "this node's region, zone or gRPC address is not recorded yet");
         }
         tokio::time::sleep(RETRY).await;
     }

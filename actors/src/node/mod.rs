@@ -65,7 +65,6 @@ use trandb_cluster::forming::normalize;
 use trandb_cluster::system::{LEVEL, NodeAddresses};
 use trandb_cluster::{ClusterId, NodeId};
 use trandb_runtime::config::Config;
-use trandb_runtime::memory::meter_for;
 use trandb_runtime::net::Listener;
 use trandb_runtime::peer::{PeerHub, PeerOptions};
 use trandb_runtime::strangers::Places;
@@ -235,8 +234,10 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
         receptionist,
         clock: options.clock,
         random: options.random,
-        meter: meter_for(memory_bytes, options.meter),
+        meter: options.meter,
+        available_bytes: options.memory_bytes,
         net: options.net,
+        process: options.process,
     };
     Ok((OpenedNode { beginning, parts }, Listeners { native, http, postgres, grpc }))
 }
@@ -363,7 +364,7 @@ impl RunningNode {
     async fn stop(mut self) {
         self.context.begin_stopping();
         let has_failed = self.failed.borrow().as_ref().is_some_and(|why| why.exit_code != 0);
-        let delay = Duration::from_millis(self.context.config.shutdown.delay_ms);
+        let delay = Duration::from_millis(self.context.live.get().shutdown.delay_ms);
         if !delay.is_zero() && !has_failed {
             // Load balancers keep sending requests until they have seen that the node is not ready.
             let _ = tokio::time::timeout(delay, handover::keep_handing_over(&self.context)).await;

@@ -5,11 +5,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_runtime::clock::{Clock, SystemClock};
-use trandb_runtime::config::Config;
+use trandb_runtime::config::{Config, LiveConfig};
 use trandb_runtime::disk::Disk;
 use trandb_runtime::engine::{Engine, Told};
 use trandb_runtime::memory::{Meter, SystemMeter, available};
 use trandb_runtime::net::{Net, RealNet};
+use trandb_runtime::process_control::ProcessControl;
 use trandb_runtime::random::Random;
 
 /// The startup options of a node.
@@ -78,6 +79,17 @@ pub struct ProcessInfo {
     pub version: String,
     /// The commit that it was built from.
     pub commit: String,
+    /// Reloads the configuration and keeps the log. None unless the node has a process to itself.
+    pub control: Option<Arc<ProcessControl>>,
+}
+
+impl ProcessInfo {
+    /// The settings that a reload changes. Without a process of its own, a node keeps those of its start.
+    pub fn live_config(&self, at_start: &Config) -> LiveConfig {
+        self.control
+            .as_ref()
+            .map_or_else(|| LiveConfig::new(at_start.clone()), |control| control.config().clone())
+    }
 }
 
 impl NodeOptions {

@@ -2,7 +2,8 @@
 //!
 //! An operator who waits for `/readyz` stops the next node right afterwards. So each replica that belongs on this node must first have
 //! applied what its leader had applied a moment before, and must have its vote if it replaces a lost voter. A newcomer that only adds
-//! capacity need not vote: no majority depends on it.
+//! capacity need not vote: no majority depends on it. A restarted replica must also have waited out its last lease, because until then it
+//! neither votes nor accepts the leadership that the next node transfers.
 //!
 //! The node serves requests meanwhile, by forwarding them. The check runs once; a replica that falls behind later does not take the
 //! node out of a load balancer.
@@ -49,8 +50,10 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
 
         let groups = std::iter::once(PartitionId::SYSTEM).chain(placement.here.keys().copied());
         let is_current = |id: PartitionId| id.is_system() || current.contains(&id);
-        let behind: Vec<_> =
-            groups.filter(|&id| !is_current(id) || placement.awaits_vote(&context, id)).collect();
+        let abstains = |id| context.with_group(id, |group| group.has_votes(context.now())) == Some(false);
+        let behind: Vec<_> = groups
+            .filter(|&id| !is_current(id) || abstains(id) || placement.awaits_vote(&context, id))
+            .collect();
         let is_done = behind.is_empty();
         context.replica_health.set_behind(behind);
         if is_done {

@@ -30,10 +30,6 @@ use trandb_runtime::wal::{
 /// more than what is also on disk.
 const CACHE_PART: u64 = 16;
 
-/// The cache of decoded blocks takes this part of a node's memory, and at most so many bytes.
-const BLOCK_CACHE_PART: u64 = 12;
-const BLOCK_CACHE_BYTES_MAX: u64 = 1 << 30;
-
 /// A node's storage backends.
 struct Media {
     disk: Arc<dyn Disk>,
@@ -140,9 +136,7 @@ impl Storage {
             warm: engine.clone().runs(),
             cold,
             cipher: cipher.clone(),
-            cache_bytes: memory_bytes
-                .map_or(u64::MAX, |bytes| bytes / BLOCK_CACHE_PART)
-                .min(BLOCK_CACHE_BYTES_MAX),
+            cache_bytes: crate::context::block_cache_bytes(memory_bytes),
             threads: match &work {
                 DiskWork::Threads => Threads::Own,
                 DiskWork::Callers => Threads::Inline(None),

@@ -162,7 +162,8 @@ impl Partition {
     }
 
     fn pinned_keyspaces(&self, catalog_bytes_max: u64) -> BTreeSet<KeyspaceId> {
-        let (table, config) = (self.context.routes.borrow().table.clone(), &self.context.config.memory);
+        let settings = self.context.live.get();
+        let (table, config) = (self.context.routes.borrow().table.clone(), &settings.memory);
         let usage = self.replica.load().usage();
         let is_small = |id: &KeyspaceId| usage.get(id).is_none_or(|usage| usage.bytes <= catalog_bytes_max);
         let mut pinned: BTreeSet<KeyspaceId> =

@@ -52,6 +52,8 @@ pub(super) struct System {
     seen: Lead,
     stood_in: u64,
     is_restoring: bool,
+    /// The log index of the newest map, if its commit was announced before all reachable replicas had the entry.
+    partly_announced: Option<u64>,
 }
 
 impl Actor for SystemActor {
@@ -86,6 +88,7 @@ impl Actor for SystemActor {
             seen: Lead::default(),
             stood_in,
             is_restoring: false,
+            partly_announced: None,
         })
     }
 
@@ -133,7 +136,10 @@ impl System {
                     Err(why) => drop(reply.send(Err(why))),
                 }
             }
-            SystemMessage::Peer(from, message) => self.group(|group| group.hear(now, from, message)),
+            SystemMessage::Peer(from, message) => {
+                self.group(|group| group.hear(now, from, message));
+                self.complete_announcement();
+            }
             SystemMessage::Synced(number) => self.group(|group| group.synced(number)),
             SystemMessage::PeerLost(node) => {
                 let me = self.context.node;
@@ -207,6 +213,8 @@ impl System {
             // The proposer of a new map waits until all nodes have it.
             if self.context.system().epoch != epoch {
                 self.group(|group| group.announce_commit(self.context.now()));
+                let index = self.group(|group| group.applied().index);
+                self.partly_announced = self.is_replicating(index).then_some(index);
             }
             for (id, applied) in results {
                 if let Some((proposed, reply)) =
@@ -226,6 +234,22 @@ impl System {
             self.restore(&offer);
         }
         Ok(())
+    }
+
+    /// Whether this replica leads, and a reachable follower has not acknowledged this entry yet.
+    fn is_replicating(&self, index: u64) -> bool {
+        let matched = self.group(|group| group.matched());
+        matched
+            .into_iter()
+            .any(|(node, last)| last < index && node != self.context.node && self.context.is_node_up(node))
+    }
+
+    /// A commit is announced only to the followers that have acknowledged its entry. The others learn of it from a heartbeat, which this sends early.
+    fn complete_announcement(&mut self) {
+        if self.partly_announced.is_some_and(|index| !self.is_replicating(index)) {
+            self.partly_announced = None;
+            self.group(Group::ask_majority);
+        }
     }
 
     /// Sends a message to another replica. A snapshot with a long journal or many keyspaces does not fit in a posted frame.

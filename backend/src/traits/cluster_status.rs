@@ -1,6 +1,7 @@
 //! The identity, topology and health of the cluster.
 
 use trandb_cluster::health::Health;
+use trandb_cluster::regions::Policy;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{ClusterView, Topology};
 use trandb_cluster::{ClusterId, NodeId};
@@ -14,6 +15,8 @@ pub struct Endpoint {
     pub grpc: String,
     /// Empty if it has none.
     pub zone: String,
+    /// Empty if it has none.
+    pub region: String,
     /// Whether this node can reach it.
     pub is_up: bool,
 }
@@ -34,6 +37,14 @@ pub trait ClusterStatus {
 
     /// Whether this node can serve.
     fn health(&self) -> Health;
+
+    /// Checks that the members can meet a placement policy.
+    ///
+    /// # Errors
+    /// The reason why they cannot.
+    fn check_policy(&self, _policy: &Policy) -> Result<(), String> {
+        Err("this node does not know its cluster yet".to_owned())
+    }
 
     /// This node.
     fn node(&self) -> NodeId;

@@ -4,6 +4,7 @@ use crate::request::RequestContext;
 use crate::session_transaction::{BeginSession, SessionTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::time::Duration;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
@@ -48,6 +49,16 @@ pub trait KeyValue {
 
     /// Records a snapshot at which another node has read, so that reads at it need not ask the oracle whether it is in the past.
     fn note_past(&self, _at: Timestamp) {}
+
+    /// A snapshot that is at most `staleness` old, and that the nearest replicas can serve. Without one, the caller reads the current state.
+    fn stale_snapshot(&self, _staleness: Duration) -> Option<Timestamp> {
+        None
+    }
+
+    /// The measured round-trip time to the farthest leader of a keyspace. Zero if all are in this node's region.
+    fn latency(&self, _keyspace: &str) -> Duration {
+        Duration::ZERO
+    }
 
     /// Reads a page of a range.
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>>;

@@ -85,4 +85,9 @@ pub trait Resources {
 
     /// Whether the node is short of memory or disk space, so that optional work should wait.
     fn is_under_pressure(&self) -> bool;
+
+    /// Whether SQL jobs of this kind have to wait for the maintenance window.
+    fn defers(&self, _kind: &str) -> bool {
+        false
+    }
 }

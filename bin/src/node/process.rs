@@ -2,11 +2,13 @@
 
 use super::drive::EX_INTERRUPTED;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use trandb_runtime::config::Config;
 use trandb_runtime::descriptors;
+use trandb_runtime::process_control::ProcessControl;
 
 /// Signals that may wait. The first two decide everything; later ones may be lost.
 const SIGNALS_WAITING: usize = 2;
@@ -37,6 +39,18 @@ pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
         }
     });
     Ok(receiver)
+}
+
+/// Reloads the configuration at each SIGHUP from now on. Needs a runtime.
+pub(super) fn reload_on_hangup(control: Arc<ProcessControl>) -> io::Result<()> {
+    let mut hangup = signal(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            // The reload logs its outcome.
+            let _ = control.reload().await;
+        }
+    });
+    Ok(())
 }
 
 /// Has the system send SIGTERM when the process that started this one has ended. Only Linux does that.

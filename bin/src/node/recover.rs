@@ -31,6 +31,7 @@ pub(super) fn run(config: Config, confirmation: &str) -> u8 {
             metrics: Arc::new(String::new),
             version: VERSION.to_owned(),
             commit: COMMIT.to_owned(),
+            control: None,
         };
         match recover(NodeOptions::real(config, process), confirmation).await {
             Ok(code) => code,

@@ -9,10 +9,12 @@ use clap::{CommandFactory, FromArgMatches};
 use std::future::Future;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 use trandb_cli::NodeArgs;
-use trandb_runtime::config::{Config, EX_CONFIG};
-use trandb_runtime::telemetry::{Metrics, NodeLabel, Telemetry, TelemetryOptions, TraceOptions};
+use trandb_runtime::config::{Config, EX_CONFIG, Sources};
+use trandb_runtime::process_control::ProcessControl;
+use trandb_runtime::telemetry::{LOGS, Metrics, NodeLabel, OtlpOptions, TRACES, Telemetry, TelemetryOptions};
 
 /// Exit code when the operating system refuses something basic (sysexits `EX_OSERR`, here as I/O error).
 const EX_IOERR: u8 = 74;
@@ -23,8 +25,8 @@ const RUNTIME_END: Duration = Duration::from_secs(1);
 /// What a node is started with.
 #[derive(Debug, Clone)]
 pub struct Launch {
-    /// Merged and checked.
-    pub config: Config,
+    /// Has the current configuration.
+    pub control: Arc<ProcessControl>,
     /// What `/metrics` renders.
     pub metrics: Metrics,
     /// Puts the node's id on log lines.
@@ -47,15 +49,16 @@ where
     if args.end_with_parent() {
         process::end_with_parent();
     }
-    let code = match (Config::load(&args.sources()), recovery) {
+    let sources = args.sources();
+    let code = match (Config::load(&sources), recovery) {
         (Ok(config), Some(confirmation)) => recover::run(config, &confirmation),
-        (Ok(config), None) => run_with(config, repair, start),
+        (Ok(config), None) => run_with(sources, config, repair, start),
         (Err(error), _) => refuse(&error),
     };
     ExitCode::from(code)
 }
 
-fn run_with<S, F>(config: Config, repair: bool, mut start: impl FnMut(Launch) -> F) -> u8
+fn run_with<S, F>(sources: Sources, config: Config, repair: bool, mut start: impl FnMut(Launch) -> F) -> u8
 where
     S: Service,
     F: Future<Output = Result<S, Failure>>,
@@ -87,9 +90,10 @@ where
     };
     let metrics = telemetry.metrics().clone();
     let label = telemetry.node_label().clone();
+    let control = Arc::new(ProcessControl::new(sources, config.clone(), telemetry.logs().clone()));
     tracing::info!(version = VERSION, commit = COMMIT, "starting");
     let code = runtime.block_on(async {
-        let mut signals = match process::signals() {
+        let mut signals = match process::reload_on_hangup(control.clone()).and_then(|()| process::signals()) {
             Ok(signals) => signals,
             Err(error) => {
                 tracing::error!(%error, "cannot listen for signals");
@@ -98,7 +102,7 @@ where
         };
         tokio::spawn(metrics.clone().upkeep());
         let mut repair = Repair::new(repair, &config);
-        let launch = Launch { config: config.clone(), metrics, label, version: VERSION, commit: COMMIT };
+        let launch = Launch { control, metrics, label, version: VERSION, commit: COMMIT };
         drive(|| start(launch.clone()), |failure| repair.mend(failure), &mut signals, announce).await
     });
     if code != super::drive::EX_INTERRUPTED {
@@ -114,20 +118,23 @@ fn start_telemetry(config: &Config) -> Result<Telemetry, trandb_runtime::telemet
     let on_terminal = std::io::stderr().is_terminal();
     let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     // The OTEL_ variables are often set for a whole fleet. One that cannot be honoured must not keep the database down.
-    let (trace, unusable) = match TraceOptions::from_environment(|variable| std::env::var(variable).ok()) {
-        Ok(trace) => (trace, None),
-        Err(error) => (None, Some(error)),
-    };
-    let telemetry = Telemetry::start(&TelemetryOptions {
-        log_format: config.log_format(on_terminal),
+    let [traces, logs] = [&TRACES, &LOGS]
+        .map(|signal| OtlpOptions::from_environment(signal, |variable| std::env::var(variable).ok()));
+    let options = TelemetryOptions {
+        on_terminal,
         colour: on_terminal && !no_colour,
         log_filter: std::env::var("RUST_LOG").ok(),
-        trace,
+        traces: traces.as_ref().ok().and_then(Clone::clone),
+        logs: logs.as_ref().ok().and_then(Clone::clone),
         version: VERSION,
         commit: COMMIT,
-    })?;
-    if let Some(error) = unusable {
+    };
+    let telemetry = Telemetry::start(&options, config)?;
+    if let Err(error) = traces {
         tracing::warn!(%error, "traces are not exported");
+    }
+    if let Err(error) = logs {
+        tracing::warn!(%error, "logs are not exported");
     }
     Ok(telemetry)
 }

@@ -5,6 +5,7 @@ use super::drive::{Addresses, Failure, Service};
 use super::run::Launch;
 use std::sync::Arc;
 use tokio_util::sync::DropGuard;
+use trandb_runtime::config::Config;
 use trandb_runtime::memory::Meter;
 use trandb_runtime::net::{RealNet, machine_name};
 use trandb_server::{
@@ -24,12 +25,15 @@ pub struct Node {
 /// # Errors
 /// What is wrong, with the exit code for it.
 pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failure> {
-    let Launch { config, metrics, label, version, commit } = launch;
+    let Launch { control, metrics, label, version, commit } = launch;
+    let live = control.config().clone();
+    let config = live.get().clone();
     let process = ProcessInfo {
         machine: machine_name(),
         metrics: Arc::new(move || metrics.render()),
         version: version.to_owned(),
         commit: commit.to_owned(),
+        control: Some(control),
     };
     let failure = |error: StartError| Failure::new(error.to_string(), error.exit_code());
     let status = Arc::<NodeStatus>::default();
@@ -42,7 +46,7 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
         status: status.clone(),
         meter: meter.clone(),
         conversion: conversion::told(),
-        ..NodeOptions::real(config.clone(), process.clone())
+        ..NodeOptions::real(Config::clone(&live.get()), process.clone())
     };
     let node = start_when_there_is_room(&options).await.map_err(failure)?;
     label.set(node.node());

@@ -6,6 +6,7 @@ use super::args::Global;
 use super::failure::{FAILED, Failure, INTERRUPTED, UNAVAILABLE};
 use super::playground::Playground;
 use super::processes::{self, Cluster, all_ready};
+use super::sql::connect::PORT_OFFSET;
 use super::{ports, repl};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -56,7 +57,7 @@ pub(crate) fn run(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
     })?;
     let client = playground.client.clone();
     let addresses = playground.nodes.addresses();
-    invite(&playground, &addresses);
+    invite(&playground, &addresses, runtime.block_on(leading_node(&playground)));
     let mut session = repl::Session::new(client, global, Some(playground));
     let result = repl::converse(&runtime, &mut session, "demo");
     // Its nodes, before the folder that they write in.
@@ -79,11 +80,28 @@ async fn begin(cluster: Cluster, global: &Global) -> Result<Playground, Failure>
     let global = Global { timeout_ms: global.timeout_ms.min(TIMEOUT_MS_MAX), ..global.clone() };
     let client = super::client(&global, &nodes.addresses())?;
     let keys = sample::write(&client).await?;
-    eprintln!("Ready after {:.1} s, with {keys} keys of sample data.", start.elapsed().as_secs_f64());
+    sample::create_tables(cluster.port_base + PORT_OFFSET).await?;
+    eprintln!(
+        "Ready after {:.1} s, with three SQL tables and {keys} keys of sample data.",
+        start.elapsed().as_secs_f64()
+    );
     Ok(Playground { cluster, nodes, client, is_demo: true })
 }
 
-fn invite(playground: &Playground, addresses: &str) {
+/// The number of the node that leads the system group, and so will lead the partitions.
+async fn leading_node(playground: &Playground) -> usize {
+    let Ok(view) = playground.client.cluster_status().await else { return 1 };
+    let leader = view
+        .partitions
+        .first()
+        .and_then(|system| view.nodes.iter().find(|node| Some(node.id) == system.leader));
+    let is_leader = |native: &str| leader.is_some_and(|leader| leader.native == native);
+    playground.nodes.0.iter().position(|node| is_leader(&node.addresses().native)).map_or(1, |at| at + 1)
+}
+
+fn invite(playground: &Playground, addresses: &str, leader: usize) {
+    let (http, sql_port) =
+        (&playground.nodes.0[0].addresses().http, playground.cluster.port_base + PORT_OFFSET);
     eprintln!(
         "
 The nodes form one cluster: a write is committed once it is durable on two of them. Try:
@@ -92,15 +110,21 @@ The nodes form one cluster: a write is committed once it is durable on two of th
   scan --prefix planet/    read a range of keys, in order
   put planet/pluto {{\"day\": \"153 h\"}}
   nodes                    show the nodes and the partitions they lead
-  kill 2                   crash a node and watch the others take over
-  start 2                  start it again
+  kill {leader}                   crash the leader and watch the others take over
+  start {leader}                  start it again
 
 `help` lists all commands; ctrl-d ends the demo and removes its data.
-From another terminal: trandb --addr {addresses}
-                       trandb sql --addr {addresses}
-                       curl http://{}/keys/planet%2Fmars
-",
-        playground.nodes.0[0].addresses().http
+
+The web console shows the cluster, and has an SQL editor: http://{http}/
+
+From another terminal, query the tables planets, accounts and orders, or the keys:
+
+  psql -h 127.0.0.1 -p {sql_port} -U trandb trandb
+    SELECT planet, sum(parcels) FROM orders GROUP BY planet ORDER BY planet;
+  trandb sql --addr {addresses}
+  trandb --addr {addresses}
+  curl http://{http}/keys/planet%2Fmars
+"
     );
 }
 

@@ -1,8 +1,11 @@
 //! What the demo's database holds.
 
 use crate::failure::Failure;
+use crate::sql::connect::failure;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
+use std::net::Ipv4Addr;
+use tokio_postgres::{Config, NoTls};
 use trandb_client::Client;
 
 /// Planets with their diameter at the equator and their year.
@@ -26,6 +29,11 @@ const ORDERS: u32 = 500;
 /// Requests under way at once.
 const REQUESTS: usize = 64;
 
+/// The destination of an order, and its number of parcels.
+fn order(number: u32) -> (&'static str, u32) {
+    (PLANETS[number as usize % PLANETS.len()].0, number % 7 + 1)
+}
+
 /// Writes it all; how many keys that are.
 pub(super) async fn write(client: &Client) -> Result<usize, Failure> {
     let planets = PLANETS.iter().map(|(name, diameter, year)| {
@@ -33,12 +41,33 @@ pub(super) async fn write(client: &Client) -> Result<usize, Failure> {
     });
     let accounts = ACCOUNTS.iter().map(|name| (format!("account/{name}"), "100".to_owned()));
     let orders = (1..=ORDERS).map(|number| {
-        let (planet, ..) = PLANETS[number as usize % PLANETS.len()];
-        (format!("order/{number:04}"), json!({"to": planet, "parcels": number % 7 + 1}).to_string())
+        let (planet, parcels) = order(number);
+        (format!("order/{number:04}"), json!({"to": planet, "parcels": parcels}).to_string())
     });
     let all: Vec<_> = planets.chain(accounts).chain(orders).collect();
     let count = all.len();
     let writes = stream::iter(all).map(|(key, value)| async move { client.put(key, value).await });
     writes.buffer_unordered(REQUESTS).try_for_each(|_| async { Ok(()) }).await?;
     Ok(count)
+}
+
+/// Writes the same data as SQL tables, through a node's SQL port.
+pub(super) async fn create_tables(port: u16) -> Result<(), Failure> {
+    let planets = PLANETS.map(|(name, diameter, year)| format!("('{name}', {diameter}, {year})"));
+    let accounts = ACCOUNTS.map(|name| format!("('{name}', 100)"));
+    let orders = Vec::from_iter((1..=ORDERS).map(|number| {
+        let (account, (planet, parcels)) = (ACCOUNTS[number as usize % ACCOUNTS.len()], order(number));
+        format!("({number}, '{account}', '{planet}', {parcels})")
+    }));
+    let mut script = include_str!("tables.sql").to_owned();
+    for (table, rows) in [("planets", &planets[..]), ("accounts", &accounts[..]), ("orders", &orders[..])] {
+        script += &format!("INSERT INTO {table} VALUES {};", rows.join(", "));
+    }
+
+    let mut config = Config::new();
+    config.hostaddr(Ipv4Addr::LOCALHOST.into()).port(port).user("trandb").dbname("trandb");
+    let (client, connection) = config.connect(NoTls).await.map_err(|error| failure(&error))?;
+    // The connection ends with its client, which also receives its errors.
+    let (created, _) = tokio::join!(async move { client.batch_execute(&script).await }, connection);
+    created.map_err(|error| failure(&error))
 }

@@ -2,7 +2,7 @@
 
 use super::connection::{Connection, Result};
 use super::dump::{Dump, summary};
-use super::migration::Migration;
+use super::migration::{Migration, NAME_PREFIX};
 use super::roles::Roles;
 use super::tables::RELATIONS;
 use crate::args::Format;
@@ -65,6 +65,12 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
             (
                 relations("relkind IN ('r', 'p') AND NOT pg_has_role(relowner, 'USAGE')"),
                 "only its owner can publish it",
+                false,
+            ),
+            (
+                format!("SELECT format('trigger %I on %s', tgname, tgrelid::regclass) FROM pg_trigger
+                 WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal AND tgname !~ '^{NAME_PREFIX}' ORDER BY 1"),
+                "it would fire in TranDB for the replicated changes: until the cutover, enable it without ALWAYS or REPLICA",
                 false,
             ),
             // Publishing such a table would make the application's updates and deletes fail.

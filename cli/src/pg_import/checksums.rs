@@ -53,6 +53,10 @@ impl Checksum {
     }
 }
 
+pub(super) fn of_large_objects(connection: &mut Connection) -> Result<u128> {
+    Ok(Checksum::of_large_objects(connection)?.sum)
+}
+
 /// Each table's checksum in the source, and in the target if it exists there.
 pub(super) struct Comparison(Vec<(String, Checksum, Option<Checksum>)>);
 

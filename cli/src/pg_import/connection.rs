@@ -9,7 +9,8 @@ use std::time::Duration;
 const SETTINGS: &str = "SET search_path = ''; SET standard_conforming_strings = on; SET row_security = off; SET TimeZone = 'UTC';
     SET DateStyle = 'ISO, MDY'; SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C';
     SET statement_timeout = 0; SET lock_timeout = '60s'; SET idle_in_transaction_session_timeout = 0; SET check_function_bodies = off;
-    SET client_min_messages = warning; SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'";
+    SET client_min_messages = warning; SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed';
+    SET trandb.staleness = 0";
 
 /// A step fails after this many attempts, whose pauses add up to 45 s.
 const ATTEMPTS_MAX: u64 = 10;

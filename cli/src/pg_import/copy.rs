@@ -1,12 +1,28 @@
 //! Copies rows and the values of sequences.
 
-use super::connection::{Connection, Result, literal};
+use super::connection::{Connection, Result, literal, retry};
 use super::tables::Table;
+use crate::failure::UNAVAILABLE;
 use crate::rows::Meter;
 use std::io::Write;
 
 const SEQUENCES_PER_REQUEST: usize = 200;
 const ROWS_PER_REDRAW: u64 = 1024;
+
+/// Replaces the rows of the target's table. A change of leader can interrupt a bulk load, so it is repeated while both sessions last.
+pub(super) fn load(table: &Table, source: &mut Connection, target: &mut Connection) -> Result {
+    retry(|| {
+        // A table that its transaction has truncated is loaded in bulk.
+        let loaded = target
+            .execute(&format!("BEGIN; TRUNCATE ONLY {}", table.name))
+            .and_then(|()| rows(table, source, target))
+            .and_then(|()| target.execute("COMMIT"));
+        let can_repeat = loaded.as_ref().is_err_and(|failure| failure.exit == UNAVAILABLE)
+            && target.execute("ROLLBACK").is_ok()
+            && source.execute("SELECT 1").is_ok();
+        if can_repeat { loaded.map(Ok) } else { Ok(loaded) }
+    })?
+}
 
 /// Appends the source's rows to the target's table.
 pub(super) fn rows(table: &Table, source: &mut Connection, target: &mut Connection) -> Result {

@@ -8,7 +8,7 @@ use super::connection::{Connection, Result, literal, retry};
 use super::dump::Dump;
 use super::migration::{Endpoints, Migration};
 use super::tables::{self, Table};
-use super::{copy, fence, follow, import, large_objects};
+use super::{copy, fence, fingerprint, follow, import, large_objects, late_writes};
 use crate::args::Global;
 use crate::confirm::Confirm;
 use crate::failure::{FAILED, Failure};
@@ -47,6 +47,8 @@ struct Cutover<'a> {
     /// The OIDs of all tables and sequences of the source, from before the check of its schema.
     relations: Vec<String>,
     dump: Dump,
+    /// The fingerprint of the sequences, from just before they were copied.
+    sequence_values: String,
     wait: Duration,
     /// The result of `--verify-first`.
     verified: Option<Comparison>,
@@ -109,7 +111,9 @@ fn require_following(migration: &Migration<'_>) -> Result {
     let mut source = migration.source.connect()?;
     if subscriber.is_none() && fence::is_raised(name, &mut source)? {
         follow::unpublish(name, &mut source)?;
-        return Err(Failure::new(FAILED, "the cutover has already taken place"));
+        let message = "the cutover has already taken place";
+        late_writes::check(migration, &mut source).map_err(|failure| explain(failure, message))?;
+        return Err(Failure::new(FAILED, message));
     }
     Err(Failure::new(
         FAILED,
@@ -128,12 +132,12 @@ impl<'a> Cutover<'a> {
             "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = '{name}'"
         ))?;
         let dump = Dump::read(migration, &mut source, Dump::had_owners(&imported))?;
-        if dump.fingerprint() != imported && !args.allow_schema_changes {
+        let changes = fingerprint::changes(&imported, &dump.fingerprint());
+        if !changes.is_empty() && !args.allow_schema_changes {
             let advice = "make the same changes in TranDB and use --allow-schema-changes, or import again";
-            return Err(Failure::new(
-                FAILED,
-                format!("the schema in PostgreSQL has changed since the import: {advice}"),
-            ));
+            let message =
+                fingerprint::listed("the schema in PostgreSQL has changed since the import", &changes);
+            return Err(explain(Failure::new(FAILED, message), advice));
         }
 
         // A table that was created later is not replicated either, and is copied like an unlogged one.
@@ -145,10 +149,7 @@ impl<'a> Cutover<'a> {
             ))?;
         }
         let sequences = tables::imported('S', &mut source, &mut target)?;
-        if dump.fingerprint() != imported
-            && tables.len() + sequences.len() < relations.len()
-            && !args.skip_missing
-        {
+        if !changes.is_empty() && tables.len() + sequences.len() < relations.len() && !args.skip_missing {
             return Err(Failure::new(
                 FAILED,
                 "create the missing relations in TranDB, or use --skip-missing",
@@ -164,6 +165,7 @@ impl<'a> Cutover<'a> {
             sequences,
             relations,
             dump,
+            sequence_values: String::new(),
             wait: Duration::from_millis(args.wait_ms),
             verified: None,
         })
@@ -184,6 +186,7 @@ impl<'a> Cutover<'a> {
     fn drain(&mut self) -> Result {
         let Self { source, target, .. } = self;
         let end = fence::raise(self.name, source)?;
+        fence::wait_for_other_writers(Instant::now() + self.wait, source)?;
         follow::wait_for(self.name, &end, Instant::now() + self.wait, source, target)?;
 
         source.begin_snapshot()?;
@@ -199,6 +202,7 @@ impl<'a> Cutover<'a> {
             target.execute("COMMIT")?;
         }
         large_objects::copy(source, target, self.dump.has_owners)?;
+        self.sequence_values = late_writes::sequences(source)?;
         copy::sequences(&self.sequences, source, target)?;
         source.execute("SELECT 1")?;
         target.begin_snapshot()
@@ -234,7 +238,10 @@ impl<'a> Cutover<'a> {
                 retry(|| migration.target()?.execute(&format!("REFRESH MATERIALIZED VIEW {view}")))?;
             }
         }
-        comparison.report(migration.global.output)
+        // Without this record, a repeated command reports the cutover as interrupted.
+        late_writes::record(self.name, &self.sequence_values, &self.dump, &mut self.source)?;
+        comparison.report(migration.global.output)?;
+        late_writes::check(migration, &mut self.source)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The schema of the source, as statements of `pg_dump` for the staging database.
 
 use super::connection::{Connection, Result};
+use super::fingerprint;
 use super::migration::{Migration, names_import_object};
 use super::source::finish;
 use crate::failure::{FAILED, Failure};
@@ -49,6 +50,7 @@ impl Dump {
                 let head = text.split(['\'', '\n']).next().unwrap_or_default();
                 if ["\\", "SET ", "SELECT pg_catalog.set_config("].iter().any(|start| text.starts_with(start))
                     || names_import_object(head)
+                    || enables_fence(&text)
                 {
                     continue;
                 }
@@ -85,11 +87,17 @@ impl Dump {
         }
     }
 
-    /// Changes with the definition, owner or privileges of any object in the database.
+    /// Changes with the definition, owner or privileges of the database or any object in it.
     pub(super) fn fingerprint(&self) -> String {
-        let text = self.before_rows.join("\0") + &self.after_rows.join("\0");
+        // Every role can read a comment, and a literal may be a password.
+        let line = |text: &String| {
+            let name = text.split(['(', '\'']).next().unwrap_or_default();
+            // Even a hash would let a weak password be guessed.
+            fingerprint::line(name, if text.starts_with("CREATE USER MAPPING ") { name } else { text })
+        };
+        let lines: String = self.statements().map(line).collect();
         let suffix = if self.has_owners { "" } else { WITHOUT_OWNERS };
-        format!("schema {:032x}{suffix}", xxhash_rust::xxh3::xxh3_128(text.as_bytes()))
+        lines + suffix
     }
 
     pub(super) fn had_owners(fingerprint: &str) -> bool {
@@ -97,7 +105,20 @@ impl Dump {
     }
 }
 
-/// The beginning of a statement, on one line.
+/// The trigger's name follows that of the table, which can contain any character.
+fn enables_fence(statement: &str) -> bool {
+    statement.starts_with("ALTER TABLE ")
+        && statement.rsplit_once(" ENABLE ALWAYS TRIGGER ").is_some_and(|(_, name)| names_import_object(name))
+}
+
+/// The beginning of a statement, on one line. It ends before the first literal, which may have a password.
 pub(super) fn summary(statement: &str) -> String {
-    crate::output::escaped(&statement.split_whitespace().take(40).collect::<Vec<_>>().join(" "), 120)
+    let mut is_in_name = false;
+    let literal = statement.bytes().position(|byte| {
+        is_in_name ^= byte == b'"';
+        !is_in_name && matches!(byte, b'\'' | b'$')
+    });
+    let words =
+        statement[..literal.unwrap_or(statement.len())].split_whitespace().chain(literal.map(|_| "..."));
+    crate::output::escaped(&words.take(40).collect::<Vec<_>>().join(" "), 120)
 }

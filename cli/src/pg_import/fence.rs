@@ -4,9 +4,11 @@
 //! open sessions, and no session can override it. Reads continue, and so does a subscription that replicates back from TranDB.
 //! Each table has a transaction of its own, so that the fence cannot deadlock with the application.
 
-use super::connection::{Connection, Result};
+use super::connection::{Connection, Result, sleep};
+use super::follow::POLL;
 use super::tables::RELATIONS;
-use crate::failure::Failure;
+use crate::failure::{FAILED, Failure};
+use tokio::time::Instant;
 
 fn define(name: &str, body: &str) -> String {
     format!(
@@ -56,6 +58,26 @@ pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
         "SET synchronous_commit = on; COMMENT ON SCHEMA {name} IS 'Refuses writes after a cutover to TranDB'"
     ))?;
     source.value("SELECT pg_current_wal_flush_lsn()")
+}
+
+/// Waits for the open transactions that have written something else than a table, such as a large object.
+pub(super) fn wait_for_other_writers(deadline: Instant, source: &mut Connection) -> Result {
+    // Autovacuum has no user.
+    let query =
+        "SELECT format('transaction %s of process %s', backend_xid, pid), backend_xid FROM pg_stat_activity
+        WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL
+        UNION ALL SELECT format('prepared transaction %s', transaction), transaction FROM pg_prepared_xacts
+        WHERE database = current_database()";
+    let mut writers = source.rows::<2>(query)?;
+    while let Some([writer, _]) = writers.first() {
+        if Instant::now() >= deadline {
+            return Err(Failure::new(FAILED, format!("{writer} is still open in PostgreSQL")));
+        }
+        sleep(POLL);
+        let open = source.rows::<2>(query)?;
+        writers.retain(|[_, id]| open.iter().any(|[_, other]| other == id));
+    }
+    Ok(())
 }
 
 /// Admits writes again, without waiting for any table's lock.

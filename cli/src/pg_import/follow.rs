@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const POLL: Duration = Duration::from_millis(20);
+pub(super) const POLL: Duration = Duration::from_millis(20);
 
 /// Dropping a slot fails if its consumer has not disconnected after this time.
 const DISCONNECT_MAX: Duration = Duration::from_secs(30);

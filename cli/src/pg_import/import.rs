@@ -5,7 +5,7 @@ use super::connection::{Connection, Result, identifier, retry, sleep};
 use super::dump::{Dump, summary};
 use super::migration::{Endpoints, Migration};
 use super::roles::Roles;
-use super::{check, copy, fence, follow, large_objects, tables};
+use super::{check, copy, fence, fingerprint, follow, large_objects, tables};
 use crate::args::{Format, Global};
 use crate::failure::{FAILED, Failure};
 use crate::rows::Meter;
@@ -156,15 +156,15 @@ fn fill(
         source.begin_snapshot()?;
     }
     lock_tables(&tables, source)?;
-    if Dump::read(migration, source, !args.no_owner)?.fingerprint() != fingerprint {
-        return Err(Failure::new(FAILED, "the schema has changed in PostgreSQL: import again"));
+    let changes =
+        fingerprint::changes(fingerprint, &Dump::read(migration, source, !args.no_owner)?.fingerprint());
+    if !changes.is_empty() {
+        let message = fingerprint::listed("the schema has changed in PostgreSQL", &changes);
+        return Err(Failure::new(FAILED, format!("{message}\ntrandb: import again")));
     }
 
     for table in &tables {
-        // A table that its transaction has truncated is loaded in bulk.
-        target.execute(&format!("BEGIN; TRUNCATE ONLY {}", table.name))?;
-        copy::rows(table, source, target)?;
-        target.execute("COMMIT")?;
+        copy::load(table, source, target)?;
     }
     large_objects::copy(source, target, !args.no_owner)?;
     copy::sequences(&tables::imported('S', source, target)?, source, target)?;

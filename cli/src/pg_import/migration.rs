@@ -6,7 +6,7 @@ use crate::args::Global;
 use crate::failure::{FAILED, Failure, UNAVAILABLE, USAGE};
 use std::path::PathBuf;
 
-const NAME_PREFIX: &str = "trandb_import_";
+pub(super) const NAME_PREFIX: &str = "trandb_import_";
 const BUILT_IN_DATABASE: &str = "trandb";
 const IDENTIFIER_BYTES_MAX: usize = 63;
 

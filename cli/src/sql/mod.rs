@@ -5,26 +5,39 @@
 pub(super) mod connect;
 mod prompt;
 pub(super) mod script;
-mod session;
+pub(super) mod session;
 
 use super::args::Global;
 use super::failure::Failure;
 use super::rows::{Decoded, decode};
-use connect::connect;
+use connect::{Tls, connect};
 use session::{Origin, Session, io_failure};
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-#[derive(clap::Args)]
-pub(crate) struct Args {
+// The node and the database of a command. A doc comment would replace the help of the commands that include it.
+#[derive(clap::Args, Clone)]
+pub(crate) struct Target {
     /// A node's SQL address. Defaults to an address from --addr, with its port plus 5.
     #[arg(long, env = "TRANDB_PG", value_name = "ADDR")]
     pg: Option<String>,
     /// The database to connect to.
     #[arg(long, short, env = "TRANDB_DATABASE", default_value = "trandb", value_name = "NAME")]
-    database: String,
+    pub(crate) database: String,
+}
+
+impl Target {
+    pub(crate) fn connect(&self, global: &Global) -> Result<(postgres::Client, Tls), Failure> {
+        connect(global, self.pg.as_deref(), &self.database)
+    }
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    target: Target,
     /// Commit each statement separately, as psql does, instead of running each file in one transaction.
     #[arg(long)]
     autocommit: bool,
@@ -52,10 +65,9 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
         files.push(open("standard input".to_owned(), Ok(io::stdin()))?);
     }
 
-    let (client, tls) = connect(global, args.pg.as_deref(), &args.database)?;
-    let (again, pg, database) = (global.clone(), args.pg.clone(), args.database.clone());
-    let reconnect =
-        Box::new(move || connect(&again, pg.as_deref(), &database).ok().map(|(client, _)| client));
+    let (client, tls) = args.target.connect(global)?;
+    let (again, target) = (global.clone(), args.target.clone());
+    let reconnect = Box::new(move || target.connect(&again).ok().map(|(client, _)| client));
     let mut session = Session::new(client, reconnect, global.output, args.autocommit);
     if files.is_empty() && args.command.is_empty() {
         return prompt::run(session, tls, args.history);

@@ -27,7 +27,7 @@ pub(super) enum Origin<'a> {
 
 /// What a statement means for the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub(crate) enum Kind {
     Begin,
     Commit,
     Rollback,
@@ -43,7 +43,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(statement: &Statement) -> Self {
+    pub(crate) fn of(statement: &Statement) -> Self {
         let words: Vec<&str> = statement.words.iter().map(String::as_str).collect();
         let has = |pair: [&str; 2]| words.windows(2).any(|window| window == pair);
         match words[..] {
@@ -375,7 +375,7 @@ impl Write for Output<'_> {
 }
 
 /// `pg_dump` brackets its output with two commands that disable all others of `psql`, as they are here anyway.
-fn meta_command(line: &str) -> Result<(), Failure> {
+pub(crate) fn meta_command(line: &str) -> Result<(), Failure> {
     match line.split_whitespace().next().unwrap_or_default() {
         "\\restrict" | "\\unrestrict" => Ok(()),
         "\\c" | "\\connect" => {
@@ -392,7 +392,7 @@ fn copy_stdin(rows: &mut dyn Write) -> io::Result<()> {
     io::copy(&mut io::stdin().lock(), rows).map(drop)
 }
 
-pub(super) fn io_failure(error: io::Error) -> Failure {
+pub(crate) fn io_failure(error: io::Error) -> Failure {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(of_server) => failure(of_server),
         None => Failure::new(
@@ -402,7 +402,8 @@ pub(super) fn io_failure(error: io::Error) -> Failure {
     }
 }
 
-fn position(error: &postgres::Error) -> usize {
+/// The number of a statement's characters before the cause of its error.
+pub(crate) fn position(error: &postgres::Error) -> usize {
     match error.as_db_error().and_then(|error| error.position()) {
         Some(postgres::error::ErrorPosition::Original(position)) => position.saturating_sub(1) as usize,
         _ => 0,

@@ -2,6 +2,7 @@
 
 mod json;
 mod kv;
+mod locks;
 mod sql;
 
 use futures_util::future::join_all;
@@ -13,10 +14,14 @@ use trandb_client::{Client, TlsDialer};
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut client = None;
+    let mut locks = locks::Locks::default();
     for line in std::io::stdin().lines() {
         let request: Value = serde_json::from_str(&line?)?;
         let response = if request["op"] == "connect" {
             response(connect(&request).await.map(|connected| client = Some(connected)).map(Value::from))
+        } else if locks::OPERATIONS.contains(&text(&request["op"])) {
+            let run = locks.run(client.as_ref().ok_or("connect must come first")?, &request);
+            cancellable(&request, Box::pin(run)).await
         } else {
             respond(client.as_ref().ok_or("connect must come first")?, &request).await
         };
@@ -64,6 +69,10 @@ async fn respond(client: &Client, request: &Value) -> Value {
             _ => Box::pin(kv::run(client, request)).await,
         }
     };
+    cancellable(request, run).await
+}
+
+async fn cancellable(request: &Value, run: impl Future<Output = Outcome>) -> Value {
     let limit =
         request["cancel_ms"].as_f64().map_or(Duration::MAX, |ms| Duration::from_secs_f64(ms / 1000.0));
     response(tokio::time::timeout(limit, run).await.unwrap_or_else(|_| Err(Failure::own("cancelled"))))

@@ -144,6 +144,15 @@ impl Client {
         iterate(&self.runtime, self.client.pages(scan))
     }
 
+    /// See [`Client::pages_nearby`](crate::Client::pages_nearby). The iterator ends after an error.
+    pub fn pages_nearby(
+        &self,
+        scan: ScanRequest,
+        staleness: Duration,
+    ) -> impl Iterator<Item = Result<Page, Error>> {
+        iterate(&self.runtime, self.client.pages_nearby(scan, staleness))
+    }
+
     /// See [`Client::metrics`](crate::Client::metrics).
     pub fn metrics(&self) -> Metrics {
         self.client.metrics()
@@ -168,6 +177,7 @@ impl Client {
         set(key: impl AsRef<[u8]>, value: impl ToValue) -> Written,
         delete_range(range: ScanRequest) -> u64,
         scan(scan: ScanRequest) -> Page,
+        scan_nearby(scan: ScanRequest, staleness: Duration) -> Page,
         topology() -> Topology,
         cluster_status() -> ClusterView,
         verify() -> VerifyReport,

@@ -42,7 +42,7 @@ use tokio::time::Instant;
 use trandb_cluster::change::Change;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Isolation, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{Page, Request, Response, ScanRequest, TraceContext, Versioned};
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 
@@ -68,6 +68,8 @@ pub struct Txn {
 struct Inner {
     id: TxnId,
     read_at: Timestamp,
+    /// It can write, and its commit validates only the keys that it has written or locked.
+    has_unvalidated_reads: bool,
     dispatch: Arc<Dispatch>,
     trace: Option<TraceContext>,
     pace: Pace,
@@ -158,6 +160,7 @@ impl Client {
                 let inner = Inner {
                     id: txn,
                     read_at,
+                    has_unvalidated_reads: !options.read_only && options.isolation != Isolation::Serializable,
                     dispatch: self.dispatch.clone(),
                     trace: self.trace,
                     pace,
@@ -222,6 +225,14 @@ impl Txn {
     /// [`get`](Self::get).
     pub async fn get_for_update(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, Error> {
         value(self.op(TxnOp::GetForUpdate(self.key(key.as_ref())?)).await?)
+    }
+
+    /// Reads a key, so that the transaction's writes commit only if it is unchanged. Below serializable, that takes a lock.
+    pub(crate) async fn get_validated(&self, key: &[u8]) -> Result<Option<Versioned>, Error> {
+        match self.inner.has_unvalidated_reads {
+            true => self.get_for_update(key).await,
+            false => self.get(key).await,
+        }
     }
 
     /// Locks a key without reading it.

@@ -92,6 +92,31 @@ async fn a_frozen_first_address_delays_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn follower_reads_go_to_the_first_address_unless_it_is_slow() {
+    // The fake returns the key as the response.
+    let key = trandb_cluster::wire::encode(&None::<trandb_client::Versioned>);
+    for leader_hints in [true, false] {
+        for (delay_ms, is_used) in [(0, true), (100, true), (1500, false)] {
+            let net = net_of(&[("a", 7), ("b", 7), ("c", 7)]);
+            net.delay("a", Duration::from_millis(delay_ms));
+            let client = builder(&net).leader_hints(leader_hints).build("a,b,c").expect("addresses");
+            for _ in 0..3 {
+                let start = Instant::now();
+                assert_eq!(client.get_nearby(&key, Duration::from_secs(1)).await.expect("is read"), None);
+                assert!(start.elapsed() < Duration::from_millis(350), "{:?}", start.elapsed());
+            }
+
+            let asked = net.asked(is_data);
+            assert_eq!(
+                asked.iter().map(|node| *node == 1).collect::<Vec<_>>(),
+                [is_used; 3],
+                "{delay_ms} ms: {asked:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn follows_seeds_that_move() {
     let net = Net::default();
     let serve = |addrs: [&'static str; 2]| {

@@ -16,6 +16,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use trandb_client::*;
+use trandb_cluster::extension::{Extension, ExtensionFrame};
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Hello, PROTOCOL};
 
@@ -174,7 +175,7 @@ impl Net {
                 greeted = true;
                 continue;
             }
-            let RequestFrame { id, deadline_ms, body, .. } = wire::decode(&frame).expect("a request");
+            let RequestFrame { id, deadline_ms, body, .. } = decode_request(&frame);
             assert!(deadline_ms > 0 || matches!(body, Request::SignIn(_)), "every request has a deadline");
             self.log.lock().expect("no test thread panics with it").push((node.0, body.clone()));
             let answer = |id, forwarded, result| ServerFrame::Response { id, forwarded, result };
@@ -203,6 +204,17 @@ impl Net {
             }
         }
         None
+    }
+}
+
+/// Scripts see a follower read as a get.
+fn decode_request(frame: &[u8]) -> RequestFrame {
+    match wire::decode(frame) {
+        Ok(ExtensionFrame { id, deadline_ms, extension: Extension::Read(read) }) => {
+            let body = Request::Get { key: read.key, at: None, keyspace: read.keyspace };
+            RequestFrame { id, deadline_ms, trace: None, body }
+        }
+        _ => wire::decode(frame).expect("a request"),
     }
 }
 

@@ -23,6 +23,7 @@
 //! | `backlog.rs` | committed entries that wait for the disk |
 //! | `loads.rs` | requests that wait for the disk |
 //! | `reads.rs` | when a read may be answered |
+//! | `closing.rs` | up to which timestamp any replica may answer |
 //! | `blocked.rs` | what to do about undecided transactions in the way |
 //! | `lazy_resolve.rs` | steps that are not urgent |
 //! | `staged.rs` | when the next part of a spilled transaction is installed |
@@ -37,6 +38,7 @@ mod apply;
 mod apply_tests;
 mod backlog;
 mod blocked;
+mod closing;
 mod fence;
 mod floor;
 mod hand_over;
@@ -64,6 +66,7 @@ pub use writes::keyspace_dropped;
 use answer::Refusal;
 use backlog::Backlog;
 use blocked::Blocked;
+use closing::Closing;
 use hand_over::HandOver;
 use key_locks::KeyLocks;
 use loads::Loads;
@@ -96,6 +99,7 @@ pub struct Replica<C> {
     floor_wanted: Option<Timestamp>,
     writes: Writes<C>,
     reads: Reads<C>,
+    closing: Closing,
     blocked: Blocked<C>,
     locks: KeyLocks<C>,
     orphans: Orphans,
@@ -135,6 +139,7 @@ impl<C: Caller> Replica<C> {
             state,
             writes: Writes::default(),
             reads: Reads::default(),
+            closing: Closing::default(),
             blocked: Blocked::default(),
             locks: KeyLocks::default(),
             orphans: Orphans::default(),

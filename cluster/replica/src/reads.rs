@@ -114,6 +114,9 @@ impl<C: Caller> Replica<C> {
             read.refuse(&Refusal::Failed(error), effects);
             return;
         }
+        if self.is_read_closed(&read) {
+            return self.answer_read(read, now, effects);
+        }
         if self.writes.paused {
             self.reads.held.push(read);
             return;
@@ -152,6 +155,14 @@ impl<C: Caller> Replica<C> {
                 self.group.ask_majority();
             }
             self.reads.unconfirmed.push((now.time, read));
+        }
+    }
+
+    fn is_read_closed(&self, read: &Read<C>) -> bool {
+        match read {
+            Read::Keys { ops, .. } => self.are_keys_closed(ops),
+            Read::Scan { scan, .. } => self.is_scan_closed(scan),
+            Read::History { .. } => false,
         }
     }
 
@@ -232,7 +243,7 @@ impl<C: Caller> Replica<C> {
 
     /// A transaction that may be about to write what is read, as of then.
     fn blocker_of(&self, read: &Read<C>) -> Option<Blocker> {
-        if self.state.held().len() == 0 {
+        if self.state.held().len() == 0 || self.is_read_closed(read) {
             return None;
         }
         match read {
@@ -328,7 +339,7 @@ impl<C: Caller> Replica<C> {
         let may = ops.iter().all(is_clear)
             && self.leads_with_lease(now, lease)
             && !self.keys_await_writes(ops, self.writes.horizon());
-        may.then(|| self.answer_keys(ops))?
+        (may || self.are_keys_closed(ops)).then(|| self.answer_keys(ops))?
     }
 
     /// The state, if this leader can answer a scan at its snapshot without waiting.
@@ -343,7 +354,7 @@ impl<C: Caller> Replica<C> {
             && !self.state.is_dropped(&scan.start)
             && !self.scan_awaits_writes(scan, self.writes.horizon())
             && self.state.intents_of(scan).is_empty();
-        may.then_some(&self.state)
+        (may || self.is_scan_closed(scan)).then_some(&self.state)
     }
 
     /// The first page of a range that lies here alone, if nothing has to be waited for, and the point in time that it shows: now, or since when nothing has
@@ -381,10 +392,12 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Whether these are gets of the past, and this replica has all that they need. It may have been decided elsewhere that a transaction
-    /// which is prepared here was committed before `at`: a read that meets one asks the leader.
+    /// which is prepared here was committed before `at`: a read that meets one asks the leader, unless `at` is closed.
     pub fn holds_past_keys(&self, ops: &[KeyOp]) -> bool {
         ops.iter().all(|op| match op {
-            KeyOp::Get { key, at: Some(at) } => self.holds_past(*at) && self.state.intent(key).is_none(),
+            KeyOp::Get { key, at: Some(at) } => {
+                self.is_closed(*at) || self.holds_past(*at) && self.state.intent(key).is_none()
+            }
             _ => false,
         })
     }
@@ -398,6 +411,6 @@ impl<C: Caller> Replica<C> {
     pub fn past_state_for_scan(&self, scan: &RangeScan) -> Option<&PartitionState> {
         let is_there = self.holds_past(scan.at) && !self.state.is_dropped(&scan.start);
         let has = is_there && self.state.intents_of(scan).is_empty();
-        has.then_some(&self.state)
+        (has || self.is_scan_closed(scan)).then_some(&self.state)
     }
 }

@@ -77,6 +77,23 @@ pub enum ControlCall {
     BaseProgress(PartitionId),
     /// Of the leader of a split's or merge's source: copy a page of its versions to the targets. Needs cluster version 10.
     CopyPage(CopyPage),
+    /// An encoded `NodeRequest` of the runtime crate, whose rights the caller has checked. Needs cluster version 11.
+    Node(Bytes),
+    /// From this leader of partitions to every node. Needs cluster version 11.
+    Closed(NodeId, Vec<ClosedPartitions>),
+    /// The sender serves stale reads, so leaders should close timestamps. Needs cluster version 11.
+    WantClosed,
+}
+
+/// Partitions whose logs hold all versions up to a timestamp.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ClosedPartitions {
+    /// The closed timestamp.
+    pub at: Timestamp,
+    /// The milliseconds since the sender requested it from the oracle.
+    pub age_ms: u64,
+    /// Each partition, with the log index that a replica must have applied.
+    pub indexes: Vec<(PartitionId, u64)>,
 }
 
 /// A page of the versions that a split or merge copies.
@@ -136,6 +153,8 @@ pub enum ControlAnswer {
     BaseProgress(BaseProgress),
     /// The first key of the next page, if there is one.
     Copied(Option<EncodedKey>),
+    /// The encoded response to a `NodeRequest`.
+    Node(Result<Bytes, Error>),
 }
 
 /// How far a replica of a split's or merge's target is with its first state.

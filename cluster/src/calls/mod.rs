@@ -12,7 +12,7 @@ mod oracle;
 mod partition;
 
 pub use answers::{Answer, LockAnswer, LockAsk};
-pub use control::{BaseProgress, ControlAnswer, ControlCall, CopyPage, FragmentCall};
+pub use control::{BaseProgress, ClosedPartitions, ControlAnswer, ControlCall, CopyPage, FragmentCall};
 pub use coordinators::{DeadlockCall, TxnAsk};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;

@@ -12,6 +12,7 @@ use crate::colocation::{Colocation, Relocation};
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
 use crate::key::EncodedKey;
 use crate::placement::Spread;
+use crate::regions::{RegionCommand, Regions};
 use crate::settings::Settings;
 use crate::span::{Span, Territory};
 use crate::timestamp::Timestamp;
@@ -46,6 +47,9 @@ pub struct Layout {
     /// From cluster version 9 on.
     #[serde(skip_serializing_if = "Colocation::is_empty")]
     pub colocation: Colocation,
+    /// From cluster version 11 on.
+    #[serde(skip_serializing_if = "Regions::is_empty")]
+    pub regions: Regions,
 }
 
 /// A split, merge or relocation: its targets replace its sources.
@@ -124,6 +128,8 @@ pub enum LayoutCommand {
     SetBase(u64, Base),
     /// Sets [`Sharing::has_started`] of a reshape. Needs cluster version 10.
     Started(u64),
+    /// Needs cluster version 11.
+    Regions(RegionCommand),
 }
 
 impl Reshape {
@@ -165,6 +171,11 @@ impl Layout {
             !reshape.is_published && reshape.targets.iter().any(|(id, _)| *id == partition)
         };
         !self.retired.contains_key(&partition) && !self.reshapes.values().any(fills)
+    }
+
+    /// A node's region and zone. Zones of different regions may have the same name.
+    pub fn locality(&self, node: NodeId) -> (&str, &str) {
+        (self.regions.of_node(node), self.zone(node))
     }
 
     /// A node's zone; empty if it has none.

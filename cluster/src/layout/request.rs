@@ -63,6 +63,9 @@ pub struct NodeReport {
     pub id: NodeId,
     /// Empty if it has none.
     pub zone: String,
+    /// Empty if it has none.
+    #[serde(default)]
+    pub region: String,
     /// Whether it is reachable.
     pub is_up: bool,
     /// Why it gives up its replicas, if it does.

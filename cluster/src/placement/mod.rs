@@ -1,26 +1,18 @@
 //! Where partitions live, and who should lead them.
 //!
-//! Planning is pure. The consistent-hash ring ([`place`]) gives new partitions their first nodes. From there the [`Planner`] moves replicas, and
-//! the [`ResizePolicy`] splits and merges partitions.
+//! Planning is pure. The consistent-hash ring ([`place`]) gives new partitions their first nodes. From there `trandb-controller` moves replicas,
+//! and splits and merges partitions.
 
 mod balance;
 mod cpu;
 mod gathering;
-mod handover;
-mod leaders;
-mod planner;
-#[cfg(test)]
-mod planner_tests;
-mod resize;
+mod moves;
 mod ring;
 mod shape;
 
 pub use cpu::{CpuMeter, CpuReport, CpuUse};
 pub use gathering::{ClusterLoad, Gathering, Spread};
-pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
-pub use leaders::relieve_busiest;
-pub use planner::{Move, NodeState, Placed, Planner, Reason, Status};
-pub use resize::{Measured, Resize, ResizePolicy};
+pub use moves::{Move, Reason};
 pub use shape::{
     Members, Presence, STAY_MS, SYSTEM_VOTERS_MAX, is_overtaken, shape_partition, shape_system,
     shape_system_among,

@@ -469,7 +469,8 @@ impl Group {
         }
     }
 
-    fn has_votes(&self, now: Duration) -> bool {
+    /// False after a restart, until any lease that the replica granted before it has expired.
+    pub fn has_votes(&self, now: Duration) -> bool {
         now >= self.options.votes_from || self.is_alone() || is_planted(Planted::VoteAfterRestart)
     }
 

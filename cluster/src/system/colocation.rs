@@ -6,6 +6,7 @@ use crate::access::is_sql_keyspace;
 use crate::colocation::{PastRelocation, Relocation, TableHome};
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::keyspace::{NewKeyspace, Placement, STAGED_TABLE_SUFFIX, is_hidden};
+use crate::regions::Policy;
 use crate::settings::{PLACEMENT, PLACEMENT_AUTO, PLACEMENT_COLOCATE};
 use crate::span::Span;
 use crate::version::ClusterVersion;
@@ -20,8 +21,8 @@ pub(super) enum GroupChoice {
     Join(KeyspaceId),
     /// A group without members, for this database.
     Reuse(KeyspaceId, u32),
-    /// A new group for this database, on these nodes. Without any, the ring of nodes places it.
-    Create(u32, Vec<NodeId>),
+    /// A new group for this database, on these nodes and with this policy. Without any nodes, the ring of nodes places it.
+    Create(u32, Vec<NodeId>, Policy),
 }
 
 /// Whether a keyspace is that of an SQL table or index, and asks for no partitions of its own.
@@ -75,7 +76,9 @@ impl SystemState {
         if !can_be_colocated(new) {
             return None;
         }
-        let (colocation, small) = (&self.layout.colocation, self.small_groups());
+        let (colocation, mut small) = (&self.layout.colocation, self.small_groups());
+        let has_policy = |ring: Option<KeyspaceId>| *self.layout.regions.of_ring(ring) == home.policy;
+        small.retain(|group, _| has_policy(Some(*group)) && !self.is_dropped_policy_group(*group));
         let is_used = |group: KeyspaceId| {
             colocation.members.keys_of(group).any(|member| !self.dropped_keyspaces.contains(member))
         };
@@ -84,14 +87,18 @@ impl SystemState {
         let is_own = |group: &&KeyspaceId| {
             colocation.groups.get(*group) == Some(&home.database)
                 && (home.database != 0 || small.contains_key(*group))
+                && has_policy(Some(**group))
         };
         if let Some(group) = colocation.groups.keys().rev().filter(is_own).find(|group| is_used(**group)) {
             return Some(GroupChoice::Join(*group));
         }
         if let Some(neighbor) = home.neighbor.as_ref().and_then(|name| self.keyspaces.get(name)) {
-            return colocation.members.get(neighbor).map(|group| GroupChoice::Join(*group));
+            let ring = colocation.members.get(neighbor).copied();
+            if has_policy(ring) {
+                return ring.map(GroupChoice::Join);
+            }
         }
-        if !self.colocates() {
+        if !self.colocates() && home.policy.is_empty() {
             return None;
         }
 
@@ -104,22 +111,30 @@ impl SystemState {
         let has_room = self.partitions.len() < self.partitions_max()
             && self.highest_partition().0 < self.partition_number_max();
         if has_room && small.len() < SMALL_GROUPS_MAX {
-            return Some(GroupChoice::Create(home.database, self.founders_among(nodes)));
+            let founders = self.founders_among(nodes, &self.layout.regions.effective(&home.policy));
+            return Some(GroupChoice::Create(home.database, founders, home.policy.clone()));
         }
         let nth = (home.database as usize).checked_rem(small.len())?;
         small.keys().nth(nth).map(|group| GroupChoice::Join(*group))
     }
 
-    /// The first of the candidates, and then those in the zones with the fewest replicas.
-    fn founders_among(&self, candidates: &[NodeId]) -> Vec<NodeId> {
-        let mut candidates = candidates.to_vec();
+    /// The first candidate in the leader's region, and then those in the regions and zones with the fewest replicas.
+    fn founders_among(&self, candidates: &[NodeId], policy: &Policy) -> Vec<NodeId> {
+        let (mut candidates, allowed) = (candidates.to_vec(), self.nodes_for(policy));
         candidates.retain(|node| self.members().any(|(member, _)| member == *node));
+        candidates.retain(|node| allowed.is_empty() || allowed.contains(node));
         let mut founders: Vec<NodeId> = Vec::new();
-        while founders.len() < self.replication as usize {
+        while founders.len() < policy.replicas.unwrap_or(self.replication) as usize {
             let rank = |node: &&NodeId| {
-                let zone = self.layout.zone(**node);
-                let crowd = founders.iter().filter(|other| self.layout.zone(**other) == zone).count();
-                (self.layout.leaving.contains_key(*node), crowd)
+                let (region, zone) = self.layout.locality(**node);
+                let neighbors = founders
+                    .iter()
+                    .map(|other| self.layout.locality(*other))
+                    .filter(|other| other.0 == region);
+                let in_zone = neighbors.clone().filter(|other| other.1 == zone).count();
+                let is_elsewhere =
+                    founders.is_empty() && policy.leader_region.as_ref().is_some_and(|it| it != region);
+                (self.layout.leaving.contains_key(*node), is_elsewhere, neighbors.count(), in_zone)
             };
             let Some(&next) = candidates.iter().min_by_key(rank) else { break };
             candidates.retain(|node| *node != next);
@@ -132,15 +147,18 @@ impl SystemState {
         let (group, database) = match choice {
             GroupChoice::Join(group) => (group, None),
             GroupChoice::Reuse(group, database) => (group, Some(database)),
-            GroupChoice::Create(database, founders) => (self.create_group(founders), Some(database)),
+            GroupChoice::Create(database, founders, policy) => {
+                (self.create_group(founders, policy), Some(database))
+            }
         };
         self.layout.colocation.groups.extend(database.map(|database| (group, database)));
         self.layout.colocation.members.insert(keyspace, group);
     }
 
-    fn create_group(&mut self, founders: Vec<NodeId>) -> KeyspaceId {
+    fn create_group(&mut self, founders: Vec<NodeId>, policy: Policy) -> KeyspaceId {
         let id = PartitionId(self.highest_partition().0 + 1);
         let group = KeyspaceId::of_group(id);
+        self.set_ring_policy(group, policy);
         let territory = Span::whole(group).start;
         if founders.is_empty() {
             self.add_partitions(vec![territory]);
@@ -179,6 +197,11 @@ impl SystemState {
         }
 
         let rings: BTreeSet<Option<KeyspaceId>> = keyspaces.iter().map(|id| map.ring_of(*id)).collect();
+        let policies: BTreeSet<&Policy> =
+            rings.iter().map(|ring| self.layout.regions.of_ring(*ring)).collect();
+        if policies.len() > 1 {
+            return Err("the tables of the database have different placement policies".to_owned());
+        }
         let others = self.live_members().filter(|(keyspace, _)| !keyspaces.contains(keyspace));
         let shared_groups: BTreeSet<KeyspaceId> = others.map(|(_, group)| group).collect();
         let own =
@@ -186,7 +209,40 @@ impl SystemState {
         let to = own.unwrap_or_else(|| KeyspaceId::of_group(PartitionId(self.highest_partition().0 + 1)));
 
         let sources: Vec<_> = map.spans().filter(|(_, span)| rings.contains(&span.start.keyspace)).collect();
-        self.relocate(epoch, sources, Relocation { keyspaces, to, database: Some(database) })
+        self.relocate(epoch, sources, Relocation { keyspaces, to, database: Some(database), policy: None })
+    }
+
+    /// Starts a relocation from one shared ring or group into a group with this policy: one without members, or a new one.
+    pub(super) fn separate(
+        &mut self,
+        epoch: Epoch,
+        database: u32,
+        mut keyspaces: BTreeSet<KeyspaceId>,
+        policy: Policy,
+    ) -> Result<(), Refusal> {
+        let map = self.partition_map();
+        keyspaces.retain(|keyspace| self.keyspaces.contains_value(*keyspace));
+        let Some(ring) = keyspaces.first().map(|keyspace| map.ring_of(*keyspace)) else { return Ok(()) };
+        if *self.layout.regions.of_ring(ring) == policy {
+            return Ok(());
+        }
+        if ring.is_some_and(|ring| !ring.is_group()) || keyspaces.iter().any(|id| map.ring_of(*id) != ring) {
+            return Err("the keyspaces have moved meanwhile".to_owned());
+        }
+        let is_free = |(group, partition): &(KeyspaceId, PartitionId)| {
+            *self.layout.regions.of_ring(Some(*group)) == policy
+                && !self.layout.colocation.members.contains_value(*group)
+                && !self.layout.is_reshaping(*partition)
+        };
+        let new = KeyspaceId::of_group(PartitionId(self.highest_partition().0 + 1));
+        let to = self.small_groups().into_iter().find(is_free).map_or(new, |(group, _)| group);
+        let sources: Vec<_> =
+            map.spans().filter(|(_, span)| [ring, Some(to)].contains(&span.start.keyspace)).collect();
+        self.relocate(
+            epoch,
+            sources,
+            Relocation { keyspaces, to, database: Some(database), policy: Some(policy) },
+        )
     }
 
     /// Starts a relocation that gives an ordered member of a group a partition of its own, which can then be split by key.
@@ -204,7 +260,7 @@ impl SystemState {
         self.relocate(
             epoch,
             vec![source],
-            Relocation { keyspaces: [keyspace].into(), to: keyspace, database: None },
+            Relocation { keyspaces: [keyspace].into(), to: keyspace, database: None, policy: None },
         )
     }
 
@@ -218,9 +274,14 @@ impl SystemState {
         let stays = |span: &Span| span.start.owner().is_none() && span.start.keyspace != Some(relocation.to);
         let kept = sources.iter().map(|(_, span)| span.clone()).filter(stays);
         let spans = std::iter::once(Span::whole(relocation.to)).chain(kept).collect();
+        let (to, ring) = (relocation.to, sources.first().and_then(|(_, span)| span.start.keyspace));
+        let is_new = sources.iter().all(|(_, span)| span.start.keyspace != Some(to));
         self.start_reshape(epoch, sources, spans)?;
         if let Some(reshape) = self.layout.reshapes.get_mut(&epoch.0) {
             reshape.relocation = Some(relocation);
+            if is_new {
+                self.set_ring_policy(to, self.layout.regions.of_ring(ring).clone());
+            }
         }
         Ok(())
     }
@@ -230,10 +291,13 @@ impl SystemState {
         let Some(reshape) = self.layout.reshapes.get(&reshape).filter(|reshape| !reshape.is_published) else {
             return;
         };
-        let Some(Relocation { keyspaces, to, database }) = reshape.relocation.clone() else { return };
+        let Some(Relocation { keyspaces, to, database, policy }) = reshape.relocation.clone() else { return };
         let (before, map) = (reshape.targets[0].0, self.partition_map());
         let from = keyspaces.iter().map(|keyspace| (*keyspace, map.ring_of(*keyspace))).collect();
 
+        if let Some(policy) = policy {
+            self.set_ring_policy(to, policy);
+        }
         let colocation = &mut self.layout.colocation;
         colocation.past.push(PastRelocation { before, from });
         colocation.groups.extend(database.map(|database| (to, database)));

@@ -52,8 +52,12 @@ impl Model {
             bounds: Vec::new(),
             settings: KeyspaceSettings::default(),
         };
-        let home = TableHome { database, neighbor: neighbor.map(name) };
-        self.apply(SystemCommand::MakeTableKeyspace { new, home, nodes: [4, 1, 2, 3].map(NodeId).into() });
+        let home = TableHome { database, neighbor: neighbor.map(name), ..TableHome::default() };
+        self.apply(SystemCommand::MakeTableKeyspace {
+            new,
+            home: Box::new(home),
+            nodes: [4, 1, 2, 3].map(NodeId).into(),
+        });
         self.state.keyspaces[&name(table)]
     }
 

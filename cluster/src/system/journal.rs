@@ -78,7 +78,8 @@ impl SystemState {
     /// Whether a partition belongs to a dropped keyspace. It serves no client, and stays only until no hold needs its history.
     pub fn is_of_dropped_keyspace(&self, partition: PartitionId) -> bool {
         let keyspace = self.partitions.get(&partition).and_then(|info| info.territory.keyspace);
-        keyspace.is_some_and(|keyspace| self.dropped_keyspaces.contains(&keyspace))
+        keyspace
+            .is_some_and(|ring| self.dropped_keyspaces.contains(&ring) || self.is_dropped_policy_group(ring))
     }
 
     /// The active partitions that clients can use.

@@ -18,6 +18,7 @@ use crate::limits::{KEYSPACES_MAX, OLD_KEYSPACES_MAX, OLD_PARTITIONS_MAX};
 use crate::metadata::MetadataChange;
 use crate::partition_map::{PartitionMap, Territory};
 use crate::placement::{self, Seat};
+use crate::regions::Policy;
 use crate::times::Lifetime;
 use crate::version::ClusterVersion;
 use bytes::Bytes;
@@ -42,6 +43,7 @@ impl SystemState {
         PartitionMap::new(self.active_partitions().map(|(id, info)| (info.territory.clone(), id)))
             .with_retired(retired)
             .with_colocation(&self.layout.colocation)
+            .with_removable(self.removable_groups())
     }
 
     /// Where partitions stand on the ring of nodes, and how many replicas each should have.
@@ -49,32 +51,43 @@ impl SystemState {
         self.partitions.iter().map(|(&id, info)| self.seat(id, &info.territory)).collect()
     }
 
+    /// The seat of one partition.
+    pub fn seat_of(&self, id: PartitionId) -> Option<Seat> {
+        Some(self.seat(id, &self.partitions.get(&id)?.territory))
+    }
+
     fn seat(&self, id: PartitionId, territory: &Territory) -> Seat {
-        match territory.keyspace {
-            None => Seat::new(id, territory.start, self.replication as usize),
-            Some(keyspace) => {
-                let seat = placement::spread_seat(id, self.replicas_of(keyspace));
-                let settings = self.keyspace_settings.get(&keyspace);
-                let group = settings.and_then(|settings| settings.group_of(&territory.first_key));
-                Seat { among: group.map(|group| self.nodes_in(group)).unwrap_or_default(), ..seat }
-            }
+        let (regions, ring) = (&self.layout.regions, territory.keyspace);
+        let policy = regions.effective(regions.of_ring(ring));
+        let settings = ring.and_then(|keyspace| self.keyspace_settings.get(&keyspace));
+        let replicas = settings.and_then(|settings| settings.replicas).or(policy.replicas);
+        let replicas = replicas.unwrap_or(self.replication) as usize;
+        let among = match settings.and_then(|settings| settings.group_of(&territory.first_key)) {
+            Some(group) => self.nodes_in(group),
+            None if policy.regions.is_empty() => Vec::new(),
+            None => self.nodes_for(&policy),
+        };
+        match ring {
+            None => Seat { among, ..Seat::new(id, territory.start, replicas) },
+            Some(_) => Seat { among, ..placement::spread_seat(id, replicas) },
         }
     }
 
-    /// The members that belong to a group.
+    /// The members that belong to a group. If none does, those in the region of that name.
     fn nodes_in(&self, group: &str) -> Vec<NodeId> {
-        self.members().filter(|(_, info)| info.addresses.group == group).map(|(node, _)| node).collect()
+        let members = self.members().filter(|(_, info)| info.addresses.group == group);
+        match Vec::from_iter(members.map(|(node, _)| node)) {
+            nodes if nodes.is_empty() => {
+                self.nodes_for(&Policy { regions: [group.to_owned()].into(), ..Policy::default() })
+            }
+            nodes => nodes,
+        }
     }
 
     /// For how many milliseconds a partition keeps the past, where its keyspace says so.
     pub fn history_ms(&self, partition: PartitionId) -> Option<u64> {
         let keyspace = self.partitions.get(&partition)?.territory.keyspace?;
         self.keyspace_settings.get(&keyspace)?.history_ms
-    }
-
-    fn replicas_of(&self, keyspace: KeyspaceId) -> usize {
-        let asked = self.keyspace_settings.get(&keyspace).and_then(|settings| settings.replicas);
-        asked.unwrap_or(self.replication) as usize
     }
 
     /// Whether there was such a partition, which is gone for good. One that a later map has is not.
@@ -99,6 +112,12 @@ impl SystemState {
         }
         check_name(&new.name)?;
         let group = self.choose_group(&new, home, nodes);
+        if group.is_none() && !home.policy.is_empty() {
+            return Err(
+                "the table's placement policy needs a new partition, and the cluster has reached its limit"
+                    .to_owned(),
+            );
+        }
         self.add_keyspace(epoch, new, Origin::Request, group)
     }
 
@@ -359,7 +378,10 @@ impl SystemState {
                 "{name} shares its partitions with other keyspaces, so it cannot have its own replication factor or history retention"
             ));
         }
-        let old = self.settings_of(id);
+        let (old, policy) = (self.settings_of(id), self.layout.regions.of_keyspace(id));
+        if origin == Origin::Request && settings.replicas != old.replicas && !policy.is_empty() {
+            self.check_keyspace_policy(id, &settings, policy)?;
+        }
         if origin == Origin::Request && old != settings {
             self.check_directory(id, &settings)?;
             if !old.directory.keys().eq(settings.directory.keys()) {
@@ -404,8 +426,10 @@ impl SystemState {
         }
         if self.dropped_keyspaces.remove(&keyspace) {
             self.jobs.slots.dropped_keyspaces.remove(&keyspace);
+            let (group, partitions) =
+                (self.layout.colocation.members.get(&keyspace).copied(), self.partitions.len());
             self.leave_group(keyspace);
-            let partitions = self.partitions.len();
+            group.into_iter().for_each(|group| self.remove_policy_group(group));
             self.partitions.retain(|_, info| info.territory.keyspace != Some(keyspace));
             if self.partitions.len() < partitions && self.version() >= ClusterVersion::V2 {
                 self.outcomes_lost_before = Some(self.timestamp_window);

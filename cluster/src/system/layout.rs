@@ -107,6 +107,7 @@ impl SystemState {
                 self.sharing_of(id)?.base.get_or_insert(base);
             }
             LayoutCommand::Started(id) => self.sharing_of(id)?.has_started = true,
+            LayoutCommand::Regions(command) => self.change_regions(epoch, command)?,
         }
         self.prune_layout();
         self.epoch = epoch;
@@ -130,6 +131,9 @@ impl SystemState {
         departure: Departure,
         is_usable: impl Fn(NodeId) -> bool,
     ) -> Result<(), String> {
+        if departure == Departure::Decommission {
+            self.check_region_stays(node)?;
+        }
         let departure_of = |other: &NodeId| {
             if *other == node { Some(departure) } else { self.layout.leaving.get(other).copied() }
         };
@@ -164,6 +168,7 @@ impl SystemState {
 
     /// Forgets the partitions and nodes that were removed.
     pub(super) fn prune_layout(&mut self) {
+        self.prune_regions();
         let (layout, partitions, nodes) = (&mut self.layout, &self.partitions, &self.nodes);
         let is_member = |node: &NodeId| nodes.get(node).is_some_and(|info| !info.removed);
         layout

@@ -10,6 +10,7 @@ mod jobs;
 mod journal;
 mod keyspaces;
 mod layout;
+mod regions;
 mod slots;
 mod standby;
 mod switchover;
@@ -293,7 +294,7 @@ pub enum SystemCommand {
         /// The keyspace.
         new: NewKeyspace,
         /// Its database.
-        home: TableHome,
+        home: Box<TableHome>,
         /// The nodes for a new colocation group, best first.
         nodes: Vec<NodeId>,
     },

@@ -19,7 +19,7 @@ messages!(Hello, RequestFrame, ExtensionFrame, SqlFrame, UpgradeFrame, ServerFra
 
 // Responses to extension and upgrade frames.
 messages!(JobResponse, LayoutReport, Option<Versioned>, ReplicationResponse, UpgradeStatus, WatchPage);
-messages!(Vec<DatabasePlacement>);
+messages!(Vec<DatabasePlacement>, Vec<crate::regions::PolicyReport>, super::Page);
 
 // Log entries. A job specification is encoded by itself to check its size.
 messages!(Command, SystemCommand, JobSpec);

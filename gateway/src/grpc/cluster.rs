@@ -42,6 +42,7 @@ impl ClusterService for Cluster {
             id: node.id.0 as u32,
             grpc_address: node.grpc,
             zone: node.zone,
+            region: node.region,
             up: node.is_up,
         });
         Ok(Response::new(GetTopologyResponse {

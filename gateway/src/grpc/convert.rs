@@ -47,6 +47,14 @@ pub(super) fn isolation(number: i32) -> Result<Isolation, Error> {
     }
 }
 
+/// The staleness of a read, which must not also name its snapshot.
+pub(super) fn staleness_ms(staleness_ms: Option<u64>, at: Option<u64>) -> Result<Option<u64>, Error> {
+    match (staleness_ms, at) {
+        (Some(_), Some(_)) => Err(Error::invalid("at and staleness cannot be combined")),
+        _ => Ok(staleness_ms),
+    }
+}
+
 /// The request for a scan's next page.
 pub(super) fn scan(request: proto::ScanRequest) -> Result<ScanRequest, Error> {
     let range = request.range.unwrap_or_default();
@@ -73,6 +81,10 @@ pub(super) fn operation(operation: proto::Operation) -> Result<TxnOp, Error> {
     Ok(match operation.kind.ok_or_else(|| missing_kind("operation"))? {
         operation::Kind::Get(get) if get.at.is_some() => {
             return Err(Error::invalid("a get in a transaction cannot specify a timestamp"));
+        }
+        operation::Kind::Get(proto::GetRequest { staleness_ms: Some(_), .. })
+        | operation::Kind::Scan(proto::ScanRequest { staleness_ms: Some(_), .. }) => {
+            return Err(Error::invalid("a read in a transaction cannot specify a staleness"));
         }
         operation::Kind::Get(get) if get.for_update => TxnOp::GetForUpdate(key(get.key, get.keyspace)),
         operation::Kind::Get(get) => TxnOp::Get(key(get.key, get.keyspace)),

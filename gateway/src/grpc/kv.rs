@@ -11,9 +11,11 @@ use bytes::Bytes;
 use tonic::{Request, Streaming};
 use trandb_backend::rules;
 use trandb_cluster::change::{Change, Increment};
+use trandb_cluster::extension::Extension;
+use trandb_cluster::layout::FollowerRead;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::wire::{KeyOp, Response};
+use trandb_cluster::wire::{KeyOp, Response, Versioned, decode};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
 use trandb_proto as proto;
 use trandb_proto::kv_service_server::KvService;
@@ -30,13 +32,21 @@ impl KvService for Kv {
 
     async fn get(&self, request: Request<proto::GetRequest>) -> Reply<proto::GetResponse> {
         let (call, get) = Call::of(request);
-        let op = match get.for_update {
+        let staleness_ms = match get.for_update {
             true => Err(Error::invalid("for_update needs a transaction")),
-            false => encode(&call, get.keyspace, get.key.clone())
-                .map(|key| KeyOp::Get { key, at: get.at.map(Timestamp) }),
+            false => convert::staleness_ms(get.staleness_ms, get.at),
         };
-        let Response::Value(found) = execute(&call, Kind::Get, op).await? else {
-            return Err(status(unexpected()));
+        let found = if let Ok(Some(staleness_ms)) = staleness_ms {
+            let read = FollowerRead { keyspace: non_empty(get.keyspace), key: get.key.clone(), staleness_ms };
+            follower_read(&call, read).await.map_err(status)?
+        } else {
+            let op = staleness_ms
+                .and_then(|_| encode(&call, get.keyspace, get.key.clone()))
+                .map(|key| KeyOp::Get { key, at: get.at.map(Timestamp) });
+            let Response::Value(found) = execute(&call, Kind::Get, op).await? else {
+                return Err(status(unexpected()));
+            };
+            found
         };
         let response = convert::value(get.key, found);
         call.reserve_response(&response).map_err(status)?;
@@ -156,18 +166,26 @@ async fn execute(call: &Call, kind: Kind, op: Result<KeyOp, Error>) -> Result<Re
         .map_err(status)
 }
 
+async fn follower_read(call: &Call, read: FollowerRead) -> Result<Option<Versioned>, Error> {
+    let request = |context| async move {
+        decode::<Option<Versioned>>(&call.backend().extension(Extension::Read(read), context).await?)
+    };
+    call.run((Kind::Get, false), call.timeout(), Option::is_none, request).await
+}
+
 async fn scan(
     responder: Responder<proto::ScanResponse>,
     mut request: proto::ScanRequest,
 ) -> Result<(), Error> {
     let call = &responder.call;
+    let staleness_ms = convert::staleness_ms(request.staleness_ms, request.at)?;
     loop {
         let scan = convert::scan(request.clone())?;
         let read = call.run(
             (Kind::Scan, false),
             call.timeout(),
             |_| false,
-            |context| call.backend().scan(scan, context),
+            |context| crate::scan::page(call.backend(), scan, staleness_ms, context),
         );
         let page = convert::page(responder.interruptible(read).await??);
 

@@ -102,12 +102,12 @@ pub fn serve_grpc(
     options: GatewayOptions,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    let (connections_max, drain_ms) = (options.connections_max, options.drain_ms);
+    let config = options.config.clone();
     let [pool, streams] =
-        [options.large_permits(), connections_max].map(|permits| Arc::new(Semaphore::new(permits)));
+        [options.large_permits(), Semaphore::MAX_PERMITS].map(|permits| Arc::new(Semaphore::new(permits)));
     let shared = Arc::new(Shared { backend, sql, options, metrics: RequestMetrics::new(), pool, streams });
     let protocol = Arc::new(Grpc { shared, routes: routes() });
-    Box::pin(listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }))
+    Box::pin(listener::run(ListenerArguments { listener, protocol, config, shutdown }))
 }
 
 impl Protocol for Grpc {
@@ -135,7 +135,7 @@ impl Protocol for Grpc {
 
 impl Grpc {
     fn http2(&self) -> http2::Builder<TokioExecutor> {
-        let streams_max = Quota::streams_max(self.shared.options.in_flight_max);
+        let streams_max = Quota::streams_max(self.shared.options.in_flight_max());
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .timer(TokioTimer::new())
@@ -172,7 +172,7 @@ impl Grpc {
             actor: actor.get_cell(),
             budget: Budget::new(self.shared.pool.clone()),
             cursor_budget: Budget::new(self.shared.pool.clone()),
-            quota: Quota::new(self.shared.options.in_flight_max),
+            quota: Quota::new(self.shared.options.in_flight_max()),
             closing: closing.clone(),
             places: Mutex::default(),
         });

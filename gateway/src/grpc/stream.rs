@@ -6,7 +6,7 @@ use super::status::{Failure, receive_error, status};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::{Response, Status, Streaming};
 use trandb_cluster::Error;
@@ -41,13 +41,11 @@ where
     let place = call.client.quota.admit_stream(kind).map_err(status)?;
     call.stream.get_or_init(|| (kind, place));
     let shared = &call.client.shared;
-    let full = |_| {
-        status(Error::overloaded(format!(
-            "limit of {} streaming calls reached",
-            shared.options.connections_max
-        )))
-    };
-    let permit = shared.streams.clone().try_acquire_owned().map_err(full)?;
+    let streams_max = shared.options.config.get().limits.connections as usize;
+    let is_within_limit = |_: &_| Semaphore::MAX_PERMITS - shared.streams.available_permits() <= streams_max;
+    let permit = shared.streams.clone().try_acquire_owned().ok().filter(is_within_limit);
+    let full = || status(Error::overloaded(format!("limit of {streams_max} streaming calls reached")));
+    let permit = permit.ok_or_else(full)?;
 
     let (sender, mut receiver) = mpsc::channel(1);
     let work = Box::pin(work(Responder { call, sender }));

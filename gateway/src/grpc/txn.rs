@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::Streaming;
 use trandb_backend::rules;
-use trandb_cluster::txn::{TxnBatch, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
+use trandb_cluster::txn::{Isolation, TxnBatch, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 use trandb_proto as proto;
 use trandb_proto::transact_request::{Begin, Kind as Step};
@@ -46,7 +46,19 @@ struct Transaction {
 
 impl Transaction {
     async fn begin(call: &Arc<Call>, begin: Begin) -> Result<Self, Error> {
-        let (isolation, at) = (convert::isolation(begin.isolation)?, begin.at.map(Timestamp));
+        let isolation = convert::isolation(begin.isolation)?;
+        let at = match convert::staleness_ms(begin.staleness_ms, begin.at)? {
+            None => begin.at.map(Timestamp),
+            Some(_) if !begin.read_only => {
+                return Err(Error::invalid("only a read-only transaction can specify a staleness"));
+            }
+            Some(_) if isolation == Isolation::ReadCommitted => {
+                return Err(Error::invalid(
+                    "a staleness needs one snapshot, which read committed does not have",
+                ));
+            }
+            Some(staleness_ms) => call.backend().stale_snapshot(Duration::from_millis(staleness_ms)),
+        };
         match request(
             call,
             TxnRequest::Begin { isolation, read_only: begin.read_only, at, idle_timeout_ms: 0, run: 0 },

@@ -12,6 +12,7 @@ use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::Extension;
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobView};
 use trandb_cluster::layout::{LayoutReport, LayoutRequest};
+use trandb_cluster::regions::{Compliance, PolicyReport, PolicyRequest};
 use trandb_cluster::upgrade::UpgradeRequest;
 use trandb_cluster::wire::{VerifiedPartition, VerifyReport, decode};
 use trandb_cluster::{Error, NodeId};
@@ -73,6 +74,32 @@ pub(super) async fn placement(State(http): State<Arc<Http>>, request: Request) -
     Ok(json(StatusCode::OK, &decode::<LayoutReport>(&report)?))
 }
 
+pub(super) async fn policies(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    no_parameters(&request)?;
+    let (info, asked) = (RequestInfo::of(&request), Extension::Policies(PolicyRequest::List));
+    let list = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
+
+    let row = |report: PolicyReport| {
+        let (state, reason) = match report.compliance {
+            Compliance::Met => ("met", None),
+            Compliance::Moving => ("moving", None),
+            Compliance::Unmet(reason) => ("unmet", Some(reason)),
+        };
+        json!({
+            "target": report.target,
+            "regions": report.policy.regions,
+            "replicas": report.policy.replicas,
+            "leader_region": report.policy.leader_region,
+            "state": state,
+            "reason": reason,
+            "partitions": report.partitions,
+            "nodes": report.nodes,
+            "leaders": report.leaders,
+        })
+    };
+    Ok(json(StatusCode::OK, &decode::<Vec<PolicyReport>>(&list)?.into_iter().map(row).collect::<Vec<_>>()))
+}
+
 pub(super) async fn databases(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let (info, asked) = (RequestInfo::of(&request), Extension::Databases(DatabaseRequest::List));
@@ -97,7 +124,19 @@ pub(super) async fn jobs(State(http): State<Arc<Http>>, request: Request) -> Res
     let JobResponse::Jobs(jobs) = decode(&response)? else {
         return Err(Error::internal("unexpected response to a list of jobs").into());
     };
-    let row = |job: JobView| json!({ "id": job.id, "kind": job.kind, "state": job.state.name(), "target": job.target, "message": job.progress.message });
+    let row = |job: JobView| {
+        json!({
+            "id": job.id,
+            "kind": job.kind,
+            "state": job.state.name(),
+            "target": job.target,
+            "message": job.progress.message,
+            "node": job.node,
+            "created_ms": job.created.millis(),
+            "done_bytes": job.progress.done,
+            "total_bytes": job.progress.total,
+        })
+    };
     Ok(json(StatusCode::OK, &jobs.into_iter().map(row).collect::<Vec<_>>()))
 }
 

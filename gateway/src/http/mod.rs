@@ -18,8 +18,11 @@ mod debug;
 mod invitations;
 mod keys;
 mod keyspaces;
+mod monitoring;
+mod nodes;
 mod paced;
 mod problem;
+mod process;
 mod prometheus;
 mod query;
 mod routes;
@@ -205,7 +208,7 @@ impl Protocol for HttpProtocol {
 }
 
 /// Serves HTTP until `shutdown`, then drains: requests in flight are answered, idle connections closed, and
-/// what is left after [`GatewayOptions::drain_ms`] is cut.
+/// what is left after `shutdown.drain_ms` is cut.
 #[inline(never)]
 pub fn serve_http(
     listener: Box<dyn Listener>,
@@ -229,9 +232,9 @@ pub fn serve_waiting(
 }
 
 async fn serve(listener: Box<dyn Listener>, http: Http, shutdown: CancellationToken) {
-    let GatewayOptions { connections_max, drain_ms, .. } = http.options.gateway;
+    let config = http.options.gateway.config.clone();
     let http = Arc::new(http);
     let router = routes::router(Arc::clone(&http));
     let protocol = Arc::new(HttpProtocol { http, router });
-    listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
+    listener::run(ListenerArguments { listener, protocol, config, shutdown }).await;
 }

@@ -74,9 +74,25 @@ impl Query {
 impl Query {
     /// How long a value is to stay: `ttl`, a length of time; zero is for ever.
     pub(super) fn lifetime(&self) -> Result<Option<Lifetime>, Failure> {
-        let Some(text) = self.text("ttl")? else { return Ok(None) };
-        let wrong = |why| Error::invalid(format!("query parameter \"ttl\": {why}"));
-        Ok(Some(Lifetime::of_ms(parse_ms(text).map_err(wrong)?)))
+        Ok(self.duration_ms("ttl")?.map(Lifetime::of_ms))
+    }
+
+    /// A length of time, such as `15m`.
+    pub(super) fn duration_ms(&self, name: &str) -> Result<Option<u64>, Failure> {
+        let Some(text) = self.text(name)? else { return Ok(None) };
+        let wrong = |why| Error::invalid(format!("query parameter {name:?}: {why}"));
+        Ok(Some(parse_ms(text).map_err(wrong)?))
+    }
+
+    /// A whole number from 1 to `max`.
+    pub(super) fn bounded(&self, name: &str, max: u32) -> Result<Option<u32>, Failure> {
+        let wanted = format!("a number from 1 to {max}");
+        match self.parsed::<u32>(name, &wanted)? {
+            Some(number) if !(1..=max).contains(&number) => {
+                Err(Error::invalid(format!("query parameter {name:?} is {number}, not {wanted}")).into())
+            }
+            number => Ok(number),
+        }
     }
 }
 

@@ -4,8 +4,8 @@
 use super::debug;
 use super::problem::Failure;
 use super::{
-    Http, access, admin, change, console, invitations, keys, keyspaces, prometheus, scan, session, sql, txn,
-    watch,
+    Http, access, admin, change, console, invitations, keys, keyspaces, monitoring, process, prometheus,
+    scan, session, sql, txn, watch,
 };
 use axum::Router;
 use axum::extract::Request;
@@ -73,9 +73,16 @@ fn routes() -> Vec<Route> {
         route(&["/openapi.json"], get(admin::openapi)),
         route(&["/admin/cluster"], get(admin::cluster)),
         route(&["/admin/placement"], get(admin::placement)),
+        route(&["/admin/policies"], get(admin::policies)),
         route(&["/admin/databases"], get(admin::databases)),
         route(&["/admin/databases/{name}/gather"], post(admin::gather)),
         route(&["/admin/jobs"], get(admin::jobs)),
+        route(&["/admin/history"], get(monitoring::history)),
+        route(&["/admin/hot-partitions"], get(monitoring::hot_partitions)),
+        route(&["/admin/forecast"], get(monitoring::forecast)),
+        route(&["/admin/logs"], get(process::logs)),
+        route(&["/admin/profile"], get(process::profile)),
+        route(&["/admin/config/reload"], post(process::reload)),
         route(&["/admin/verify"], get(admin::verify)),
         route(&["/admin/checkpoint"], post(admin::checkpoint)),
         route(&["/admin/upgrade"], get(admin::upgrade_status)),

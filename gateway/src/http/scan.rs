@@ -18,14 +18,21 @@ use trandb_cluster::wire::{Page, ScanRequest};
 use trandb_cluster::{Error, Timestamp};
 
 /// The query parameters.
-pub(super) const PARAMETERS: [&str; 9] =
-    ["prefix", "start", "end", "limit", "cursor", "at", "keys_only", "reverse", "keyspace"];
+pub(super) const PARAMETERS: [&str; 10] =
+    ["prefix", "start", "end", "limit", "cursor", "at", "keys_only", "reverse", "keyspace", "staleness"];
 
 pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let scan = asked(&request, &PARAMETERS)?;
+    let staleness_ms = Query::parse(request.uri().query(), &PARAMETERS)?.duration_ms("staleness")?;
+    if staleness_ms.is_some() && scan.at.is_some() {
+        return Err(Error::invalid("at and staleness cannot be combined").into());
+    }
+
     let keys_only = scan.keys_only;
     let info = RequestInfo::of(&request);
-    let page = info.run(&http, false, |context| http.backend.scan(scan, context)).await??;
+    let page = info
+        .run(&http, false, |context| crate::scan::page(&*http.backend, scan, staleness_ms, context))
+        .await??;
     Ok(json(StatusCode::OK, &PageBody::new(&page, keys_only)))
 }
 

@@ -436,7 +436,7 @@ async fn garbage_and_cut_requests_end_their_connection_only() {
 
 #[tokio::test]
 async fn one_connection_too_many_is_told_so() {
-    let door = open_with(GatewayOptions { connections_max: 1, ..GatewayOptions::default() }).await;
+    let door = open_with(GatewayOptions::with(|config| config.limits.connections = 1)).await;
     let mut first = TcpStream::connect(door.addr).await.expect("connects");
     first.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
     let mut byte = [0];
@@ -468,7 +468,7 @@ async fn stopping_answers_what_is_in_flight() {
 
 #[tokio::test]
 async fn stopping_cuts_what_does_not_end() {
-    let door = open_with(GatewayOptions { drain_ms: 50, ..GatewayOptions::default() }).await;
+    let door = open_with(GatewayOptions::with(|config| config.shutdown.drain_ms = 50)).await;
     door.database.gate.send_replace(false);
     let mut busy = TcpStream::connect(door.addr).await.expect("connects");
     busy.write_all(b"GET /keys/k HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
@@ -493,7 +493,7 @@ fn served() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
     let router = routes::router(Arc::clone(&http));
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (order, close) = tokio::sync::oneshot::channel();
-    let slot = crate::connection::Slots::new(1, ::metrics::Gauge::noop()).take().expect("free");
+    let slot = crate::connection::Slots::new(::metrics::Gauge::noop()).take(1).expect("free");
     let task = tokio::spawn(async move {
         let _order = order;
         server::serve(

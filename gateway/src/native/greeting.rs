@@ -29,6 +29,6 @@ pub(super) fn greet(payload: &[u8], native: &Native) -> Result<Welcome, Error> {
         node: native.backend.node(),
         cluster: native.backend.cluster_id(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        in_flight_max: native.options.in_flight_max,
+        in_flight_max: native.options.in_flight_max(),
     })
 }

@@ -86,7 +86,7 @@ impl Protocol for NativeProtocol {
 }
 
 /// Serves the native protocol until `shutdown`, then drains: what is in flight is answered, every connection
-/// is told that the node stops, and what is left after [`GatewayOptions::drain_ms`] is cut.
+/// is told that the node stops, and what is left after `shutdown.drain_ms` is cut.
 #[inline(never)]
 pub fn serve_native(
     listener: Box<dyn Listener>,
@@ -105,7 +105,7 @@ async fn serve(
     options: GatewayOptions,
     shutdown: CancellationToken,
 ) {
-    let (connections_max, drain_ms) = (options.connections_max, options.drain_ms);
+    let config = options.config.clone();
     let protocol = Arc::new(NativeProtocol(Arc::new(Native { sql, ..Native::new(backend, options) })));
-    listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
+    listener::run(ListenerArguments { listener, protocol, config, shutdown }).await;
 }

@@ -70,6 +70,8 @@ pub(super) struct Pump {
     /// Answers for which the output has no room yet.
     answered: VecDeque<Answered>,
     in_flight: usize,
+    /// The limit that the welcome has announced. A reload does not change it.
+    in_flight_max: usize,
     small: PollSemaphore,
     large: LargeFrame,
     /// When the frame that has begun must be there; none while none has or we do not read.
@@ -110,6 +112,7 @@ impl Pump {
             running: FuturesUnordered::new(),
             answered: VecDeque::new(),
             in_flight: 0,
+            in_flight_max: 0,
             small: PollSemaphore::new(Arc::clone(&native.small)),
             large: LargeFrame::None,
             native,
@@ -272,7 +275,7 @@ impl Pump {
     /// Starts what is there and reads. Ready: something has happened.
     fn poll_requests(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
         let room = match self.phase {
-            Phase::Open => (self.native.options.in_flight_max as usize).saturating_sub(self.in_flight),
+            Phase::Open => self.in_flight_max.saturating_sub(self.in_flight),
             Phase::Greeting { .. } | Phase::Closing(_) => 1,
         };
         if self.output.is_full() || room == 0 {
@@ -380,6 +383,7 @@ impl Pump {
             if let Some(user) = named.and_then(|user| backend.by_certificate(user)) {
                 self.signed.enter(Some(user), backend).map_err(Closed::Fault)?;
             }
+            self.in_flight_max = welcome.in_flight_max as usize;
             self.output.push(&ServerFrame::Welcome(welcome));
             self.input.set_frame_bytes_max(CLIENT_FRAME_BYTES_MAX - HEADER_BYTES);
             self.phase = Phase::Open;

@@ -57,11 +57,20 @@ impl Answered {
 
     /// Encodes and counts answers until the output is full. Returns how many.
     pub(super) fn write(&mut self, output: &mut Output, metrics: &RequestMetrics) -> usize {
-        let before = self.waiting.len();
+        let (before, mut run) = (self.waiting.len(), None);
         while !output.is_full()
             && let Some((waiting, (result, forwarded))) = self.waiting.next().zip(self.results.next())
         {
-            write(waiting, result, forwarded, output, metrics);
+            // Neighbours mostly have the same kind and outcome, and are counted together.
+            let labels = (waiting.kind, outcome(&result));
+            if let Some(((kind, outcome), count)) = run.take_if(|(known, _)| *known != labels) {
+                metrics.count_many(kind, outcome, count);
+            }
+            run.get_or_insert((labels, 0)).1 += 1;
+            output.push(&ServerFrame::Response { id: waiting.id, forwarded, result });
+        }
+        if let Some(((kind, outcome), count)) = run {
+            metrics.count_many(kind, outcome, count);
         }
         before - self.waiting.len()
     }

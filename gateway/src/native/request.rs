@@ -86,7 +86,11 @@ impl Call {
             Self::Extension(extension) => match **extension {
                 Extension::Watch(_) | Extension::Part(PartRequest::Watch(_)) => Kind::Watch,
                 Extension::Job(_) | Extension::Part(PartRequest::Job(_)) => Kind::Job,
-                Extension::Layout(_) | Extension::Databases(_) => Kind::Cluster,
+                Extension::Layout(_)
+                | Extension::Databases(_)
+                | Extension::Node(..)
+                | Extension::Policies(_) => Kind::Cluster,
+                Extension::StaleScan(..) => Kind::Scan,
                 Extension::Read(_) => Kind::Get,
                 Extension::ImportClock => Kind::TxnNames,
                 Extension::Import(_) => Kind::Batch,

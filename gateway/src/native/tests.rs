@@ -230,7 +230,7 @@ async fn pipelined_requests_share_calls_and_all_come_back() {
 
 #[tokio::test]
 async fn reading_stops_at_the_bound_of_requests_in_flight() {
-    let door = open_with(GatewayOptions { in_flight_max: 2, ..GatewayOptions::default() }).await;
+    let door = open_with(GatewayOptions::with(|config| config.limits.in_flight_per_connection = 2)).await;
     door.database.gate.send_replace(false);
     let mut client = Client::enter(door.addr).await;
     for id in 0..6 {
@@ -305,7 +305,7 @@ fn pumped(
     let native = Arc::new(Native::new(Arc::new(database.clone()), options));
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (order, close) = tokio::sync::oneshot::channel();
-    let slot = crate::connection::Slots::new(1, metrics::Gauge::noop()).take().expect("free");
+    let slot = crate::connection::Slots::new(metrics::Gauge::noop()).take(1).expect("free");
     let pump = pump::Pump::new(
         Connection {
             port: 0,
@@ -385,7 +385,7 @@ async fn a_client_that_does_not_read_is_cut() {
 
 #[tokio::test]
 async fn a_panic_ends_its_connection_only() {
-    let door = open_with(GatewayOptions { connections_max: 2, ..GatewayOptions::default() }).await;
+    let door = open_with(GatewayOptions::with(|config| config.limits.connections = 2)).await;
     let mut bystander = Client::enter(door.addr).await;
     let mut client = Client::enter(door.addr).await;
     let key = Bytes::from_static(b"k");
@@ -439,7 +439,10 @@ async fn large_frames_wait_for_their_budget_and_small_ones_do_not() {
 
 #[tokio::test]
 async fn a_large_frame_that_waits_too_long_is_refused_alone() {
-    let options = GatewayOptions { large_bytes_max: 0, request_timeout_ms: 400, ..GatewayOptions::default() };
+    let options = GatewayOptions {
+        large_bytes_max: 0,
+        ..GatewayOptions::with(|config| config.limits.request_timeout_ms = 400)
+    };
     let door = open_with(options).await;
     let mut holder = Client::enter(door.addr).await;
     holder.write(&((CLIENT_FRAME_BYTES_MAX - HEADER_BYTES) as u32).to_be_bytes()).await;
@@ -453,7 +456,7 @@ async fn a_large_frame_that_waits_too_long_is_refused_alone() {
 
 #[tokio::test]
 async fn one_connection_too_many_is_told_so() {
-    let door = open_with(GatewayOptions { connections_max: 2, ..GatewayOptions::default() }).await;
+    let door = open_with(GatewayOptions::with(|config| config.limits.connections = 2)).await;
     let first = Client::enter(door.addr).await;
     let _second = Client::enter(door.addr).await;
     let mut third = Client::connect(door.addr).await;

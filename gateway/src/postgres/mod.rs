@@ -84,13 +84,13 @@ pub fn serve_postgres(
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let GatewayOptions { connections_max, drain_ms, places, .. } = options;
+        let GatewayOptions { config, places, .. } = options;
         let protocol =
             Arc::new(Postgres { address: listener.local_addr().ok(), engine: engine.clone(), places });
         tokio::select! {
             biased;
             () = engine.serve_relayed_cancels() => {}
-            _ = listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }) => {}
+            _ = listener::run(ListenerArguments { listener, protocol, config, shutdown }) => {}
         }
     })
 }

@@ -103,7 +103,9 @@ impl Repository {
         })
     }
 
-    /// Whether nothing that a backup writes is in the destination, as in a mount point without its file system.
+    /// Whether the destination has no backups, as a mount point without its file system.
+    ///
+    /// A backup leaves several kinds of files. One kind alone is the remainder of a write that was in flight during the unmount.
     ///
     /// # Errors
     /// It cannot be listed.
@@ -113,7 +115,11 @@ impl Repository {
             let listed = listed.map_err(|error| self.file_error("", format!("cannot be listed: {error}")))?;
             let names = listed.objects.into_iter().map(|file| file.location).chain(listed.common_prefixes);
             let names: Vec<String> = names.map(String::from).collect();
-            Ok(!names.iter().any(|name| ["oldest", "latest", "manifests", "data"].contains(&name.as_str())))
+            Ok(names
+                .iter()
+                .filter(|name| ["oldest", "latest", "manifests", "data"].contains(&name.as_str()))
+                .count()
+                < 2)
         })
     }
 }

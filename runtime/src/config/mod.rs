@@ -9,12 +9,16 @@
 //! line of the file, the variable, or the flag. `config/node.toml` lists every key with its default; a test
 //! holds the two equal.
 //!
-//! **Caveats.** Nothing is reloaded while a node runs. Variables without a double underscore are refused if
+//! A [`LiveConfig`] holds the settings of a running node, some of which a reload changes.
+//!
+//! **Caveats.** Variables without a double underscore are refused if
 //! they are a key's name but for that, else skipped: the command line and container platforms use names such as
 //! `TRANDB_ADDR` and `TRANDB_PORT`.
 
 mod error;
 mod layers;
+mod live;
+mod log_level;
 mod rules;
 mod secret;
 mod sections;
@@ -24,6 +28,7 @@ mod tests;
 
 pub use error::{ConfigError, EX_CONFIG};
 pub use layers::{Setting, Sources};
+pub use live::LiveConfig;
 pub use rules::Violation;
 pub use secret::Secret;
 pub use sections::{

@@ -1,5 +1,6 @@
 //! The rules that values must keep, each with its own error.
 
+use super::log_level::check_log_level;
 use super::sections::{Config, LogFormat};
 use super::size::MemorySize;
 use crate::cipher::KEY_CHARACTERS_MIN;
@@ -118,6 +119,11 @@ pub enum Violation {
         /// At least.
         min: usize,
     },
+    /// Not a region's name.
+    #[error(
+        "node.region: \"{0}\" is not a valid name: it must have at most 64 letters, digits, dots, hyphens and underscores, and must not be \"default\""
+    )]
+    RegionInvalid(String),
     /// Not a zone's name.
     #[error(
         "node.zone: \"{0}\" is not a valid name: it must have at most 64 letters, digits, dots, hyphens and underscores"
@@ -273,6 +279,8 @@ impl Config {
                 segment_bytes: storage.wal_segment_bytes,
             });
         }
+        check_log_level(&self.node.log_level)
+            .map_err(|why| Violation::Invalid { key: "node.log_level", why })?;
         self.validate_tiers()?;
         self.validate_key()?;
         self.validate_security()?;
@@ -424,6 +432,10 @@ impl Config {
     }
 
     fn validate_group(&self) -> Result<(), Violation> {
+        let region = &self.node.region;
+        if !region.is_empty() && (check_name(region).is_err() || region.eq_ignore_ascii_case("default")) {
+            return Err(Violation::RegionInvalid(region.clone()));
+        }
         if !self.node.zone.is_empty() && check_name(&self.node.zone).is_err() {
             return Err(Violation::ZoneInvalid(self.node.zone.clone()));
         }

@@ -5,6 +5,7 @@
 //! VERSION     the format of all that lies here; written last, so it says that the rest is complete
 //! IDENTITY    who the node is: replaced whole, never changed in place
 //! COLD_TIER   its subdirectory of `storage.cold_dir`, if there is one ([`crate::runs::ColdTier`])
+//! METRIC_HISTORY  past values of the metrics, which nothing depends on ([`crate::monitoring`])
 //! wal/        the log
 //! engine…     the checkpoints, as `CHECKPOINTS` beside them says ([`crate::engine`])
 //! damaged-N/  log and checkpoints that were put aside to be rebuilt from other nodes

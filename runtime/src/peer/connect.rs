@@ -8,6 +8,7 @@ use super::link::{Link, Origin, Peer};
 use super::metrics::handshake_failed;
 use super::options::{PeerError, PeerState};
 use super::{frame, relay};
+use crate::monitoring::traffic::for_peers;
 use crate::net::{BoxedStream, Listener};
 use crate::strangers::{ListenerKind, turn_away};
 use std::net::SocketAddr;
@@ -43,7 +44,7 @@ pub(super) async fn listen(hub: Arc<Hub>, listener: Box<dyn Listener>) {
             () = hub.stop.cancelled() => return,
             accepted = async {
                 let slot = slots.clone().acquire_owned().await.expect("nobody closes it");
-                (slot, listener.accept().await)
+                (slot, for_peers(listener.accept()).await)
             } => accepted,
         };
         match accepted {
@@ -360,7 +361,7 @@ pub(super) async fn dial(
 ) -> Result<Dialed, PeerError> {
     let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
     let began = Instant::now();
-    let stream = timeout(DIAL_MAX, hub.net.dial(addr))
+    let stream = timeout(DIAL_MAX, for_peers(hub.net.dial(addr)))
         .await
         .map_err(|_| failed(std::io::ErrorKind::TimedOut))?
         .map_err(|error| failed(error.kind()))?;

@@ -21,6 +21,7 @@ use super::hub::Hub;
 use super::link::{Link, Path, Peer, lock};
 use super::options::PeerError;
 use crate::fault::{Planted, is_planted};
+use crate::monitoring::traffic::for_peers;
 use crate::net::BoxedStream;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -156,7 +157,7 @@ pub(super) async fn forward(hub: &Hub, stream: BoxedStream, [dialer, target]: [A
 
 async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
     if target.dialer || target.them.version < SINCE_VERSION {
-        return timeout(DIAL_MAX, hub.net.dial(&target.peer.addr())).await.ok()?.ok();
+        return timeout(DIAL_MAX, for_peers(hub.net.dial(&target.peer.addr()))).await.ok()?.ok();
     }
 
     let (token, (tell, called)) = (hub.random.next_u64(), oneshot::channel());

@@ -10,7 +10,7 @@ use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use trandb_cluster::run::{Access, Block, Blocks, Run, RunError, RunInfo, RunSummary, Slice, Tier};
 
 /// Decoded blocks by file and number.
@@ -67,6 +67,8 @@ struct RunFile {
     reader: Box<dyn RunReader>,
     cipher: Option<Arc<Cipher>>,
     cache: Arc<BlockCache>,
+    /// It has put only blocks with lower numbers into the cache.
+    cached_end: AtomicU32,
     reads: Counter,
     misses: Counter,
     /// A request has read it since `read_at_ms`.
@@ -75,6 +77,21 @@ struct RunFile {
     is_damaged: AtomicBool,
     /// Dropped after the reader.
     lifetime: Lifetime,
+}
+
+/// The cache evicts only when it is full, so the blocks of deleted runs would fill it even on a node with little data.
+impl Drop for RunFile {
+    fn drop(&mut self) {
+        let (file, end) = (self.lifetime.file, *self.cached_end.get_mut());
+        if end == 0 || !*self.lifetime.is_temporary.get_mut() {
+            return;
+        }
+        if end as usize <= self.cache.len() {
+            (0..end).for_each(|number| drop(self.cache.remove(&(file, number))));
+        } else {
+            self.cache.retain(|(cached, _), _| *cached != file);
+        }
+    }
 }
 
 fn run_error(run: u64, error: EngineError) -> RunError {
@@ -127,6 +144,7 @@ impl Blocks for FileBlocks {
         }
         file.misses.increment(1);
         let block = read()?;
+        file.cached_end.fetch_max(number + 1, Ordering::Relaxed);
         file.cache.insert(key, block.clone());
         Ok(block)
     }
@@ -152,6 +170,7 @@ impl StoredRun {
             reader: reader.map_err(|error| run_error(id, error))?,
             cipher: store.cipher.clone(),
             cache: store.cache.clone(),
+            cached_end: AtomicU32::new(0),
             reads: counter!("trandb_tier_reads_total", "tier" => tier),
             misses: counter!("trandb_tier_misses_total", "tier" => tier),
             was_read: AtomicBool::new(false),

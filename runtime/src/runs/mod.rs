@@ -118,6 +118,11 @@ impl RunStore {
         Ok(())
     }
 
+    /// Changes the size of the cache of decoded blocks.
+    pub fn resize_cache(&self, bytes: u64) {
+        self.cache.set_capacity(bytes);
+    }
+
     /// Whether there is a cold tier.
     pub fn has_cold_tier(&self) -> bool {
         self.cold.is_some()

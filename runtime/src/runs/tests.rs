@@ -104,6 +104,27 @@ fn runs_are_read_copied_and_deleted_on_every_engine_and_tier() {
 }
 
 #[test]
+fn the_blocks_of_a_deleted_run_leave_the_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store_on(Arc::new(Tables::new(dir.path().into())), None, false);
+    let keys = 1000;
+    let (_, kept) = write(&store, Tier::Warm, keys);
+    // The cache has fewer blocks than the deleted run, and then more.
+    for step in [500, 10] {
+        let read = |run: &StoredRun| {
+            (100..keys).step_by(step).for_each(|number| assert!(get(run, number).unwrap().is_some()))
+        };
+        read(&kept);
+        let (blocks, (_, deleted)) = (store.cache.len(), write(&store, Tier::Warm, keys));
+        read(&deleted);
+        assert!(store.cache.len() > blocks);
+
+        drop(deleted);
+        assert_eq!(store.cache.len(), blocks);
+    }
+}
+
+#[test]
 fn a_shared_file_is_deleted_with_its_last_run_also_across_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let open = || store_on(Arc::new(Tables::new(dir.path().into())), None, true);

@@ -1,8 +1,8 @@
 //! Log lines: their filter, their two formats, and the node's id on each.
 
 use super::{TelemetryError, trace};
-use crate::config::LogFormat;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::filter::EnvFilter;
@@ -32,32 +32,29 @@ pub(super) fn filter(rust_log: Option<&str>, traced: bool) -> Result<EnvFilter, 
     EnvFilter::try_new(directives).map_err(|error| TelemetryError::LogFilter(error.to_string()))
 }
 
-/// The layer that writes lines to `writer`.
-pub(super) fn layer<W>(
-    format: LogFormat,
-    colour: bool,
-    writer: W,
-    filter: EnvFilter,
-    label: NodeLabel,
-) -> BoxedLayer
+/// The layer that writes lines to `writer`, in the format that `is_json` selects at that moment.
+///
+/// Each format stores the fields of a span when it is created, so both must see every span.
+pub(super) fn layer<W>(is_json: Arc<AtomicBool>, colour: bool, writer: W, label: NodeLabel) -> BoxedLayer
 where
-    W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
+    W: for<'w> MakeWriter<'w> + Clone + Send + Sync + 'static,
 {
-    let layer = tracing_subscriber::fmt::layer().with_writer(writer);
-    match format {
-        LogFormat::Json => layer
-            .json()
-            .flatten_event(true)
-            .with_current_span(false)
-            .map_event_format(|format| Labelled { format, label, json: true })
-            .with_filter(filter)
-            .boxed(),
-        LogFormat::Auto | LogFormat::Human => layer
-            .with_ansi(colour)
-            .map_event_format(|format| Labelled { format: format.with_ansi(colour), label, json: false })
-            .with_filter(filter)
-            .boxed(),
-    }
+    let json = tracing_subscriber::fmt::layer()
+        .with_writer(writer.clone())
+        .json()
+        .flatten_event(true)
+        .with_current_span(false)
+        .map_event_format(|format| Labelled {
+            format,
+            label: label.clone(),
+            json: true,
+            is_json: is_json.clone(),
+        });
+    let human =
+        tracing_subscriber::fmt::layer().with_writer(writer).with_ansi(colour).map_event_format(|format| {
+            Labelled { format: format.with_ansi(colour), label, json: false, is_json }
+        });
+    json.and_then(human).boxed()
 }
 
 /// Whose log it is: stands on every line once it is set. Clones share it.
@@ -69,6 +66,10 @@ impl NodeLabel {
     pub fn set(&self, node: NodeId) {
         self.0.get_or_init(|| node);
     }
+
+    pub(super) fn get(&self) -> Option<NodeId> {
+        self.0.get().copied()
+    }
 }
 
 /// A format with the node's id as the last field, where the event does not name a node itself.
@@ -76,6 +77,8 @@ struct Labelled<F> {
     format: F,
     label: NodeLabel,
     json: bool,
+    /// The current format. The other one writes nothing.
+    is_json: Arc<AtomicBool>,
 }
 
 impl<S, N, F> FormatEvent<S, N> for Labelled<F>
@@ -90,7 +93,10 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let label = self.label.0.get().filter(|_| event.metadata().fields().field("node").is_none());
+        if self.json != self.is_json.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let label = self.label.get().filter(|_| event.metadata().fields().field("node").is_none());
         let Some(node) = label else { return self.format.format_event(context, writer, event) };
         let mut line = String::new();
         self.format.format_event(context, Writer::new(&mut line), event)?;

@@ -1,14 +1,10 @@
-//! The table of metrics, and the recorder behind `/metrics`.
+//! The table of metrics.
 //!
 //! Code counts with the macros of the `metrics` crate and handles made once. A name stands in [`METRICS`] or a
 //! test fails: there is one place to look up what a number means. Labels are bounded: kinds, outcomes, doors,
 //! partitions and peers of this node, never keys, clients or addresses of clients.
 
-use super::TelemetryError;
-use super::process::ProcessUsage;
 use MetricKind::{Counter, Gauge, Histogram};
-use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
-use std::time::Duration;
 
 /// What kind of number a metric is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -191,6 +187,8 @@ pub const METRICS: &[Metric] = &[
         &["door", "reason"],
         "Connections closed because of a protocol error.",
     ),
+    row("trandb_client_received_bytes_total", Counter, &[], "Bytes read from the sockets of clients."),
+    row("trandb_client_sent_bytes_total", Counter, &[], "Bytes written to the sockets of clients."),
     // SQL.
     row(
         "trandb_sql_statements_total",
@@ -308,6 +306,12 @@ pub const METRICS: &[Metric] = &[
         Counter,
         &[],
         "Reads at a past timestamp that this node served as a follower.",
+    ),
+    row(
+        "trandb_stale_snapshots_total",
+        Counter,
+        &["outcome"],
+        "Requests for a stale snapshot: closed if the nearest replicas can serve it, missed if no closed timestamp was recent enough.",
     ),
     // Transactions.
     row("trandb_txn_open", Gauge, &[], "Transactions that are open on this node."),
@@ -511,6 +515,27 @@ pub const METRICS: &[Metric] = &[
         "Exits of other nodes' processes, noticed by a refusal or a restart.",
     ),
     row("trandb_peer_redials_total", Counter, &["peer"], "Reconnections to the peer."),
+    row("trandb_peer_received_bytes_total", Counter, &[], "Bytes read from the sockets of peers."),
+    row("trandb_peer_sent_bytes_total", Counter, &[], "Bytes written to the sockets of peers."),
+    // The capacity forecast of the whole cluster.
+    row(
+        "trandb_capacity_history_hours",
+        Gauge,
+        &[],
+        "Hours of recorded load and size; a forecast needs 336.",
+    ),
+    row(
+        "trandb_capacity_exhausted_in_seconds",
+        Gauge,
+        &["resource"],
+        "Time until the cluster runs out of CPU or disk; infinite if not within 90 days, NaN with too little history.",
+    ),
+    row(
+        "trandb_capacity_nodes_to_add",
+        Gauge,
+        &["resource"],
+        "Further nodes that the peak of the next 90 days needs; NaN with too little history.",
+    ),
     // Queues and budgets.
     row("trandb_queue_bytes", Gauge, &["partition"], "Bytes of requests waiting at a partition."),
     // Memory as a budget.
@@ -560,83 +585,3 @@ pub const METRICS: &[Metric] = &[
     row("trandb_process_max_fds", Gauge, &[], "Maximum number of open file descriptors."),
     row("trandb_process_threads", Gauge, &[], "Threads."),
 ];
-
-/// Between two runs of upkeep. A histogram keeps every observation until then: at 200,000 a second this is
-/// a few MiB.
-pub const UPKEEP_INTERVAL_MS: u64 = 2000;
-
-/// The process's metrics.
-#[derive(Debug, Clone)]
-pub struct Metrics {
-    handle: PrometheusHandle,
-}
-
-impl Metrics {
-    /// Makes a recorder that receives every metric of this process from now on. Once per process.
-    ///
-    /// # Errors
-    /// Metrics are already recorded.
-    pub fn install(version: &'static str, commit: &'static str) -> Result<Self, TelemetryError> {
-        let recorder = recorder();
-        let metrics = Self { handle: recorder.handle() };
-        metrics::set_global_recorder(recorder)
-            .map_err(|error| TelemetryError::AlreadyStarted(error.to_string()))?;
-        describe();
-        metrics::gauge!("trandb_build_info", "version" => version, "commit" => commit).set(1.0);
-        Ok(metrics)
-    }
-
-    /// Everything in Prometheus's text format, the process's own figures as they are now.
-    pub fn render(&self) -> String {
-        let usage = ProcessUsage::read();
-        if let Some(usage) = usage {
-            metrics::gauge!("trandb_process_resident_bytes").set(usage.resident_bytes as f64);
-            metrics::gauge!("trandb_process_cpu_seconds").set(usage.cpu_seconds);
-            metrics::gauge!("trandb_process_open_fds").set(usage.open_fds as f64);
-            metrics::gauge!("trandb_process_max_fds").set(usage.max_fds as f64);
-            metrics::gauge!("trandb_process_threads").set(usage.threads as f64);
-        }
-        super::retired::without_retired(self.handle.render())
-            + &usage.map(|usage| usage.render()).unwrap_or_default()
-    }
-
-    /// Folds observations into buckets again and again; without it they pile up until somebody renders. Never
-    /// ends: run it as a task.
-    pub async fn upkeep(self) {
-        let mut tick = tokio::time::interval(Duration::from_millis(UPKEEP_INTERVAL_MS));
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            tick.tick().await;
-            self.handle.run_upkeep();
-        }
-    }
-
-    #[cfg(test)]
-    pub(super) fn of(recorder: &PrometheusRecorder) -> Self {
-        Self { handle: recorder.handle() }
-    }
-}
-
-/// A recorder whose histograms have the buckets of the table.
-pub(super) fn recorder() -> PrometheusRecorder {
-    let mut builder = PrometheusBuilder::new();
-    for metric in METRICS {
-        if let Histogram(buckets) = metric.kind {
-            builder = builder
-                .set_buckets_for_metric(Matcher::Full(metric.name.into()), buckets.bounds())
-                .expect("no list of bounds is empty");
-        }
-    }
-    builder.build_recorder()
-}
-
-/// Gives the current recorder the help texts.
-pub(super) fn describe() {
-    for metric in METRICS {
-        match metric.kind {
-            Counter => metrics::describe_counter!(metric.name, metric.help),
-            Gauge => metrics::describe_gauge!(metric.name, metric.help),
-            Histogram(_) => metrics::describe_histogram!(metric.name, metric.help),
-        }
-    }
-}

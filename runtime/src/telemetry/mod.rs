@@ -5,8 +5,9 @@
 //! they cost nothing.
 //!
 //! - **Logs** go to standard error, for people or as JSON. Fields carry the names `node`, `partition`, `txn`
-//!   and `request_id`. Never keys or values at info or above. `RUST_LOG` decides what is logged; libraries
-//!   that print payloads or heartbeats are capped unless it names them.
+//!   and `request_id`. Never keys or values at info or above. `node.log_level` and `RUST_LOG` decide what is
+//!   logged; libraries that print payloads or heartbeats are capped unless these name them. Records at info or above
+//!   are also kept in memory, and exported by OTLP on request.
 //! - **Traces** are exported by OTLP over HTTP when the usual `OTEL_` variables ask for it. Only spans made
 //!   by [`span_with_parent`] and [`child_span`] are exported: one tree per request, continued on other nodes
 //!   by carrying [`current_trace_context`] in the message. Without OTLP all three are no-ops.
@@ -14,22 +15,36 @@
 //! - **Metrics** have one table of names in `metrics`; [`Metrics::render`] is what `/metrics` answers.
 
 mod https;
+mod log_control;
+mod log_export;
 mod logs;
 mod metrics;
+mod otlp;
 mod process;
+mod profile;
+mod recorder;
+mod records;
+mod request_latency;
 mod retired;
+mod sharded;
 #[cfg(test)]
 mod tests;
 mod trace;
 mod waits;
 
+pub use log_control::LogControl;
 pub use logs::NodeLabel;
-pub use metrics::{Buckets, METRICS, Metric, MetricKind, Metrics, UPKEEP_INTERVAL_MS};
+pub use metrics::{Buckets, METRICS, Metric, MetricKind};
+pub use otlp::{LOGS, OtlpOptions, Signal, TRACES};
 pub use process::ProcessUsage;
-pub use trace::{TraceOptions, child_span, current_trace_context, span_with_parent};
+pub use profile::{PROFILE_MEMORY_BYTES, take_profile};
+pub use recorder::{Metrics, UPKEEP_INTERVAL_MS};
+pub use trace::{child_span, current_trace_context, span_with_parent};
 pub use waits::{CommitWait, LockWait, RoundTrips, WaitMeter, Waits, metered};
 
-use crate::config::LogFormat;
+use crate::config::Config;
+use opentelemetry::logs::LoggerProvider;
+use opentelemetry_sdk::logs::SdkLoggerProvider;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use std::time::Duration;
 use tracing_subscriber::layer::SubscriberExt;
@@ -42,14 +57,16 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// What telemetry needs to know.
 #[derive(Debug, Clone)]
 pub struct TelemetryOptions {
-    /// How log lines look; [`LogFormat::Auto`] counts as human.
-    pub log_format: LogFormat,
+    /// Whether standard error is a terminal.
+    pub on_terminal: bool,
     /// Whether log lines may be coloured.
     pub colour: bool,
     /// The text of `RUST_LOG`, if set.
     pub log_filter: Option<String>,
     /// Where spans go, if anywhere.
-    pub trace: Option<TraceOptions>,
+    pub traces: Option<OtlpOptions>,
+    /// Where log records go, besides standard error.
+    pub logs: Option<OtlpOptions>,
     /// The program's version, for `trandb_build_info` and the trace resource.
     pub version: &'static str,
     /// The commit it was built from.
@@ -71,8 +88,8 @@ pub enum TelemetryError {
         message: String,
     },
     /// The exporter cannot be built.
-    #[error("cannot export traces: {0}")]
-    Exporter(String),
+    #[error("cannot export {0}: {1}")]
+    Exporter(&'static str, String),
     /// Somebody else already records logs or metrics in this process.
     #[error("telemetry is already started: {0}")]
     AlreadyStarted(String),
@@ -83,7 +100,9 @@ pub enum TelemetryError {
 pub struct Telemetry {
     metrics: Metrics,
     node: NodeLabel,
+    logs: LogControl,
     tracer: Option<SdkTracerProvider>,
+    log_exporter: Option<SdkLoggerProvider>,
 }
 
 impl Telemetry {
@@ -91,20 +110,22 @@ impl Telemetry {
     ///
     /// # Errors
     /// A filter or variable that cannot be honoured, or a second start.
-    pub fn start(options: &TelemetryOptions) -> Result<Self, TelemetryError> {
-        let tracer =
-            options.trace.as_ref().map(|trace| trace::provider(trace, options.version)).transpose()?;
-        let filter = logs::filter(options.log_filter.as_deref(), tracer.is_some())?;
+    pub fn start(options: &TelemetryOptions, config: &Config) -> Result<Self, TelemetryError> {
+        let version = options.version;
+        let tracer = options.traces.as_ref().map(|to| trace::provider(to, version)).transpose()?;
+        let log_exporter = options.logs.as_ref().map(|to| log_export::provider(to, version)).transpose()?;
+        let logger = log_exporter.as_ref().map(|provider| provider.logger("trandb"));
         let node = NodeLabel::default();
-        let mut layers =
-            vec![logs::layer(options.log_format, options.colour, std::io::stderr, filter, node.clone())];
+        let (logs, log_layer) = LogControl::new(options, config, node.clone(), logger)?;
+
+        let mut layers = vec![log_layer];
         layers.extend(tracer.as_ref().map(trace::layer));
         tracing_subscriber::registry()
             .with(layers)
             .try_init()
             .map_err(|error| TelemetryError::AlreadyStarted(error.to_string()))?;
         let metrics = Metrics::install(options.version, options.commit)?;
-        Ok(Self { metrics, node, tracer })
+        Ok(Self { metrics, node, logs, tracer, log_exporter })
     }
 
     /// The metrics of this process.
@@ -117,12 +138,22 @@ impl Telemetry {
         &self.node
     }
 
-    /// Sends the spans that are still here. Blocks for three seconds at the most; call it outside the runtime.
+    /// Controls the log of this process.
+    pub fn logs(&self) -> &LogControl {
+        &self.logs
+    }
+
+    /// Sends the queued spans and log records. Blocks for three seconds at the most for each; call it outside the runtime.
     pub fn shutdown(self) {
         if let Some(tracer) = self.tracer
             && let Err(error) = tracer.shutdown_with_timeout(FLUSH_TIMEOUT)
         {
             tracing::warn!(%error, "the last spans may not have been exported");
+        }
+        if let Some(exporter) = self.log_exporter
+            && let Err(error) = exporter.shutdown_with_timeout(FLUSH_TIMEOUT)
+        {
+            tracing::warn!(%error, "the last log records may not have been exported");
         }
     }
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::config::LogFormat;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
@@ -8,6 +9,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::{EnvFilter, Layer};
 
 /// Log lines, kept.
 #[derive(Clone, Default)]
@@ -38,6 +40,10 @@ impl MakeWriter<'_> for Lines {
     }
 }
 
+fn filtered(format: LogFormat, lines: Lines, filter: EnvFilter, label: NodeLabel) -> logs::BoxedLayer {
+    logs::layer(Arc::new((format == LogFormat::Json).into()), false, lines, label).with_filter(filter).boxed()
+}
+
 fn logged(format: LogFormat, rust_log: Option<&str>, log: impl FnOnce()) -> String {
     logged_by(NodeLabel::default(), format, rust_log, log)
 }
@@ -45,8 +51,7 @@ fn logged(format: LogFormat, rust_log: Option<&str>, log: impl FnOnce()) -> Stri
 fn logged_by(label: NodeLabel, format: LogFormat, rust_log: Option<&str>, log: impl FnOnce()) -> String {
     let lines = Lines::default();
     let filter = logs::filter(rust_log, false).expect("a valid filter");
-    let subscriber =
-        tracing_subscriber::registry().with(logs::layer(format, false, lines.clone(), filter, label));
+    let subscriber = tracing_subscriber::registry().with(filtered(format, lines.clone(), filter, label));
     tracing::subscriber::with_default(subscriber, log);
     lines.text()
 }
@@ -111,7 +116,7 @@ fn traces_follow_the_standard_variables() {
     let read = |variables: &[(&'static str, &str)]| {
         let variables: BTreeMap<_, _> =
             variables.iter().map(|(name, value)| (*name, value.to_string())).collect();
-        TraceOptions::from_environment(|name| variables.get(name).cloned())
+        OtlpOptions::from_environment(&TRACES, |name| variables.get(name).cloned())
             .map(|options| options.map(|options| options.endpoint))
             .map_err(|error| error.to_string())
     };
@@ -139,9 +144,23 @@ fn traces_follow_the_standard_variables() {
 }
 
 #[test]
+fn logs_are_exported_only_on_request() {
+    let endpoint = |exporter: Option<&str>| {
+        let options = OtlpOptions::from_environment(&LOGS, |variable| match variable {
+            "OTEL_EXPORTER_OTLP_ENDPOINT" => Some("http://collector:4318".to_owned()),
+            "OTEL_LOGS_EXPORTER" => exporter.map(str::to_owned),
+            _ => None,
+        });
+        options.expect("is valid").map(|options| options.endpoint)
+    };
+    assert_eq!(endpoint(None), None);
+    assert_eq!(endpoint(Some("otlp")).as_deref(), Some("http://collector:4318/v1/logs"));
+}
+
+#[test]
 fn the_service_is_named_by_its_own_variable_or_among_the_attributes() {
     for (own, expected) in [(None, "orders"), (Some("billing"), "billing")] {
-        let options = TraceOptions::from_environment(|variable| match variable {
+        let options = OtlpOptions::from_environment(&TRACES, |variable| match variable {
             "OTEL_TRACES_EXPORTER" => Some("otlp".to_owned()),
             "OTEL_RESOURCE_ATTRIBUTES" => Some("zone=a, service.name=orders".to_owned()),
             "OTEL_SERVICE_NAME" => own.map(str::to_owned),
@@ -154,7 +173,7 @@ fn the_service_is_named_by_its_own_variable_or_among_the_attributes() {
 #[test]
 fn without_export_spans_cost_and_carry_nothing() {
     let filter = logs::filter(Some("trace"), false).expect("valid");
-    let layer = logs::layer(LogFormat::Human, false, Lines::default(), filter, NodeLabel::default());
+    let layer = filtered(LogFormat::Human, Lines::default(), filter, NodeLabel::default());
     let subscriber = tracing_subscriber::registry().with(layer);
     tracing::subscriber::with_default(subscriber, || {
         let span = span_with_parent("get", None);
@@ -203,10 +222,10 @@ fn one_request_over_two_nodes_is_exported_as_one_tree() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let endpoint = format!("http://{}/v1/traces", listener.local_addr().expect("bound"));
     let collector = std::thread::spawn(move || collect_one(&listener));
-    let options = TraceOptions { endpoint, service_name: Some("test".into()) };
+    let options = OtlpOptions { endpoint, service_name: Some("test".into()) };
     let provider = trace::provider(&options, "0").expect("a provider");
     let filter = logs::filter(None, true).expect("valid");
-    let lines = logs::layer(LogFormat::Human, false, Lines::default(), filter, NodeLabel::default());
+    let lines = filtered(LogFormat::Human, Lines::default(), filter, NodeLabel::default());
     let layers = vec![lines, trace::layer(&provider)];
     tracing::subscriber::with_default(tracing_subscriber::registry().with(layers), || {
         let request = span_with_parent("put", None);
@@ -255,9 +274,9 @@ fn the_table_of_metrics_keeps_its_own_rules() {
 
 #[test]
 fn histograms_have_buckets_and_the_process_shows_itself() {
-    let recorder = metrics::recorder();
+    let recorder = recorder::recorder();
     let rendered = ::metrics::with_local_recorder(&recorder, || {
-        metrics::describe();
+        recorder::describe();
         ::metrics::histogram!("trandb_request_seconds", "kind" => "get").record(0.000_3);
         ::metrics::histogram!("trandb_wal_batch_records").record(3.0);
         ::metrics::counter!("trandb_requests_total", "kind" => "get", "outcome" => "ok").increment(2);
@@ -279,6 +298,30 @@ fn histograms_have_buckets_and_the_process_shows_itself() {
         rendered.contains("\n# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total "),
         "{rendered}"
     );
+}
+
+#[test]
+fn request_metrics_include_every_thread_also_after_it_has_ended() {
+    let recorder = recorder::recorder();
+    let record = || {
+        ::metrics::with_local_recorder(&recorder, || {
+            for _ in 0..1000 {
+                ::metrics::histogram!("trandb_request_seconds", "kind" => "get").record(0.5);
+                ::metrics::counter!("trandb_client_sent_bytes_total").increment(3);
+            }
+        });
+    };
+    for round in 1..=2 {
+        std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(record))));
+        let rendered = Metrics::of(&recorder).render();
+        for line in [
+            format!("trandb_request_seconds_count{{kind=\"get\"}} {}", round * 4000),
+            format!("trandb_request_seconds_sum{{kind=\"get\"}} {}", round * 2000),
+            format!("trandb_client_sent_bytes_total {}", round * 12_000),
+        ] {
+            assert!(rendered.lines().any(|rendered| rendered == line), "{line} is not in\n{rendered}");
+        }
+    }
 }
 
 fn sources_below(dir: &Path, found: &mut Vec<PathBuf>) {

@@ -64,7 +64,9 @@ type Node struct {
 	GrpcAddress string `protobuf:"bytes,2,opt,name=grpc_address,json=grpcAddress,proto3" json:"grpc_address,omitempty"`
 	Zone        string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Whether the answering node can reach it.
-	Up            bool `protobuf:"varint,4,opt,name=up,proto3" json:"up,omitempty"`
+	Up bool `protobuf:"varint,4,opt,name=up,proto3" json:"up,omitempty"`
+	// Empty if the node has none.
+	Region        string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -125,6 +127,13 @@ func (x *Node) GetUp() bool {
 		return x.Up
 	}
 	return false
+}
+
+func (x *Node) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
 }
 
 type GetTopologyResponse struct {
@@ -203,12 +212,13 @@ var File_trandb_v1_cluster_proto protoreflect.FileDescriptor
 const file_trandb_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x17trandb/v1/cluster.proto\x12\ttrandb.v1\"\x14\n" +
-	"\x12GetTopologyRequest\"]\n" +
+	"\x12GetTopologyRequest\"u\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12!\n" +
 	"\fgrpc_address\x18\x02 \x01(\tR\vgrpcAddress\x12\x12\n" +
 	"\x04zone\x18\x03 \x01(\tR\x04zone\x12\x0e\n" +
-	"\x02up\x18\x04 \x01(\bR\x02up\"\x8a\x01\n" +
+	"\x02up\x18\x04 \x01(\bR\x02up\x12\x16\n" +
+	"\x06region\x18\x05 \x01(\tR\x06region\"\x8a\x01\n" +
 	"\x13GetTopologyResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +

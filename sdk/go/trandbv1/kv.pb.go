@@ -362,7 +362,10 @@ type GetRequest struct {
 	At *uint64 `protobuf:"varint,3,opt,name=at,proto3,oneof" json:"at,omitempty"`
 	// Locks the key until the transaction ends, and reads its latest value. Only allowed in a transaction.
 	// A wait of over a second fails with `unavailable`; repeating the request keeps its place in the queue.
-	ForUpdate     bool `protobuf:"varint,4,opt,name=for_update,json=forUpdate,proto3" json:"for_update,omitempty"`
+	ForUpdate bool `protobuf:"varint,4,opt,name=for_update,json=forUpdate,proto3" json:"for_update,omitempty"`
+	// Lets the nearest replica serve the read, at most this far behind. Zero is linearizable.
+	// Not allowed with `at`, or in a transaction.
+	StalenessMs   *uint64 `protobuf:"varint,5,opt,name=staleness_ms,json=stalenessMs,proto3,oneof" json:"staleness_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +426,13 @@ func (x *GetRequest) GetForUpdate() bool {
 		return x.ForUpdate
 	}
 	return false
+}
+
+func (x *GetRequest) GetStalenessMs() uint64 {
+	if x != nil && x.StalenessMs != nil {
+		return *x.StalenessMs
+	}
+	return 0
 }
 
 type GetResponse struct {
@@ -964,7 +974,10 @@ type ScanRequest struct {
 	// Reads a past snapshot. Not allowed in a transaction.
 	At *uint64 `protobuf:"varint,6,opt,name=at,proto3,oneof" json:"at,omitempty"`
 	// Continues after the page with this cursor, in the same snapshot. Repeat the other fields, except `limit`.
-	Cursor        []byte `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor []byte `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Accepts a snapshot that is at most this old, so that the nearest replicas can serve it. A cursor keeps its snapshot.
+	// Not allowed with `at`, or in a transaction.
+	StalenessMs   *uint64 `protobuf:"varint,8,opt,name=staleness_ms,json=stalenessMs,proto3,oneof" json:"staleness_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1046,6 +1059,13 @@ func (x *ScanRequest) GetCursor() []byte {
 		return x.Cursor
 	}
 	return nil
+}
+
+func (x *ScanRequest) GetStalenessMs() uint64 {
+	if x != nil && x.StalenessMs != nil {
+		return *x.StalenessMs
+	}
+	return 0
 }
 
 // Up to 1,000 entries and about 1 MiB, or one larger entry. It may be empty although more pages follow.
@@ -2103,7 +2123,9 @@ type TransactRequest_Begin struct {
 	Isolation Isolation              `protobuf:"varint,1,opt,name=isolation,proto3,enum=trandb.v1.Isolation" json:"isolation,omitempty"`
 	ReadOnly  bool                   `protobuf:"varint,2,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// Reads a past snapshot. Needs `read_only`.
-	At            *uint64 `protobuf:"varint,3,opt,name=at,proto3,oneof" json:"at,omitempty"`
+	At *uint64 `protobuf:"varint,3,opt,name=at,proto3,oneof" json:"at,omitempty"`
+	// As in ScanRequest. Needs `read_only`. Not allowed with `at`, or at read committed.
+	StalenessMs   *uint64 `protobuf:"varint,4,opt,name=staleness_ms,json=stalenessMs,proto3,oneof" json:"staleness_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2155,6 +2177,13 @@ func (x *TransactRequest_Begin) GetReadOnly() bool {
 func (x *TransactRequest_Begin) GetAt() uint64 {
 	if x != nil && x.At != nil {
 		return *x.At
+	}
+	return 0
+}
+
+func (x *TransactRequest_Begin) GetStalenessMs() uint64 {
+	if x != nil && x.StalenessMs != nil {
+		return *x.StalenessMs
 	}
 	return 0
 }
@@ -2386,15 +2415,17 @@ const file_trandb_v1_kv_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\fH\x00R\x05start\x88\x01\x01\x12\x15\n" +
 	"\x03end\x18\x03 \x01(\fH\x01R\x03end\x88\x01\x01B\b\n" +
 	"\x06_startB\x06\n" +
-	"\x04_end\"u\n" +
+	"\x04_end\"\xae\x01\n" +
 	"\n" +
 	"GetRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x13\n" +
 	"\x02at\x18\x03 \x01(\x04H\x00R\x02at\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"for_update\x18\x04 \x01(\bR\tforUpdateB\x05\n" +
-	"\x03_at\"5\n" +
+	"for_update\x18\x04 \x01(\bR\tforUpdate\x12&\n" +
+	"\fstaleness_ms\x18\x05 \x01(\x04H\x01R\vstalenessMs\x88\x01\x01B\x05\n" +
+	"\x03_atB\x0f\n" +
+	"\r_staleness_ms\"5\n" +
 	"\vGetResponse\x12&\n" +
 	"\x05entry\x18\x01 \x01(\v2\x10.trandb.v1.EntryR\x05entry\"\xab\x01\n" +
 	"\n" +
@@ -2432,7 +2463,7 @@ const file_trandb_v1_kv_proto_rawDesc = "" +
 	"\x05range\x18\x02 \x01(\v2\x10.trandb.v1.RangeR\x05range\"I\n" +
 	"\x13DeleteRangeResponse\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xd2\x01\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x8b\x02\n" +
 	"\vScanRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12&\n" +
 	"\x05range\x18\x02 \x01(\v2\x10.trandb.v1.RangeR\x05range\x12\x18\n" +
@@ -2440,8 +2471,10 @@ const file_trandb_v1_kv_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x1b\n" +
 	"\tkeys_only\x18\x05 \x01(\bR\bkeysOnly\x12\x13\n" +
 	"\x02at\x18\x06 \x01(\x04H\x00R\x02at\x88\x01\x01\x12\x16\n" +
-	"\x06cursor\x18\a \x01(\fR\x06cursorB\x05\n" +
-	"\x03_at\"b\n" +
+	"\x06cursor\x18\a \x01(\fR\x06cursor\x12&\n" +
+	"\fstaleness_ms\x18\b \x01(\x04H\x01R\vstalenessMs\x88\x01\x01B\x05\n" +
+	"\x03_atB\x0f\n" +
+	"\r_staleness_ms\"b\n" +
 	"\fScanResponse\x12*\n" +
 	"\aentries\x18\x01 \x03(\v2\x10.trandb.v1.EntryR\aentries\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\fR\x06cursor\x12\x0e\n" +
@@ -2468,17 +2501,19 @@ const file_trandb_v1_kv_proto_rawDesc = "" +
 	"\rBatchResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x124\n" +
-	"\aresults\x18\x03 \x03(\v2\x1a.trandb.v1.OperationResultR\aresults\"\x95\x03\n" +
+	"\aresults\x18\x03 \x03(\v2\x1a.trandb.v1.OperationResultR\aresults\"\xcf\x03\n" +
 	"\x0fTransactRequest\x128\n" +
 	"\x05begin\x18\x01 \x01(\v2 .trandb.v1.TransactRequest.BeginH\x00R\x05begin\x124\n" +
 	"\toperation\x18\x02 \x01(\v2\x14.trandb.v1.OperationH\x00R\toperation\x12;\n" +
 	"\x06commit\x18\x03 \x01(\v2!.trandb.v1.TransactRequest.CommitH\x00R\x06commit\x12A\n" +
-	"\brollback\x18\x04 \x01(\v2#.trandb.v1.TransactRequest.RollbackH\x00R\brollback\x1at\n" +
+	"\brollback\x18\x04 \x01(\v2#.trandb.v1.TransactRequest.RollbackH\x00R\brollback\x1a\xad\x01\n" +
 	"\x05Begin\x122\n" +
 	"\tisolation\x18\x01 \x01(\x0e2\x14.trandb.v1.IsolationR\tisolation\x12\x1b\n" +
 	"\tread_only\x18\x02 \x01(\bR\breadOnly\x12\x13\n" +
-	"\x02at\x18\x03 \x01(\x04H\x00R\x02at\x88\x01\x01B\x05\n" +
-	"\x03_at\x1a\b\n" +
+	"\x02at\x18\x03 \x01(\x04H\x00R\x02at\x88\x01\x01\x12&\n" +
+	"\fstaleness_ms\x18\x04 \x01(\x04H\x01R\vstalenessMs\x88\x01\x01B\x05\n" +
+	"\x03_atB\x0f\n" +
+	"\r_staleness_ms\x1a\b\n" +
 	"\x06Commit\x1a\n" +
 	"\n" +
 	"\bRollbackB\x06\n" +

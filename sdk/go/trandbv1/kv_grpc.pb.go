@@ -41,7 +41,7 @@ const (
 // Versions, snapshots and feed cursors are timestamps: milliseconds since 1970, shifted left by 18 bits, plus a counter.
 // They do not fit into a double. A key's version is the commit timestamp of its last write.
 type KvServiceClient interface {
-	// Reads a key, linearizably. Safe to repeat.
+	// Reads a key, by default linearizably. Safe to repeat.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	// Sets a key.
 	Put(ctx context.Context, in *PutRequest, opts ...grpc.CallOption) (*PutResponse, error)
@@ -215,7 +215,7 @@ type KvService_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 // Versions, snapshots and feed cursors are timestamps: milliseconds since 1970, shifted left by 18 bits, plus a counter.
 // They do not fit into a double. A key's version is the commit timestamp of its last write.
 type KvServiceServer interface {
-	// Reads a key, linearizably. Safe to repeat.
+	// Reads a key, by default linearizably. Safe to repeat.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
 	// Sets a key.
 	Put(context.Context, *PutRequest) (*PutResponse, error)

@@ -30,6 +30,7 @@ mod overlapping_address_changes;
 mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
+mod regions;
 mod replication_slot;
 mod rollback;
 mod round_trips;
@@ -123,6 +124,8 @@ pub const SCENARIOS: &[Scenario] = &[
     scale::SCENARIO,
     models::SCENARIO,
     deadlocks::SCENARIO,
+    regions::SCENARIO,
+    regions::STALE_READS,
 ];
 
 /// Former names of scenarios, which the command line still accepts.

@@ -39,7 +39,8 @@ use trandb_client::{Client, Condition, Error, Versioned, Written};
 
 pub use register::{REGISTERS, register};
 pub use sql::rows::ROWS_READY;
-pub(crate) use sql::session::Session;
+pub(crate) use sql::session::{Failure, Session};
+pub(crate) use sql::tolerate;
 
 /// The names of the workloads that need nodes to listen for SQL.
 pub const SQL: [&str; 4] =

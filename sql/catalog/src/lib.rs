@@ -13,17 +13,20 @@
 //! | `rewritten` | bulk passes over stored rows |
 //! | `index` | index kinds |
 //! | `columnar` | compressed batches of a hypertable |
+//! | `statement_cost` | the cumulative cost of a statement |
 //! | `advisor` | index selection |
 //! | `counters` | cumulative statistics of databases and tables |
 //! | `statistics` | statement statistics |
 //! | `privileges` | roles and privileges |
 //! | `large_objects` | the stored rows of large objects |
+//! | `change_record` | changes that are logged for logical decoding |
 //! | `deferred` | deferred constraint checks |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 pub mod advisor;
 pub mod catalog;
+pub mod change_record;
 pub mod columnar;
 pub mod counters;
 pub mod deferred;
@@ -34,6 +37,7 @@ pub mod large_objects;
 pub mod privileges;
 pub mod rewritten;
 pub mod row_version;
+mod statement_cost;
 pub mod statistics;
 pub mod store;
 pub mod stored;

@@ -4,10 +4,12 @@
 
 use crate::advisor::Workload;
 use crate::catalog::ObjectId;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+
+pub use crate::statement_cost::{Cost, Counted};
 
 /// Statements that are kept at the most. Beyond it, those that were run least often make room.
 const STATEMENTS_MAX: usize = 2000;
@@ -15,49 +17,9 @@ const STATEMENTS_MAX: usize = 2000;
 /// Of a longer statement only the beginning is kept.
 const TEXT_MAX: usize = 2000;
 
-/// What one statement has cost so far.
-#[derive(Debug, Default, Clone, Copy, PartialEq)]
-pub struct Cost {
-    /// How often it was run.
-    pub calls: u64,
-    /// How often it failed.
-    pub failures: u64,
-    /// How often it had to be planned for that.
-    pub plans: u64,
-    /// Rows that it has answered or changed.
-    pub rows: u64,
-    /// All time together.
-    pub total: Duration,
-    /// The fastest run.
-    pub least: Duration,
-    /// The slowest run.
-    pub most: Duration,
-}
-
-impl Cost {
-    /// The cost of one run.
-    pub fn of_run(took: Duration, plans: u64, rows: Option<u64>) -> Self {
-        Self {
-            calls: 1,
-            failures: u64::from(rows.is_none()),
-            plans,
-            rows: rows.unwrap_or(0),
-            total: took,
-            least: took,
-            most: took,
-        }
-    }
-
-    fn add(&mut self, other: Self) {
-        self.least = if self.calls == 0 { other.least } else { self.least.min(other.least) };
-        self.most = self.most.max(other.most);
-        self.calls += other.calls;
-        self.failures += other.failures;
-        self.plans += other.plans;
-        self.rows += other.rows;
-        self.total += other.total;
-    }
-}
+/// A node reports its costliest statements to other nodes up to this size. Each counts as its text and a fixed size.
+const REPORT_BYTES_MAX: usize = 256 << 10;
+const REPORT_ENTRY_BYTES: usize = 200;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -67,17 +29,6 @@ pub struct Statements {
     pub workload: Workload,
     /// The totals by database and table.
     pub counters: crate::counters::Counters,
-}
-
-/// One user's runs of one statement.
-#[derive(Debug, Clone)]
-pub struct Counted {
-    /// The statement without its constants.
-    pub text: Arc<str>,
-    /// The user.
-    pub user: Arc<str>,
-    /// The cost so far.
-    pub cost: Cost,
 }
 
 /// The indexes that this node is building, each with its table and the number of rows that are done.
@@ -110,7 +61,7 @@ impl Statements {
         let key = hasher.finish();
         let mut all = self.all();
         if let Some(known) = all.get_mut(&key) {
-            return known.cost.add(cost);
+            return known.cost.merge(cost);
         }
         if all.len() >= STATEMENTS_MAX {
             let mut calls: Vec<u64> = all.values().map(|known| known.cost.calls).collect();
@@ -125,6 +76,19 @@ impl Statements {
     pub fn list(&self) -> Vec<Counted> {
         let mut all: Vec<_> = self.all().values().cloned().collect();
         all.sort_by(|left, right| (&left.text, &left.user).cmp(&(&right.text, &right.user)));
+        all
+    }
+
+    /// Those with the most total time, for another node.
+    pub fn costliest(&self) -> Vec<Counted> {
+        let mut all = self.list();
+        all.sort_by_key(|counted| Reverse(counted.cost.total));
+
+        let mut bytes = 0;
+        all.retain(|counted| {
+            bytes += counted.text.len() + REPORT_ENTRY_BYTES;
+            bytes <= REPORT_BYTES_MAX
+        });
         all
     }
 
@@ -155,6 +119,7 @@ pub fn without_constants(text: &str) -> Text {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn constants_are_left_out() {

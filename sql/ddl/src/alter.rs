@@ -8,10 +8,11 @@ use super::constraint::deferral;
 use super::errors::{missing_constraint, place_of, wrong_object};
 use super::index::index_parameters;
 use super::names::Target;
+use super::placement::is_policy_option;
 use super::storage::{cluster_on, of_table, reset_parameters, set_parameters, set_replica_identity};
 use trandb_sql_catalog::catalog::{Index, Object, ObjectId, Table};
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, AlterColumn, AlterTableAction as Action, ConstraintKind};
 
 /// The phases of a statement, in order. Within a phase, the actions run as written.
@@ -149,6 +150,21 @@ impl Schema<'_> {
     async fn alter(&mut self, id: ObjectId, action: &Action, only: bool) -> Result<()> {
         let table = self.table_copy(id)?;
         match action {
+            Action::SetOptions(options) | Action::ResetOptions(options)
+                if options.iter().any(is_policy_option) =>
+            {
+                if options.iter().any(super::hypertable::is_compression_option) {
+                    return Err(SqlError::unsupported(
+                        "changing compression and the placement policy in one action",
+                    ));
+                }
+                let before = self.catalog.of_database(self.catalog.database.clone());
+                self.set_property(table, action, only)?;
+                if matches!(action, Action::SetOptions(_)) {
+                    self.check_table_policy(&self.table_copy(id)?)?;
+                }
+                self.check_inherited_policies(&before)
+            }
             Action::SetOptions(_) | Action::ResetOptions(_) | Action::AddConstraint(_)
                 if table.continuous.is_some() =>
             {

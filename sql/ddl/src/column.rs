@@ -150,6 +150,14 @@ impl Schema<'_> {
             definitions.into_iter().map(|(owner, dependent)| (owner, Part::of(dependent))).collect();
         parts.extend(keys.map(|(from, key)| (from.id, Part::ForeignKey(key.id))));
         parts.extend(generated.map(|column| (table.id, Part::Column(column.id))));
+
+        // A constraint is dropped with its plain columns, but not with those of its expressions or its predicate.
+        let exclusions = table.indexes.iter().filter(|index| {
+            index.is_exclusion()
+                && index.needs().all(|needed| needed != id)
+                && index.needs().any(|needed| readers.contains(&needed))
+        });
+        parts.extend(exclusions.map(|index| (table.id, Part::Index(index.id))));
         parts
     }
 }

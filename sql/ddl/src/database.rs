@@ -2,8 +2,10 @@
 
 use super::Schema;
 use super::collation::{refresh_version, set_database_locale};
+use super::placement::is_policy_option;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{DatabaseAccess, Object, Schema as Named};
+use trandb_sql_catalog::store::PolicyOptions;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
 use trandb_sql_types::types::Type;
@@ -14,7 +16,16 @@ fn is_built_in(name: &str) -> bool {
 }
 
 /// Stores an option other than the owner and the locale, or accepts one that describes every database.
-fn set_option(database: &mut DatabaseAccess, NamedOption { name, value }: &NamedOption) -> Result<()> {
+fn set_option(
+    database: &mut DatabaseAccess,
+    option @ NamedOption { name, value }: &NamedOption,
+) -> Result<()> {
+    if is_policy_option(option) {
+        database.placement.retain(|(other, _)| other != name);
+        let value = value.clone().filter(|value| !value.eq_ignore_ascii_case("default"));
+        database.placement.extend(value.map(|value| (name.clone(), value)));
+        return Ok(());
+    }
     let Some(value) = value else { return Ok(()) };
     let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
     match (name.as_str(), value.to_lowercase().as_str()) {
@@ -56,6 +67,9 @@ impl Schema<'_> {
         let mut database = DatabaseAccess::default();
         options.iter().try_for_each(|option| set_option(&mut database, option))?;
         set_database_locale(&mut database, options)?;
+        if !database.placement.is_empty() {
+            self.database.check_policy(&PolicyOptions::of(&database.placement))?;
+        }
         let name = name.to_owned();
         let is_there = self.has_database(&name);
         if is_there && if_not_exists {
@@ -97,6 +111,10 @@ impl Schema<'_> {
     }
 
     pub(crate) async fn alter_database(&mut self, name: &Ident, action: &AlterDatabase) -> Result<()> {
+        let sets_policy =
+            matches!(action, AlterDatabase::Options(options) if options.iter().any(is_policy_option));
+        let before = sets_policy
+            .then(|| self.catalog.of_database(Some(name.name.clone()).filter(|name| !is_built_in(name))));
         let mut editor = self.editor();
         let options = match action {
             AlterDatabase::Setting(change) => return editor.alter_setting(None, Some(name), change).await,
@@ -113,10 +131,12 @@ impl Schema<'_> {
         let key = editor.owned_database(&name.name)?;
         let mut database = editor.database_access(key);
         for option in options {
-            if !matches!(
-                &*option.name,
-                "allow_connections" | "connection_limit" | "is_template" | "tablespace"
-            ) {
+            if !is_policy_option(option)
+                && !matches!(
+                    &*option.name,
+                    "allow_connections" | "connection_limit" | "is_template" | "tablespace"
+                )
+            {
                 return Err(SqlError::new(
                     state::SYNTAX_ERROR,
                     format!("option \"{}\" not recognized", option.name),
@@ -130,8 +150,18 @@ impl Schema<'_> {
             let message = "cannot disallow connections for the current or the built-in database";
             return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
         }
+        let (old, new) = (
+            PolicyOptions::of(&editor.database_access(key).placement),
+            PolicyOptions::of(&database.placement),
+        );
         editor.put_database(key, database);
-        Ok(())
+        let Some(before) = before else { return Ok(()) };
+        // Removing an option must work even where the policy cannot be met.
+        let adds_value = new.clone().inherit(&old) != old;
+        if !new.is_empty() && (adds_value || self.database.check_policy(&old).is_ok()) {
+            self.database.check_policy(&new)?;
+        }
+        self.check_inherited_policies(&before)
     }
 
     pub(crate) async fn change_database_owner(&mut self, name: &str, owner: &Ident) -> Result<()> {

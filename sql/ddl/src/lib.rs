@@ -36,10 +36,12 @@ mod inherit;
 mod keys;
 mod like;
 mod names;
+mod oids;
 mod overloads;
 mod partition;
 mod partition_bounds;
 mod partition_indexes;
+mod placement;
 mod publication;
 mod references;
 mod renames;
@@ -64,22 +66,22 @@ pub use index::{
     Backfill, ROWS_AT_ONCE, duplicate, fill_next, has_expressions, indexed_columns, limit_rows,
     new_index_keyspace, push_entries, rows_from, scan_indexed, write_entries,
 };
+pub use oids::OidAllocator;
 pub use overloads::Overloads;
 pub use renames::follow_renames;
 pub use statement::Fill;
 pub use subscription::SubscriptionChange;
 pub use truncate::truncated_tables;
 
-use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Index, Name, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::catalog::{Catalog, Index, Name, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{Amendment, Placement, temporary_keyspace};
+use trandb_sql_catalog::store::{Amendment, KeyspaceHome, Placement, PolicyOptions, temporary_keyspace};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
 use trandb_sql_types::parse::ast::TypeName;
@@ -133,6 +135,8 @@ pub struct Schema<'a> {
     pub database: &'a dyn Database,
     /// The node's sequences.
     pub sequences: &'a Sequences,
+    /// The source of new OIDs.
+    pub oids: Arc<OidAllocator>,
     /// The session.
     pub environment: &'a Environment,
     /// What there is, with all changes so far.
@@ -159,21 +163,10 @@ pub fn keyspace_name(table: ObjectId, number: ObjectId) -> String {
     format!("{}.{number}", keyspace_of_table(table))
 }
 
-/// A number for a new object or keyspace.
-async fn next_id(database: &dyn Database) -> Result<ObjectId> {
-    let number = database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
-    // The three highest bits mark derived OIDs: those of constraints, row types and access records.
-    u32::try_from(number)
-        .ok()
-        .and_then(|number| number.checked_add(FIRST_ID))
-        .filter(|id| id >> 29 == 0)
-        .ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
-}
-
 impl Schema<'_> {
     /// A number for a new object.
     async fn next_id(&self) -> Result<ObjectId> {
-        next_id(self.database).await
+        self.oids.allocate(self.database).await
     }
 
     /// The schema of a new table or view, and its name.
@@ -258,17 +251,26 @@ impl Schema<'_> {
             return Ok(temporary_keyspace(id));
         }
         let name = keyspace_name(table.id, id);
-        self.create_keyspace(&name, placement).await?;
+        self.create_keyspace(&name, placement, &self.catalog.table_policy(table)).await?;
         self.keyspaces.made.push(name.clone());
         Ok(name.into())
     }
 
     /// Creates a keyspace beside those of the other tables. An ordered table is no guide, because it may have its own partitions.
-    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>> {
+    fn create_keyspace(
+        &self,
+        name: &str,
+        placement: Placement,
+        policy: &PolicyOptions,
+    ) -> BoxFuture<'static, Result<()>> {
         let mut keyspaces = self.catalog.permanent_tables().map(|table| &*table.rows.keyspace);
         let neighbor =
             keyspaces.find(|keyspace| matches!(self.database.placement(keyspace), Ok(Placement::Column)));
-        self.database.create_keyspace(name, placement, self.catalog.placement_id(), neighbor)
+        self.database.create_keyspace(
+            name,
+            placement,
+            KeyspaceHome { database: self.catalog.placement_id(), neighbor, policy },
+        )
     }
 
     /// Permits bulk ingest into a new keyspace, which only this transaction fills.

@@ -167,7 +167,10 @@ impl Schema<'_> {
             check.is_only_inherited = parent.checks.iter().any(|inherited| inherited.name == check.name);
         }
         let id = child.id;
+        let has_other_policy = self.catalog.table_policy(parent) != self.catalog.database_policy();
+        let before = has_other_policy.then(|| self.catalog.of_database(self.catalog.database.clone()));
         self.put_table(child);
+        before.map_or(Ok(()), |before| self.check_inherited_policies(&before))?;
         self.enforce_bounds(id).await?;
         self.join_partitioned_table(id).await
     }
@@ -237,6 +240,7 @@ impl Schema<'_> {
         }
         let references = self.catalog.references_through_ancestors(&child);
 
+        self.keep_inherited_policy(&mut child);
         self.remove_parent(&mut child, parent.id);
         child.bound = None;
         child.indexes_mut().for_each(|index| index.parent = None);

@@ -1,9 +1,9 @@
-//! Storage parameters and other physical properties. Except for `placement`, `toast_tuple_target` and a column's storage, they are hints that are validated, stored and shown.
+//! Storage parameters and other physical properties. Except for `placement`, a placement policy, `toast_tuple_target` and a column's storage, they are hints that are validated, stored and shown.
 
 use super::Schema;
 use super::errors::{fail, invalid_table, wrong_object};
 use trandb_sql_catalog::catalog::{Column, Index, ReplicaIdentity, TEMPORARY, Table};
-use trandb_sql_catalog::store::Placement;
+use trandb_sql_catalog::store::{POLICY_OPTIONS, Placement};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, NamedOption};
 
@@ -15,9 +15,14 @@ pub(super) enum Domain {
     Boolean,
     BooleanOrAuto,
     Number(f64, f64),
+    /// The cluster checks it.
+    Policy,
 }
 
 pub(super) fn of_table(name: &str) -> Option<Domain> {
+    if POLICY_OPTIONS.contains(&name) {
+        return Some(Domain::Policy);
+    }
     Some(match name.strip_prefix("toast.").unwrap_or(name) {
         "fillfactor" => Domain::Number(10.0, 100.0),
         "toast_tuple_target" => Domain::Number(128.0, 8160.0),
@@ -53,6 +58,7 @@ pub(super) fn set_parameters(
             None => {
                 return fail(state::INVALID_PARAMETER_VALUE, format!("unrecognized parameter \"{name}\""));
             }
+            Some(Domain::Policy) => option.value.is_some(),
             Some(Domain::Boolean) => option.is_on().is_some(),
             Some(Domain::BooleanOrAuto) => option.is_on().is_some() || value.eq_ignore_ascii_case("auto"),
             Some(Domain::Number(min, max)) => {
@@ -178,6 +184,7 @@ impl Schema<'_> {
                 _ => set_parameters(&mut table.options, std::slice::from_ref(option), of_table)?,
             }
         }
+        self.check_table_policy(table)?;
         // Earlier releases accept it, and cannot store it.
         if !self.database.has_extended_catalog() {
             table.options.retain(|(name, _)| name != "fillfactor");

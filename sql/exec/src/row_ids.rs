@@ -20,10 +20,14 @@ impl RowIds {
             && !table.has_primary_key()
             && let Some(place) = table.rows.columns.last().and_then(|part| table.place(part.column))
         {
-            let random = || u128::from(environment.random());
-            let first = self.first.get_or_init(|| random() << 64 | random());
-            let id = first.wrapping_add(self.used.fetch_add(1, Ordering::Relaxed).into());
-            row[place] = Value::Uuid(Arc::new(id.to_be_bytes()));
+            row[place] = Value::Uuid(Arc::new(self.allocate(environment)));
         }
+    }
+
+    /// The next ID. Change records use them too.
+    pub fn allocate(&self, environment: &Environment) -> [u8; 16] {
+        let random = || u128::from(environment.random());
+        let first = self.first.get_or_init(|| random() << 64 | random());
+        first.wrapping_add(self.used.fetch_add(1, Ordering::Relaxed).into()).to_be_bytes()
     }
 }

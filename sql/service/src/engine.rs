@@ -5,7 +5,7 @@ use crate::kv::sessions::Sessions;
 use crate::kv::store::{Source, TO_2000, User};
 use crate::options::SqlOptions;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use trandb_backend::Backend;
 use trandb_cluster::access::SignedIn;
 use trandb_sql::session::Shared;
@@ -18,7 +18,7 @@ struct State {
     backend: Arc<dyn Backend>,
     options: SqlOptions,
     /// Shared by the sessions that were opened while the cluster had no users.
-    anonymous: OnceLock<Arc<Shared>>,
+    anonymous: Mutex<Option<Arc<Shared>>>,
     sessions: Arc<Sessions>,
     workers: OnceLock<Arc<Workers>>,
 }
@@ -37,7 +37,7 @@ impl SqlEngine {
             sessions,
             backend: backend.for_sql().unwrap_or(backend),
             options,
-            anonymous: OnceLock::new(),
+            anonymous: Mutex::default(),
             workers: OnceLock::new(),
         }))
     }
@@ -72,9 +72,13 @@ impl SqlEngine {
     /// The database for a client's session.
     pub(crate) fn shared(&self, user: User) -> Arc<Shared> {
         self.0.sessions.note_use();
-        let create = || self.new_shared(user);
         // A user may have been dropped and created again, so only the anonymous state is cached.
-        if user.signed.is_some() { create() } else { self.0.anonymous.get_or_init(create).clone() }
+        if user.signed.is_some() {
+            return self.new_shared(user);
+        }
+        let mut cached = self.0.anonymous.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.take_if(|shared| shared.statement_bytes_max != self.0.options.statement_bytes_max());
+        cached.get_or_insert_with(|| self.new_shared(user)).clone()
     }
 
     /// The database for sessions that have no client.
@@ -85,6 +89,6 @@ impl SqlEngine {
     fn new_shared(&self, user: User) -> Arc<Shared> {
         let State { backend, options, sessions, .. } = &*self.0;
         let source = Source::new(backend.clone(), user, options.clone());
-        Arc::new(Shared::new(Arc::new(source), sessions.of_node.clone(), options.statement_bytes_max))
+        Arc::new(Shared::new(Arc::new(source), sessions.of_node.clone(), options.statement_bytes_max()))
     }
 }

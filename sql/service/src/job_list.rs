@@ -26,7 +26,7 @@ pub(crate) async fn views(
         return Vec::new();
     }
     let user = User { signed: context.user, from: context.from.unwrap_or(Ipv4Addr::UNSPECIFIED.into()) };
-    let (bytes_max, now) = (options.statement_bytes_max, Timestamp::from_millis(options.clock.now_ms()));
+    let (bytes_max, now) = (options.statement_bytes_max(), Timestamp::from_millis(options.clock.now_ms()));
     let shared = Shared::new(Arc::new(Source::new(backend, user, options)), of_node, bytes_max);
 
     let reason = match tokio::time::timeout(WAIT_MAX, list_jobs(Arc::new(shared))).await {
@@ -52,6 +52,7 @@ fn view(job: JobStatus) -> JobView {
     let (state, activity) = match job.phase {
         JobPhase::Running => (JobState::Running, "in progress".to_owned()),
         JobPhase::Scheduled(at) => (JobState::Running, format!("next run at {}", format_time(timestamp(at)))),
+        JobPhase::Deferred => (JobState::Running, "waiting for the maintenance window".to_owned()),
         JobPhase::OnDemand => (JobState::Running, "idle".to_owned()),
         JobPhase::Paused => (JobState::Canceled, "paused".to_owned()),
         JobPhase::Finished if job.last_error.is_some() => (JobState::Failed, "finished".to_owned()),

@@ -11,6 +11,7 @@ mod job_list;
 mod jobs;
 mod kv;
 mod options;
+mod policies;
 mod renewal;
 mod service;
 pub mod session;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use trandb_runtime::clock::Clock;
+use trandb_runtime::config::LiveConfig;
 use trandb_runtime::net::Net;
 use trandb_runtime::random::Random;
 use trandb_runtime::scratch::Scratch;
@@ -9,11 +10,11 @@ use trandb_runtime::scratch::Scratch;
 /// The settings and resources that all sessions share.
 #[derive(Clone)]
 pub struct SqlOptions {
-    /// Bytes of rows that one statement may hold in memory.
-    pub statement_bytes_max: usize,
+    /// The node's current settings.
+    pub config: LiveConfig,
     /// Rows from which a load, a rewrite or an index build uses bulk ingest.
     pub bulk_rows: usize,
-    /// Temporary files for the rows beyond that, if there is a disk.
+    /// Temporary files for the rows beyond [`Self::statement_bytes_max`], if there is a disk.
     pub scratch: Option<Arc<Scratch>>,
     /// The node's clock.
     pub clock: Arc<dyn Clock>,
@@ -21,4 +22,11 @@ pub struct SqlOptions {
     pub net: Arc<dyn Net>,
     /// The node's source of random numbers.
     pub random: Random,
+}
+
+impl SqlOptions {
+    /// Bytes of rows that one statement of a new session may hold in memory.
+    pub fn statement_bytes_max(&self) -> usize {
+        self.config.get().postgres.statement_bytes_max as usize
+    }
 }

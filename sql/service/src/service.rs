@@ -4,12 +4,13 @@ use crate::engine::SqlEngine;
 use crate::kv::sessions::Sessions;
 use crate::kv::{external, pushdown};
 use crate::options::SqlOptions;
-use crate::{activity, copied_rows, job_list};
+use crate::{activity, copied_rows, job_list, policies};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Weak};
 use trandb_backend::{
-    Activity, Backend, CatalogSnapshot, DatabaseCopy, Origin, RequestContext, SessionRequest, SqlService,
+    Activity, Backend, CatalogSnapshot, DatabaseCopy, Origin, RequestContext, SessionRequest, SqlPolicy,
+    SqlService,
 };
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
@@ -76,6 +77,21 @@ impl SqlService for Service {
     ) -> BoxFuture<'static, Result<(), Error>> {
         let engine = SqlEngine::new(backend, self.sessions.clone(), self.options.clone());
         Box::pin(copied_rows::rewrite(engine, copy.plan.clone()))
+    }
+
+    fn catalog_version(&self) -> i64 {
+        self.sessions.of_node.cached_catalog().version
+    }
+
+    fn has_placement_policies(&self) -> bool {
+        self.sessions.of_node.cached_catalog().has_placement_policies()
+    }
+
+    fn placement_policies(
+        &self,
+        backend: Arc<dyn Backend>,
+    ) -> BoxFuture<'static, Result<Vec<SqlPolicy>, Error>> {
+        Box::pin(policies::list(SqlEngine::new(backend, self.sessions.clone(), self.options.clone())))
     }
 
     fn workload(&self, is_under_pressure: bool) -> Bytes {

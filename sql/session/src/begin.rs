@@ -4,6 +4,7 @@ use super::channels::Wanted;
 use super::ingest::Ingesting;
 use super::modified_rows::UncommittedRows;
 use super::{Open, Session};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
@@ -29,11 +30,16 @@ impl Session {
             at,
             once,
         };
-        self.open_transaction(begin, is_implicit).await
+        self.open_transaction(begin, None, is_implicit).await
     }
 
     /// Replaces the open transaction, which has not run a query yet.
     pub(super) async fn restart(&mut self, begin: Begin) -> Result<()> {
+        self.restart_with(begin, None).await
+    }
+
+    /// The same. `catalog` is the current one, if that is known to be also the catalog of the transaction's past snapshot.
+    pub(super) async fn restart_with(&mut self, begin: Begin, catalog: Option<Arc<Catalog>>) -> Result<()> {
         if self.transaction().store.locks.has_tables() {
             return Err(SqlError::new(
                 state::ACTIVE_SQL_TRANSACTION,
@@ -42,7 +48,7 @@ impl Session {
         }
         let before = self.open.take();
         if let Err(error) =
-            self.open_transaction(begin, before.as_ref().is_some_and(|open| open.is_implicit)).await
+            self.open_transaction(begin, catalog, before.as_ref().is_some_and(|open| open.is_implicit)).await
         {
             self.open = before;
             return Err(error);
@@ -55,10 +61,26 @@ impl Session {
         Ok(())
     }
 
-    async fn open_transaction(&mut self, begin: Begin, is_implicit: bool) -> Result<()> {
-        let mut catalog = self.catalog(false).await?;
-        let mut store = self.shared.database.begin(begin).await?;
-        if begin.at.is_some() {
+    async fn open_transaction(
+        &mut self,
+        begin: Begin,
+        known: Option<Arc<Catalog>>,
+        is_implicit: bool,
+    ) -> Result<()> {
+        let has_past_catalog = begin.at.is_some() && known.is_none();
+        let mut catalog = match known {
+            Some(catalog) => catalog,
+            None => self.catalog(false).await?,
+        };
+        let mut at = begin.at;
+        if at.is_none()
+            && self.settings.known().staleness.is_some()
+            && matches!(begin.once, Some(Once::Key | Once::More))
+        {
+            at = Box::pin(self.stale_snapshot(&catalog)).await?;
+        }
+        let mut store = self.shared.database.begin(Begin { at, ..begin }).await?;
+        if has_past_catalog {
             // An index that was made later has no entries of then.
             catalog = Arc::new(
                 Box::pin(load(&mut *store, &catalog))
@@ -103,6 +125,8 @@ impl Session {
             catalog,
             has_new_catalog: begin.at.is_some(),
             changed: Arc::default(),
+            share_locked: BTreeSet::new(),
+            oids: None,
             keyspaces: Keyspaces::default(),
             unfilled: Vec::new(),
             validations: Vec::new(),

@@ -21,13 +21,11 @@ use trandb_sql_planner::bind::computed;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode};
 use trandb_sql_types::parse::ast::Statement;
-
-/// How long statements that already read a retired index get to finish, in microseconds. A slower one fails with `40001`.
-const READERS_MICROS: u64 = 250_000;
 
 /// A table and one of its indexes.
 pub(super) type Build = (ObjectId, ObjectId);
@@ -193,16 +191,22 @@ impl Session {
     pub(super) async fn enter_second_state(&self, builds: &[Build]) -> Result<Vec<Build>> {
         self.wait_for_writers().await?;
         let (catalog, mut loaded) = (self.shared.catalog(true).await?, Vec::new());
+        let mut by_table = BTreeMap::<ObjectId, Vec<ObjectId>>::new();
         for &(table, index) in builds {
             let Some((_, current)) = find(&catalog, (table, index)) else { continue };
             if current.load_state != LoadState::None {
                 loaded.push((table, index));
             } else if current.only_deletes {
-                self.change_table(table, |table| {
-                    change_index(table, index, |index| index.only_deletes = false)
-                })
-                .await?;
+                by_table.entry(table).or_default().push(index);
             }
+        }
+        for (table, indexes) in by_table {
+            self.change_table(table, |table| {
+                for &index in &indexes {
+                    change_index(table, index, |index| index.only_deletes = false);
+                }
+            })
+            .await?;
         }
         if loaded.len() < builds.len() {
             self.wait_for_writers().await?;
@@ -271,7 +275,7 @@ impl Session {
         }
         if has_retired {
             self.shared.database.wait_for_nodes().await;
-            self.shared.database.sleep(READERS_MICROS).await;
+            self.wait_for_readers(&before).await;
         }
         Ok(())
     }

@@ -27,14 +27,16 @@ pub(super) fn concurrent_change() -> SqlError {
 }
 
 impl Open {
-    /// Locks resources, except the objects that it has changed before. Returns whether it has requested a lock.
+    /// Locks resources, except those that an earlier schema change has locked. Returns whether it has requested a lock.
     pub(super) async fn lock_resources(
         &mut self,
         resources: &BTreeSet<Resource>,
         mode: LockMode,
     ) -> Result<bool> {
-        let is_locked =
-            |resource: &Resource| matches!(resource, Resource::Object(id) if self.changed.contains(id));
+        let is_locked = |resource: &Resource| {
+            matches!(resource, Resource::Object(id) if self.changed.contains(id))
+                || matches!(mode, LockMode::Share) && self.share_locked.contains(resource)
+        };
         let keys: Vec<Bytes> =
             resources.iter().filter(|resource| !is_locked(resource)).map(lock_key).collect();
         for keys in keys.chunks(LOCKS_AT_ONCE) {

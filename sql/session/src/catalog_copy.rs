@@ -73,7 +73,12 @@ impl Shared {
     /// # Errors
     /// Those of the database.
     pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
-        Ok(self.verified_catalog(now).await?.0)
+        if now {
+            // Unless the version has changed, this needs no snapshot.
+            let check = self.check_latest(self.database.catalog_epoch(), (Vec::new(), Vec::new()));
+            return Ok(Box::pin(check).await?.0);
+        }
+        Ok(self.verified_catalog(false).await?.0)
     }
 
     /// The same, with a timestamp of the cluster at which it was current.

@@ -126,6 +126,9 @@ impl Session {
         statement: &Statement,
         params: &[Value],
     ) -> Result<(Arc<Catalog>, bool)> {
+        if self.may_become_stale() {
+            Box::pin(self.become_stale()).await?;
+        }
         let open = self.open.as_mut().ok_or_else(super::without_transaction)?;
         open.store.lock_timeout = self.settings.known().lock_timeout;
         let mut catalog = self.next_catalog().await?;
@@ -162,6 +165,10 @@ impl Session {
             false => Arc::new(self.environment_as(authority, catalog)),
         };
         let planned = self.plan_for(&plans, params, &environment)?;
+        if !Arc::ptr_eq(&planned, &plans.generic) {
+            let optimizer = self.watched_optimizer(&environment);
+            prepared.set_estimated_rows(planned.estimated_rows(&plans.summary, &optimizer));
+        }
         Ok(Ready { plans, planned, environment })
     }
 

@@ -114,7 +114,7 @@ impl Session {
         };
 
         let Attempt { fill, catalog, changed, notices } = attempt;
-        self.refuse_unpublishing_writes(&catalog)?;
+        self.refuse_changing_published_writes(&catalog)?;
         self.watch_discarded_rows(&catalog, &changed).await?;
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         Arc::make_mut(&mut open.changed).extend(changed);
@@ -160,11 +160,15 @@ impl Session {
         let has_locked = open.lock_resources(&own.writes, LockMode::Exclusive).await?
             | open.lock_resources(&own.reads, LockMode::Share).await?;
         if !has_locked || !self.shared.database.compares_footprints() {
+            open.store.keep_alive().await;
             return Ok(None);
         }
         let committed = self.committed_catalog(true).await?;
         let conflicts =
             committed.version > base.version && own.conflicts_with(&Footprint::between(&base, &committed));
+        if !conflicts {
+            self.transaction().share_locked.extend(own.reads);
+        }
         Ok(conflicts.then_some(committed))
     }
 
@@ -221,6 +225,8 @@ impl Session {
         // An automatic `ANALYZE` changes no definition, and may run in another database.
         if !matches!(what, Definition::Statistics(_)) {
             self.update_dependents(&before.catalog, &mut catalog, &mut changed)?;
+            self.refuse_rewriting_newly_published(&before.catalog, &catalog, &changed)?;
+            changed.extend(self.mark_late_publications(&before, &mut catalog));
         }
         overloads.finish(&catalog, &mut changed, |catalog| self.unrestricted(catalog))?;
         changed.retain(|&id| {
@@ -281,8 +287,9 @@ impl Session {
         environment: &'a Environment,
         catalog: Catalog,
     ) -> Result<Schema<'a>> {
-        let open = self.open.as_ref().ok_or_else(without_transaction)?;
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
         Ok(Schema {
+            oids: open.oids.get_or_insert_default().clone(),
             database: &*shared.database,
             sequences: &shared.sequences,
             environment,

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Object, Table};
+use trandb_sql_catalog::change_record::RECORDS;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::store::{
     Amendment, Begin, Lease, Lock, LockAhead, LockedAhead, Once, Page, Put, Range, Reading, Snapshot,
@@ -193,11 +194,16 @@ impl Ingesting {
         let (count, immediate) = (puts.len(), self.immediate_regions(&puts));
         let is_private = |same: &[Put]| self.private.contains_key(&same[0].keyspace);
         let (mut buffered, mut direct, mut deferred) = (Vec::new(), Vec::new(), Vec::new());
-        if immediate.is_empty() && puts.chunk_by(in_same_keyspace).all(is_private) {
+        // A change record needs the commit's timestamp.
+        let is_record = |put: &Put| put.key.starts_with(RECORDS);
+        if immediate.is_empty()
+            && !puts.iter().any(is_record)
+            && puts.chunk_by(in_same_keyspace).all(is_private)
+        {
             deferred = puts;
         } else {
             for (place, put) in puts.into_iter().enumerate() {
-                if !self.private.contains_key(&put.keyspace) {
+                if !self.private.contains_key(&put.keyspace) || is_record(&put) {
                     buffered.push((place, put));
                 } else if immediate.contains(&region_of(&put)) {
                     direct.push((place, put));

@@ -48,6 +48,7 @@ mod natives;
 mod notices;
 mod orphans;
 mod pause;
+mod placement;
 mod planning;
 mod plpgsql;
 mod prepared;
@@ -61,6 +62,7 @@ mod settings;
 mod settings_statements;
 mod shared;
 mod snapshots;
+mod stale_reads;
 mod statement_cache;
 mod subscriptions;
 mod system_views;
@@ -76,6 +78,7 @@ pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
 pub use information::Endpoints;
 pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
+pub use placement::PolicyScope;
 pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
@@ -89,11 +92,11 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use temporary::Temporary;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Resource};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::Begin;
-use trandb_sql_ddl::Keyspaces;
+use trandb_sql_ddl::{Keyspaces, OidAllocator};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::Given;
@@ -142,6 +145,10 @@ struct Open {
     has_new_catalog: bool,
     /// The permanent objects in which `catalog` differs from `written_by`.
     changed: Arc<BTreeSet<ObjectId>>,
+    /// The resources that its schema changes have locked in share mode, and then found unchanged.
+    share_locked: BTreeSet<Resource>,
+    /// None until its first schema change.
+    oids: Option<Arc<OidAllocator>>,
     keyspaces: Keyspaces,
     unfilled: Vec<(ObjectId, ObjectId)>,
     validations: Vec<rules::Validation>,

@@ -17,7 +17,7 @@ use trandb_sql_expr::plan::{AggregateKind, Change, Expr, Kind, Plan, Scan, Targe
 use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
 use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
-use trandb_sql_planner::optimize::{Optimizer, Options, bind_parameters};
+use trandb_sql_planner::optimize::{Latency, Optimizer, Options, bind_parameters};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::types::Type;
@@ -52,6 +52,8 @@ pub(super) struct Plans {
     /// Whether it pays to run the generic plan at its leader.
     pub(super) is_worth_forwarding: OnceLock<bool>,
     pub(super) summary: Summary,
+    /// The rows that the generic plan is expected to return or change. None if it uses no table.
+    pub(super) estimated_rows: Option<f64>,
 }
 
 impl Planned {
@@ -62,6 +64,11 @@ impl Planned {
             Self::Change(change, _) => Some(change.source()),
             Self::Other => None,
         }
+    }
+
+    /// The rows that it is expected to return or change. None if it uses no table.
+    pub(super) fn estimated_rows(&self, summary: &Summary, optimizer: &Optimizer<'_>) -> Option<f64> {
+        self.rows().filter(|_| summary.reads_tables).map(|plan| optimizer.estimator().estimate(plan).rows)
     }
 
     /// The columns of its result.
@@ -116,6 +123,7 @@ impl Plans {
             reads_clock: false,
             watch: None,
             summary: Summary::default(),
+            estimated_rows: None,
             once: OnceLock::new(),
             is_worth_forwarding: OnceLock::new(),
         }
@@ -210,13 +218,21 @@ impl Session {
         }
     }
 
+    /// None on a single node, and for a session with stale reads, which the nearest replicas serve.
+    fn latency(&self) -> Option<Latency> {
+        let database = self.shared.database.clone();
+        let is_measured = database.is_distributed() && self.settings.known().staleness.is_none();
+        is_measured.then(|| Box::new(move |keyspace: &str| database.latency(keyspace)) as Latency)
+    }
+
     pub(super) fn optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
-        Optimizer::new(environment, self.optimizer_options())
+        Optimizer::new(environment, self.optimizer_options()).with_latency(self.latency())
     }
 
     /// The optimizer for a statement with a [`Watch`], which may read automatic indexes.
     pub(super) fn watched_optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
         Optimizer::new(environment, Options { reads_automatic: true, ..self.optimizer_options() })
+            .with_latency(self.latency())
     }
 
     /// Returns the logical plan of a statement, and its binder.
@@ -267,9 +283,12 @@ impl Session {
         let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
         let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
         let reads_clock = binder.body.reads_clock.get();
+        let summary = Summary::of(&generic, &environment.catalog);
+        let estimated_rows = generic.estimated_rows(&summary, &optimizer);
         Ok((
             Plans {
-                summary: Summary::of(&generic, &environment.catalog),
+                summary,
+                estimated_rows,
                 generic: Arc::new(generic),
                 logical,
                 calls_stable,

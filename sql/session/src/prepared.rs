@@ -50,6 +50,8 @@ pub struct Prepared {
     pub(super) is_replanned: AtomicBool,
     /// How often it was planned since somebody asked.
     plans: AtomicU64,
+    /// The bits of its latest plan's estimate of rows. NaN without one.
+    estimated_rows: AtomicU64,
     /// Its text without constants.
     text: OnceLock<Text>,
     /// Its complete text.
@@ -61,6 +63,11 @@ pub struct Prepared {
 }
 
 impl Prepared {
+    /// Keeps the estimate of its latest plan for `trandb_cluster_statements`.
+    pub(super) fn set_estimated_rows(&self, rows: Option<f64>) {
+        self.estimated_rows.store(rows.unwrap_or(f64::NAN).to_bits(), Ordering::Relaxed);
+    }
+
     pub(super) fn new(statement: Option<Statement>, params: Vec<Type>, fields: Option<Vec<Field>>) -> Self {
         let (plan, plans, text) = (Mutex::default(), AtomicU64::new(0), OnceLock::new());
         Self {
@@ -72,6 +79,7 @@ impl Prepared {
             is_replanned: AtomicBool::new(false),
             plan,
             plans,
+            estimated_rows: AtomicU64::new(f64::NAN.to_bits()),
             text,
             source: None,
             prepare_command: None,
@@ -319,13 +327,16 @@ impl Session {
                 Planned::Other => None,
             };
             let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
+            let estimated_rows = planned.estimated_rows;
             let plan = (!is_new && !planned.reads_clock)
                 .then(|| (self.plan_key(&catalog, &authority), Arc::new(planned)));
-            Ok(Prepared {
+            let prepared = Prepared {
                 plan: Mutex::new(plan),
                 plans: AtomicU64::new(1),
                 ..Prepared::new(statement, params, fields)
-            })
+            };
+            prepared.set_estimated_rows(estimated_rows);
+            Ok(prepared)
         })
     }
 
@@ -383,6 +394,7 @@ impl Session {
         if !prepared.answers_as(&plans.generic) {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
+        prepared.set_estimated_rows(plans.estimated_rows);
         if !is_new && !plans.reads_clock {
             prepared.is_replanned.store(true, Ordering::Relaxed);
             *prepared.plan.lock().unwrap_or_else(PoisonError::into_inner) =
@@ -422,7 +434,10 @@ impl Session {
             Answer::Empty | Answer::CopyIn(_) => 0,
         });
         let plans = prepared.plans.swap(0, Ordering::Relaxed);
-        self.shared.of_node.statements.count(prepared.text(), &self.user, Cost::of_run(took, plans, rows));
+        let estimate = f64::from_bits(prepared.estimated_rows.load(Ordering::Relaxed));
+        let estimated_rows = (rows.is_some() && estimate.is_finite()).then_some(estimate);
+        let cost = Cost { estimated_rows, ..Cost::of_run(took, plans, rows) };
+        self.shared.of_node.statements.count(prepared.text(), &self.user, cost);
         plans
     }
 }

@@ -107,6 +107,7 @@ impl Session {
         open.changed = savepoint.changed.clone();
         open.unfilled.truncate(savepoint.unfilled);
         open.validations.clear();
+        open.share_locked.clear();
         open.wanted.back_to(savepoint.wanted);
         open.deferred.back_to(&savepoint.deferred);
         open.begin.read_only = savepoint.read_only;

@@ -27,6 +27,9 @@ impl Session {
             return Err(SqlError::unsupported(format!("SET {name}")).hint("Use SET TRANSACTION."));
         }
         self.authorize_setting(name, value)?;
+        if value.is_some() && super::settings::is_misspelled(name) {
+            self.notices.push(("WARNING", format!("\"{name}\" is not a setting of TranDB")));
+        }
         if is_local && self.open.is_none() {
             self.notices.push(("WARNING", "SET LOCAL can only be used in transaction blocks".to_owned()));
             return self.settings.clone().set(name, value).map(drop);

@@ -15,6 +15,8 @@ pub struct OfNode {
     catalog: Mutex<CatalogCopy>,
     /// The same as other databases than the first have it.
     pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
+    /// A version of the catalog, and a snapshot that had it.
+    pub(super) catalog_since: Mutex<Option<(i64, u64)>>,
     /// When the node started, in microseconds since 2000.
     pub start_time: OnceLock<i64>,
     sequences: Arc<Sequences>,
@@ -28,6 +30,13 @@ pub struct OfNode {
     pub(super) modified_rows: super::modified_rows::ModifiedRows,
     /// Each open transaction above `READ COMMITTED` that has run a schema change holds a reference.
     pub(super) snapshot_schema_changes: Arc<()>,
+}
+
+impl OfNode {
+    /// The node's copy of the catalog, without a check that it is current.
+    pub fn cached_catalog(&self) -> Arc<Catalog> {
+        self.catalog.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone()
+    }
 }
 
 /// What the sessions of one user share.

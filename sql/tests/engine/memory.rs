@@ -16,7 +16,8 @@ use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{
-    Amendment, Begin, Lease, Lock, Notification, PackedPuts, Page, Placement, Put, Range, Reading, Values,
+    Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put, Range,
+    Reading, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -505,13 +506,7 @@ impl Transactions for Memory {
 }
 
 impl Keyspaces for Memory {
-    fn create_keyspace(
-        &self,
-        _: &str,
-        _: Placement,
-        _: u32,
-        _: Option<&str>,
-    ) -> BoxFuture<'static, Result<()>> {
+    fn create_keyspace(&self, _: &str, _: Placement, _: KeyspaceHome<'_>) -> BoxFuture<'static, Result<()>> {
         ready(Ok(()))
     }
 

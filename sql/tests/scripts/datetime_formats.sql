@@ -35,3 +35,12 @@ SELECT (date '2024-01-01', interval '1 day') OVERLAPS (date '2024-01-02', date '
 SELECT extract(year FROM date 'infinity'), extract(day FROM timestamp '-infinity'), date 'infinity' - 1 AS later, date_trunc('hour', interval '1 day 2:03');
 SELECT extract(hour FROM date '2024-01-01');
 SELECT make_timestamptz(2024, 3, 5, 1, 2, 3.5, '+05:30'), make_time(1, 2, 3), timestamp '2024-03-05' AT TIME ZONE interval '-2:00';
+-- The styles apply to the bounds of ranges.
+CREATE TYPE pauses AS RANGE (subtype = interval);
+SET DateStyle = 'SQL, DMY';
+SET IntervalStyle = iso_8601;
+SELECT days, days::text, ARRAY[days], ROW(days), multirange(days) FROM (VALUES (daterange('2020-01-02', '2020-03-04')), ('empty')) v (days);
+SELECT tsrange('2020-01-02', NULL), tstzrange(NULL, '2020-01-02 10:00Z', '(]'), pauses('1 hour', '2 days'), int4range(1, 2);
+SELECT to_json(daterange('2020-01-02', NULL)), to_jsonb(interval '1 day'), json_build_array(date '2020-01-02', ARRAY[interval '1 hour']);
+RESET DateStyle;
+RESET IntervalStyle;

@@ -138,3 +138,14 @@ SELECT wanted, (SELECT sum(n) FROM drawn WHERE span && wanted), (SELECT sum(n) F
   (SELECT sum(n) FROM drawn WHERE wanted -|- span), (SELECT sum(n) FROM drawn WHERE span = wanted), (SELECT sum(n) FROM drawn WHERE part = 1 AND lower(wanted) <@ span)
   FROM unnest('{empty,"(,)","(,0)","[0,4096)","[-9000,-8999)","[20000,)",NULL}'::int8range[]) wanted;
 SELECT sum(n) FROM drawn WHERE span && '{[-20000,-19000),[100,900)}'::int8multirange;
+-- The columns of an expression or a predicate are dropped only with CASCADE.
+CREATE TABLE slots (n int, starts int, ends int, is_active bool, EXCLUDE USING gist (int4range(starts, ends) WITH &&) WHERE (is_active));
+ALTER TABLE slots DROP COLUMN is_active;
+ALTER TABLE slots DROP COLUMN starts;
+ALTER TABLE slots DROP COLUMN n;
+SELECT conname FROM pg_constraint WHERE conrelid = 'slots'::regclass;
+ALTER TABLE slots DROP COLUMN is_active CASCADE;
+SELECT count(*) FROM pg_constraint WHERE conrelid = 'slots'::regclass;
+ALTER TABLE slots ADD EXCLUDE (starts WITH =) WHERE (starts > 0);
+ALTER TABLE slots DROP COLUMN starts;
+SELECT count(*) FROM pg_constraint WHERE conrelid = 'slots'::regclass;

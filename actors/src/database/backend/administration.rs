@@ -5,9 +5,11 @@ use crate::database::access::Asked;
 use crate::database::audit::{describe_invitations, describe_keyspaces};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::time::Duration;
 use trandb_backend::{Administration, RequestContext};
 use trandb_cluster::access::Need;
 use trandb_cluster::colocation::TableHome;
+use trandb_cluster::cursor::Cursor;
 use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, NewKeyspace};
@@ -129,6 +131,9 @@ impl Administration for Database {
                 ));
             }
             Ok(Bytes::from(match request {
+                Extension::Node(node, request) => {
+                    return Box::pin(database.node_request_allowed(node, request, &context)).await;
+                }
                 Extension::Watch(request) => encode(&Box::pin(database.watch(request, &context)).await?),
                 Extension::Job(request) => encode(&Box::pin(database.job_allowed(request, &context)).await?),
                 Extension::Layout(request) => {
@@ -136,6 +141,15 @@ impl Administration for Database {
                 }
                 Extension::Databases(request) => {
                     encode(&Box::pin(database.databases_allowed(request, &context)).await?)
+                }
+                Extension::Policies(request) => {
+                    encode(&Box::pin(database.policies_allowed(request, &context)).await?)
+                }
+                Extension::StaleScan(mut scan, staleness_ms) => {
+                    if scan.at.is_none() && Cursor::of(&scan)?.position.is_none() {
+                        scan.at = database.request_stale_snapshot(Duration::from_millis(staleness_ms));
+                    }
+                    encode(&Box::pin(database.scan_allowed(scan, &context)).await?)
                 }
                 Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),
                 Extension::ImportClock => encode(&Box::pin(database.import_clock(&context)).await?.0),

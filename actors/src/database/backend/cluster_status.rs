@@ -1,8 +1,10 @@
 //! The identity, topology and health of the cluster.
 
 use crate::database::Database;
+use crate::survey::Survey;
 use trandb_backend::{ClusterStatus, Endpoint};
 use trandb_cluster::health::Health;
+use trandb_cluster::regions::Policy;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{ClusterView, Topology};
 use trandb_cluster::{ClusterId, NodeId};
@@ -28,6 +30,13 @@ impl ClusterStatus for Database {
 
     fn health(&self) -> Health {
         Database::health(self)
+    }
+
+    /// Needs no right: it changes nothing.
+    fn check_policy(&self, policy: &Policy) -> Result<(), String> {
+        let survey = Survey::now(&self.context);
+        survey.state.check_policy(policy)?;
+        survey.check_policy_is_up(policy)
     }
 
     fn node(&self) -> NodeId {

@@ -3,6 +3,7 @@
 use crate::database::Database;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::time::Duration;
 use trandb_backend::{BeginSession, ChangedKeys, KeyValue, OpReply, RequestContext, SessionTransaction};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::ingest::SortedBatch;
@@ -33,6 +34,16 @@ impl KeyValue for Database {
     /// Needs no right: it comes from another node, never from a client.
     fn note_past(&self, at: Timestamp) {
         self.context.granted.note_past(at);
+    }
+
+    /// Needs no right: the reads at the snapshot are checked.
+    fn stale_snapshot(&self, staleness: Duration) -> Option<Timestamp> {
+        self.request_stale_snapshot(staleness)
+    }
+
+    /// Needs no right: it reads no data.
+    fn latency(&self, keyspace: &str) -> Duration {
+        self.latency_of(keyspace).unwrap_or_default()
     }
 
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>> {

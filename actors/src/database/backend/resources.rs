@@ -3,9 +3,10 @@
 use crate::database::Database;
 use crate::database::coordinators::UNLIMITED;
 use trandb_backend::{MemoryReservation, Resources};
-use trandb_cluster::Error;
 use trandb_cluster::jobs::JobSpec;
 use trandb_cluster::txn::Bounds;
+use trandb_cluster::{Error, Timestamp};
+use trandb_runtime::maintenance;
 
 impl Resources for Database {
     /// Needs no right: it only measures.
@@ -34,11 +35,17 @@ impl Resources for Database {
             // A standby applies transactions that were within the limits of its primary.
             return Bounds { ops: UNLIMITED, bytes: UNLIMITED };
         }
-        let (ops, bytes) = self.context.config.txn.in_memory_limits();
+        let (ops, bytes) = self.context.live.get().txn.in_memory_limits();
         Bounds { ops: ops as usize, bytes: bytes as usize }
     }
 
     fn is_under_pressure(&self) -> bool {
         self.context.is_under_pressure()
+    }
+
+    /// Needs no right: only the scheduler of jobs and their list consult it.
+    fn defers(&self, kind: &str) -> bool {
+        let now = Timestamp::from_millis(self.context.clock.now_ms());
+        maintenance::defers(&self.context.system().layout.settings, kind, now)
     }
 }

@@ -118,7 +118,7 @@ pub(crate) async fn begin(
 ) -> Result<Begun, Error> {
     let context = &database.context;
     // A job has one transaction at a time, which clients must not crowd out.
-    let open_max = if database.is_job { usize::MAX } else { context.config.txn.open_max as usize };
+    let open_max = if database.is_job { usize::MAX } else { context.live.get().txn.open_max as usize };
     context.transactions.reserve(open_max)?;
     let mut room = Room(context, None);
 
@@ -128,12 +128,13 @@ pub(crate) async fn begin(
     let early = (defers_snapshot && at.is_none() && now.is_none())
         .then(|| id.map(|id| id.begin).or_else(|| database.spare_timestamp()))
         .flatten();
-    let begin = match now.or(early) {
+    let is_stale = read_only && at.is_some_and(|at| context.closed.may_cover(at));
+    let begin = match now.or(early).or_else(|| is_stale.then(|| database.spare_timestamp()).flatten()) {
         Some(begin) => begin,
         None => Box::pin(database.timestamp(&inner)).await?,
     };
     let read_at = at.unwrap_or(begin);
-    if read_at > begin {
+    if read_at > begin && !is_stale {
         return Err(Error::invalid(format!("{read_at} is in the future, the current timestamp is {begin}")));
     }
     let txn = id.unwrap_or(TxnId { begin, node: context.node });
@@ -142,7 +143,7 @@ pub(crate) async fn begin(
     }
     span.record("txn", tracing::field::display(txn));
     let (spiller, bounds) = (spill_bytes(context).map(Spiller::new), database.transaction_bounds());
-    let bounds = if spiller.is_some() { lifted(bounds, &context.config.txn) } else { bounds };
+    let bounds = if spiller.is_some() { lifted(bounds, &context.live.get().txn) } else { bounds };
     let mut core = Coordinator::new(txn, isolation, read_only, read_at).with_bounds(bounds);
     if early.is_some() && !is_planted(Planted::CachedSnapshot) {
         core.defer_snapshot();

@@ -27,7 +27,7 @@ pub(crate) const UNLIMITED: usize = usize::MAX / 4;
 
 /// The memory at which this node's transactions spill. None if they do not.
 pub(super) fn spill_bytes(context: &NodeContext) -> Option<usize> {
-    let bytes = match context.config.txn.spill_bytes {
+    let bytes = match context.live.get().txn.spill_bytes {
         0 if context.storage.is_volatile => return None,
         0 => context.memory.limit()? / MEMORY_SHARE,
         bytes => bytes,
@@ -152,7 +152,7 @@ impl Spiller {
         }
 
         let bytes_max = TxnConfig::IN_MEMORY_BYTES_MAX;
-        if core.bytes() as u64 > bytes_max.max(context.config.txn.bytes_max) {
+        if core.bytes() as u64 > bytes_max.max(context.live.get().txn.bytes_max) {
             let limit = bytes_max >> 20;
             return Err(Error::too_large(format!(
                 "the ranges that a transaction reads are limited to {limit} MiB"

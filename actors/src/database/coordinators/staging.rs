@@ -113,11 +113,9 @@ impl Database {
                 Some(anchor) => (anchor, needed.difference(&partitions).copied().collect()),
                 None => {
                     // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
-                    let first = needed
-                        .iter()
-                        .copied()
-                        .chain(map.shared())
-                        .find(|&partition| !map.is_owned(partition));
+                    let first = needed.iter().copied().chain(map.shared()).find(|&partition| {
+                        !map.is_owned(partition) && map.removable_group_of(partition).is_none()
+                    });
                     let first = first.ok_or_else(super::grants::no_map)?;
                     (first, vec![first])
                 }
@@ -206,7 +204,8 @@ impl Database {
     /// Staged parts leave memory, but installed values of pinned keyspaces do not. So all of those must fit before the decision.
     async fn admit_pinned(&self, part: &Effects, table: &RoutingTable, total: &mut u64) -> Result<(), Error> {
         let context = self.context();
-        let config = &context.config.memory;
+        let settings = context.live.get().clone();
+        let config = &settings.memory;
         if config.pinned_keyspaces.is_empty() {
             return Ok(());
         }

@@ -46,8 +46,8 @@ async function ask(method, path, body) {
   }
 }
 
-async function askOnce(method, path, body) {
-  const options = { method, cache: 'no-store', signal: AbortSignal.timeout(15000) };
+async function askOnce(method, path, body, timeoutMs = 15000) {
+  const options = { method, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs) };
   if (body !== undefined) options.body = typeof body === 'string' ? body : JSON.stringify(body);
   let response;
   let text;
@@ -59,7 +59,7 @@ async function askOnce(method, path, body) {
   }
   if (response.status === 401 && path !== SESSION) {
     await signIn();
-    return askOnce(method, path, body);
+    return askOnce(method, path, body, timeoutMs);
   }
   const isJson = /json/.test(response.headers.get('content-type') ?? '');
   const answer = isJson ? JSON.parse(text) : text;

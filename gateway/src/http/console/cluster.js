@@ -174,7 +174,8 @@ async function showOperations() {
     const [placement, jobs] = await Promise.all([ask('GET', '/admin/placement'), ask('GET', '/admin/jobs')]);
     const number = (text) => make('td', { className: 'number' }, text);
     replaceRows('zones', placement.nodes.map((node) => make('tr', {}, make('th', { scope: 'row' }, nodeName(node.id)),
-      make('td', {}, node.zone), number(count(node.replicas)), number(bytes(node.bytes)), make('td', {}, node.departure ?? ''))));
+      make('td', {}, node.region), make('td', {}, node.zone), number(count(node.replicas)), number(bytes(node.bytes)),
+      make('td', {}, node.departure ?? ''))));
     const names = (prefix, ids) => ids.map((id) => prefix + id).join(' ') || 'none';
     const work = [
       ...placement.moves.map((move) => ['move', `p${move.partition}`, `from ${names('n', move.from)} to ${names('n', move.to)}`]),

@@ -1,4 +1,4 @@
-//! The console at `/`: the cluster, its keys, an SQL editor and a transaction to try, through the same interface that every client has.
+//! The console at `/`: an overview with the keys and an SQL editor, and pages for diagnosis. It uses the same interface as every client.
 //!
 //! It is one document without anything from elsewhere, put together from the files beside this one. Its policy lets a browser run this very
 //! script and nothing else, whatever a key or value holds, and lets no other site put the page in a frame.
@@ -14,14 +14,28 @@ use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 use std::sync::{Arc, LazyLock};
 
-const STYLE: &str = include_str!("style.css");
+const STYLE: &str = concat!(include_str!("vendor/uplot/uPlot.min.css"), include_str!("style.css"));
 
 const SCRIPT: &str = concat!(
     include_str!("base.js"),
+    "/* The licence of uPlot:\n",
+    include_str!("vendor/uplot/LICENSE"),
+    "*/\n",
+    include_str!("vendor/uplot/uPlot.iife.min.js"),
     include_str!("cluster.js"),
     include_str!("keys.js"),
     include_str!("transaction.js"),
     include_str!("sql.js"),
+    include_str!("pages.js"),
+    include_str!("plot.js"),
+    include_str!("charts.js"),
+    include_str!("statements.js"),
+    include_str!("sessions.js"),
+    include_str!("hot.js"),
+    include_str!("jobs.js"),
+    include_str!("capacity.js"),
+    include_str!("logs.js"),
+    include_str!("profile.js"),
     include_str!("commands.js"),
 );
 

@@ -18,12 +18,12 @@ const NUMBER_TYPES = [20, 21, 23, 700, 701, 1700];
 /** @type {AbortController | null} */
 let runningScript = null;
 
-/** @param {{ sql: string, explain?: string }} script @param {AbortSignal} signal @returns {Promise<SqlReply>} */
+/** @param {{ sql: string, explain?: string, database?: string }} script @param {AbortSignal} signal @returns {Promise<SqlReply>} */
 async function sendSql(script, signal = AbortSignal.timeout(15000)) {
   /** @param {string} message */
   const failure = (message) => ({ results: [], notices: [], error: { message } });
   try {
-    const response = await fetch('/sql', { method: 'POST', body: JSON.stringify({ ...script, database: sqlDatabase.value }), signal });
+    const response = await fetch('/sql', { method: 'POST', body: JSON.stringify({ ...script, database: script.database ?? sqlDatabase.value }), signal });
     if (response.status === 401) return signIn().then(() => sendSql(script, runningScript?.signal));
     const reply = await response.json();
     return reply.results ? reply : failure(reply.detail);
@@ -63,19 +63,25 @@ function propose(sql) {
   sqlEditor.setSelectionRange(before.length, sqlEditor.value.length);
 }
 
-/** @param {PlanNode} node */
-function indexSuggestion(node) {
+/** @param {PlanNode} node @param {string} [database] */
+function indexSuggestion(node, database) {
   const sql = node['Suggested Index'];
-  return typeof sql === 'string' ? [proposal(sql, `Suggestion: ${sql}`)] : [];
+  return typeof sql === 'string' ? [proposal(sql, `Suggestion: ${sql}`, database)] : [];
 }
 
-/** A button that copies a statement to the editor. @param {string} sql */
-function proposal(sql, label = sql) {
-  return make('button', { type: 'button', className: 'suggestion', title: 'Copy to the editor', onclick: () => propose(sql) }, label);
+/** A button that copies a statement to the editor. Another page also names its database. @param {string} sql @param {string} [database] */
+function proposal(sql, label = sql, database) {
+  const onclick = () => {
+    if (database === undefined) return propose(sql);
+    sqlDatabase.replaceChildren(make('option', { value: database }, database));
+    window.addEventListener('hashchange', () => propose(sql), { once: true });
+    location.hash = '#sql';
+  };
+  return make('button', { type: 'button', className: 'suggestion', title: 'Copy to the editor', onclick }, label);
 }
 
-/** @param {PlanNode} node @returns {HTMLElement} */
-function planTree(node) {
+/** @param {PlanNode} node @param {string} [database] @returns {HTMLElement} */
+function planTree(node, database) {
   const { Plans: inputs = [], 'Node Type': type, 'Relation Name': relation,
     'Actual Loops': loops, 'Plan Rows': estimate, 'Actual Rows': rows, 'Actual Total Time': time, ...rest } = node;
   const figures = [[rows, rows === 1 ? 'row' : 'rows'], [estimate, 'estimated'], [loops === 1 ? undefined : loops, 'loops'], [time, 'ms']]
@@ -85,8 +91,8 @@ function planTree(node) {
     make('span', { className: 'quiet' }, figures.map(([value, unit]) => `${Number(value).toLocaleString('en')} ${unit}`).join(' · ')),
     make('b', {}, relation ? `${type} on ${relation}` : `${type}`),
     ...details.map(([name, value]) => make('div', { className: 'quiet' }, `${name}: ${value}`)),
-    ...indexSuggestion(node));
-  return make('li', {}, operator, make('ul', {}, ...inputs.map(planTree)));
+    ...indexSuggestion(node, database));
+  return make('li', {}, operator, make('ul', {}, ...inputs.map((input) => planTree(input, database))));
 }
 
 /** @param {SqlResult[]} results @returns {PlanNode[]} */

@@ -180,7 +180,7 @@ async fn bodies_take_what_the_document_names_and_nothing_else() {
 async fn a_commit_that_is_not_answered_is_unknown_and_a_read_is_not() {
     let database = FakeDatabase::new();
     database.gate.send_replace(false);
-    let gateway = GatewayOptions { request_timeout_ms: 10, ..GatewayOptions::default() };
+    let gateway = GatewayOptions::with(|config| config.limits.request_timeout_ms = 10);
     let options = HttpOptions {
         admission: Admission::default(),
         gateway,

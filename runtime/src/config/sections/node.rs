@@ -31,12 +31,16 @@ pub struct NodeConfig {
     pub advertise: String,
     /// The group of nodes that this one belongs to, by whatever they have in common: a place, a kind of disk. Keyspaces can ask for it.
     pub group: String,
+    /// The region of this node. A partition's replicas are spread over regions, and then over their zones.
+    pub region: String,
     /// The failure domain of this node. A partition's replicas are spread over zones.
     pub zone: String,
     /// Serve addresses beyond this machine although nobody is authenticated.
     pub insecure: bool,
     /// How log lines look.
     pub log_format: LogFormat,
+    /// Comma-separated levels, each for all modules or as `module=level`. They take precedence over `RUST_LOG`.
+    pub log_level: String,
     /// Worker threads; zero: one per core.
     pub threads: u32,
 }
@@ -54,9 +58,11 @@ impl Default for NodeConfig {
             replication: 3,
             advertise: String::new(),
             group: String::new(),
+            region: String::new(),
             zone: String::new(),
             insecure: false,
             log_format: LogFormat::Auto,
+            log_level: String::new(),
             threads: 0,
         }
     }

@@ -219,7 +219,7 @@ fn order_statement(random: &mut StdRng) -> String {
 }
 
 /// Accepts a failure that a fault or a conflict explains.
-async fn tolerate(result: Result<(), Failure>) -> Result<(), String> {
+pub(crate) async fn tolerate(result: Result<(), Failure>) -> Result<(), String> {
     let Err(failure) = result else { return Ok(()) };
     match &failure.state {
         Some(state) if UNEXPECTED_CLASSES.iter().any(|class| state.code().starts_with(class)) => {

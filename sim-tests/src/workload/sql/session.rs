@@ -104,7 +104,7 @@ impl Session {
     }
 
     /// As [`Session::query`], for rows of `N` integers.
-    pub(super) async fn integers<const N: usize>(&mut self, sql: &str) -> Result<Vec<[i64; N]>, Failure> {
+    pub(crate) async fn integers<const N: usize>(&mut self, sql: &str) -> Result<Vec<[i64; N]>, Failure> {
         // Anything but an integer becomes a value that fails the audit.
         let integer = |text: Option<&String>| text.and_then(|text| text.parse().ok()).unwrap_or(-1_000_000);
         let rows = self.query(sql).await?;

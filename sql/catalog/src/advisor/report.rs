@@ -2,6 +2,7 @@
 
 use super::Candidate;
 use crate::catalog::ObjectId;
+use crate::statement_cost::Counted;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -109,6 +110,8 @@ pub struct Report {
     pub is_under_pressure: bool,
     /// A node has not responded.
     pub is_partial: bool,
+    /// The costliest entries of each other node's `pg_stat_statements`. Earlier releases neither send nor read them.
+    pub costliest: Vec<Counted>,
 }
 
 impl Report {
@@ -145,6 +148,7 @@ impl Report {
         }
         self.since = self.since.into_iter().chain(other.since).min();
         self.is_under_pressure |= other.is_under_pressure;
+        self.costliest.extend(other.costliest);
     }
 
     pub fn labels(&self) -> impl Iterator<Item = &Label> {

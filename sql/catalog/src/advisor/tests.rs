@@ -140,7 +140,7 @@ fn only_writes_that_change_entries_count() {
 fn a_build_counts_all_nodes_and_waits_for_those_in_trouble() {
     let (mut node, peer) = (Node::new(), Node::new());
     [&node, &peer].iter().for_each(|node| node.scan(1, 5, &[(&[1], 100.0)]));
-    let [healthy, pressed] = [false, true].map(|flag| Some(peer.workload.encoded(flag)));
+    let [healthy, pressed] = [false, true].map(|flag| Some(peer.workload.encoded(flag, Vec::new())));
     for peers in
         [vec![], vec![pressed], vec![healthy.clone(), None], vec![healthy.clone(), Some("damaged".into())]]
     {

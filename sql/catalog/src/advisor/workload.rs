@@ -3,6 +3,7 @@
 use super::report::Observed;
 use super::{Analysis, HOUR, Label, Report, SECOND, Write};
 use crate::catalog::ObjectId;
+use crate::statement_cost::Counted;
 use bytes::Bytes;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -148,7 +149,8 @@ impl Workload {
     }
 
     /// The report for another node.
-    pub fn encoded(&self, is_under_pressure: bool) -> Bytes {
-        rmp_serde::to_vec_named(&self.report(is_under_pressure)).expect("a report is plain data").into()
+    pub fn encoded(&self, is_under_pressure: bool, costliest: Vec<Counted>) -> Bytes {
+        let report = Report { costliest, ..self.report(is_under_pressure) };
+        rmp_serde::to_vec_named(&report).expect("a report is plain data").into()
     }
 }

@@ -121,6 +121,9 @@ pub struct DatabaseAccess {
     /// The default collation, unless that is one of the bytewise locales.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub collation: Option<Box<super::Locale>>,
+    /// The options of its placement policy. They need cluster version 11.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub placement: Vec<(String, String)>,
 }
 
 /// The OID and SQL attributes of a user or role of the cluster. See `privileges/directory.rs`.

@@ -26,6 +26,7 @@ mod partition;
 mod partition_hash;
 mod partition_index;
 mod past;
+mod placement;
 mod policies;
 mod privileges;
 pub mod publications;

@@ -58,7 +58,7 @@ pub struct Membership {
 }
 
 /// Tells logical decoding why a table has a new keyspace. It is maintained while the table's database has a publication.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageOrigin {
     /// The number of `TRUNCATE` statements so far. The next two fields describe the last one.
     pub truncations: u64,
@@ -69,6 +69,19 @@ pub struct StorageOrigin {
     /// The number of rewrites that have computed a column, and of those among them that have computed a key column.
     pub conversions: u64,
     pub key_conversions: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_publications: Option<Box<LatePublications>>,
+}
+
+/// The publications to which a transaction has added a table after writing to it. Of that transaction, they send only the
+/// [change records](crate::change_record).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LatePublications {
+    pub xmin: u32,
+    /// The keyspace that has the records.
+    pub keyspace: String,
+    /// In the order in which it was added to them.
+    pub publications: Vec<ObjectId>,
 }
 
 /// How one publication publishes the changes of a table.
@@ -93,6 +106,12 @@ impl Publishing<'_> {
 impl Table {
     pub fn is_publishable(&self) -> bool {
         self.schema != TEMPORARY && !self.is_unlogged && self.holds.is_none()
+    }
+
+    /// None if a truncation or a rewrite has discarded their records.
+    #[inline]
+    pub fn late_publications(&self) -> Option<&LatePublications> {
+        self.storage_origin.late_publications.as_deref().filter(|late| *late.keyspace == *self.rows.keyspace)
     }
 
     pub fn membership(&self, publication: ObjectId) -> Option<&Membership> {

@@ -111,6 +111,7 @@ const VERSION_11: &[Detector] = &[
     super::constraints::version_11_feature,
     super::statistics_objects::version_11_feature,
     super::large_objects::version_11_feature,
+    super::placement::version_11_feature,
     version_11_type,
 ];
 

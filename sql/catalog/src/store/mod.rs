@@ -6,6 +6,7 @@ mod lease;
 mod lock;
 mod notification;
 mod packed;
+mod policy;
 mod snapshot;
 
 pub use activity::{
@@ -17,6 +18,7 @@ pub use lease::{Lease, Renew};
 pub use lock::{AdvisoryMode, Lock, LockAhead, LockMode, LockTimeout, LockedAhead};
 pub use notification::{Notification, check_notification};
 pub use packed::{PackedPut, PackedPuts};
+pub use policy::{KeyspaceHome, POLICY_OPTIONS, PolicyOptions};
 pub use snapshot::{ReadAt, Snapshot};
 
 use crate::encoding::LARGE_VALUES;

@@ -1,12 +1,11 @@
 //! Writes access records into a transaction's catalog.
 
-use crate::NEXT_ID;
-use bytes::Bytes;
+use crate::OidAllocator;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
-    AccessData, AccessRecord, BOOTSTRAP_ROLE, Catalog, DatabaseAccess, FIRST_ID, OBJECT_ID_END, Object,
-    ObjectAccess, ObjectId, PUBLIC_ROLE, Role, RoleId,
+    AccessData, AccessRecord, BOOTSTRAP_ROLE, Catalog, DatabaseAccess, Object, ObjectAccess, ObjectId,
+    PUBLIC_ROLE, Role, RoleId,
 };
 use trandb_sql_catalog::privileges::{
     Acl, AclChange, Authority, Directory, Entry, Grantee, Privileges, Rights, RoleChange, key_value,
@@ -31,7 +30,7 @@ pub fn needs_catalog(database: &dyn Database) -> SqlError {
         true => SqlError::unsupported(
             "combining these options with the session's own password or the first user's",
         )
-        .hint("Use two statements."),
+        .hint("Use two statements. The first user must be an administrator."),
         false => key_value::needs_upgrade("this use of a role"),
     }
 }
@@ -67,9 +66,7 @@ impl Editor<'_> {
     }
 
     pub(crate) async fn next_id(&self) -> Result<ObjectId> {
-        let number = self.database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
-        let id = u32::try_from(number + i64::from(FIRST_ID)).ok().filter(|id| *id < OBJECT_ID_END);
-        id.ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
+        OidAllocator::default().allocate(self.database).await
     }
 
     pub fn put(&mut self, object: Object) {

@@ -24,8 +24,8 @@ impl Schema<'_> {
         Box::pin(async move {
             let (first, second) = (self.next_id().await?, self.next_id().await?);
             let [metadata, pages] = [first, second].map(|id| keyspace_name(id, id));
-            self.create_keyspace(&metadata, Placement::Column).await?;
-            self.create_keyspace(&pages, Placement::Column).await?;
+            self.create_keyspace(&metadata, Placement::Column, &self.catalog.database_policy()).await?;
+            self.create_keyspace(&pages, Placement::Column, &self.catalog.database_policy()).await?;
             Ok(LargeObjectStore { metadata: metadata.into(), pages: pages.into() })
         })
     }

@@ -20,7 +20,7 @@ impl Schema<'_> {
         Box::pin(async move {
             let id = self.next_id().await?;
             let keyspace = format!("{}.{id}", keyspace_of_table(table.id));
-            self.create_keyspace(&keyspace, Placement::Column).await?;
+            self.create_keyspace(&keyspace, Placement::Column, &self.catalog.table_policy(table)).await?;
 
             let columns = key.iter().filter_map(|part| Some(&*table.column(part.column)?.name));
             let parts: Vec<&str> = std::iter::once(&*table.name).chain(columns).collect();

@@ -18,14 +18,14 @@ pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 
 use super::constraint::names_of;
 use super::table::plain_column;
-use super::{Schema, keyspace_name, next_id};
+use super::{OidAllocator, Schema, keyspace_name};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
     Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, ObjectId, OperatorClass,
     Relation, TEMPORARY, Table,
 };
-use trandb_sql_catalog::store::Placement;
+use trandb_sql_catalog::store::{KeyspaceHome, Placement};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_planner::bind::Stored;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -249,12 +249,19 @@ pub fn new_index_keyspace<'f>(
     index: &'f Index,
 ) -> BoxFuture<'f, Result<Arc<str>>> {
     Box::pin(async move {
-        let name = keyspace_name(table.id, next_id(database).await?);
+        let name = keyspace_name(table.id, OidAllocator::default().allocate(database).await?);
         let placement = database.placement(&index.keyspace)?;
         let neighbor = [&*index.keyspace, &*table.rows.keyspace]
             .into_iter()
             .find(|keyspace| matches!(database.placement(keyspace), Ok(Placement::Column)));
-        database.create_keyspace(&name, placement, catalog.placement_id(), neighbor).await?;
+        let policy = &catalog.table_policy(table);
+        database
+            .create_keyspace(
+                &name,
+                placement,
+                KeyspaceHome { database: catalog.placement_id(), neighbor, policy },
+            )
+            .await?;
         Ok(name.into())
     })
 }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
-    Activity, Begin, Notification, PackedPuts, Page, Placement, Put, Signal, Snapshot, TransactionSize,
+    Activity, Begin, KeyspaceHome, Notification, PackedPuts, Page, Placement, PolicyOptions, Put, Signal,
+    Snapshot, TransactionSize,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -56,6 +57,14 @@ pub trait Transactions: Send + Sync {
     /// Whether a request for these keys has to cross the network.
     fn is_remote(&self, _keyspace: &str, _keys: &[Bytes]) -> bool {
         false
+    }
+    /// The measured round-trip time to a keyspace whose leader is in another region; otherwise zero.
+    fn latency(&self, _keyspace: &str) -> Duration {
+        Duration::ZERO
+    }
+    /// A snapshot that is at most `staleness` old, and that the nearest replicas can serve.
+    fn stale_snapshot(&self, _staleness: Duration) -> Option<Snapshot> {
+        None
     }
     /// Whether the whole cluster is read-only: a standby, a primary during a switchover, or the target of a restore.
     fn is_in_recovery(&self) -> bool {
@@ -106,15 +115,20 @@ pub type BatchInFlight = Pin<Box<dyn Future<Output = Result<bool>> + Send + Sync
 
 /// The keyspaces of tables and indexes.
 pub trait Keyspaces: Send + Sync {
-    /// Creates a keyspace for a table or an index, unless it exists. It is placed with the other keyspaces of its `database`, of which
-    /// `neighbor` is one.
+    /// Creates a keyspace for a table or an index, unless it exists.
     fn create_keyspace(
         &self,
         name: &str,
         placement: Placement,
-        database: u32,
-        neighbor: Option<&str>,
+        home: KeyspaceHome<'_>,
     ) -> BoxFuture<'static, Result<()>>;
+    /// Checks that the cluster can meet a placement policy.
+    ///
+    /// # Errors
+    /// `22023` with the reason why it cannot.
+    fn check_policy(&self, _policy: &PolicyOptions) -> Result<()> {
+        Err(SqlError::unsupported("a placement policy"))
+    }
     /// The placement of an existing keyspace.
     ///
     /// # Errors
@@ -264,6 +278,10 @@ pub trait Resources: Send + Sync {
     }
     /// Whether this node is short of memory or disk space, so that optional work should wait.
     fn is_under_pressure(&self) -> bool {
+        false
+    }
+    /// Whether jobs of this kind have to wait for the maintenance window.
+    fn defers(&self, _kind: &str) -> bool {
         false
     }
     /// Disk space for spilling, if the node has any.

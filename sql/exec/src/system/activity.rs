@@ -80,6 +80,9 @@ pub(crate) async fn rows_of(
     if table.id == super::advisor::DECISIONS_ID {
         return Ok(super::advisor::decision_rows(environment, database).await);
     }
+    if table.id == super::statements::CLUSTER_ID {
+        return Ok(super::statements::cluster_rows(environment, database.peer_workloads().await));
+    }
     if let Some(rows) = Box::pin(super::subscriptions::rows(table, environment, database)).await? {
         return Ok(rows);
     }

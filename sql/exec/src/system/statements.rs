@@ -1,40 +1,64 @@
-//! `pg_stat_statements` and `pg_stat_progress_create_index`: see [`trandb_sql_catalog::statistics`].
+//! `pg_stat_statements`, `trandb_cluster_statements` and `pg_stat_progress_create_index`: see [`trandb_sql_catalog::statistics`].
 
 use super::definition::computed;
 use super::pg::table;
 use super::{Definition, id, text};
+use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::time::Duration;
+use trandb_sql_catalog::advisor::Report;
 use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, Catalog, Object, ObjectId};
 use trandb_sql_catalog::privileges::READ_ALL_STATS;
-use trandb_sql_catalog::statistics::{Counted, query_id};
+use trandb_sql_catalog::statistics::{Cost, Counted, query_id};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_types::types::Type::{Float8, Int4, Int8, Name, Oid, Text};
 use trandb_sql_types::value::Value;
 
-fn rows(environment: &Environment) -> Vec<Vec<Value>> {
+pub(super) const CLUSTER_ID: ObjectId = 12_972;
+
+/// The statements of this node and of the nodes that have responded, summed by text and user.
+pub(super) fn cluster_rows(environment: &Environment, peers: Vec<Option<Bytes>>) -> Vec<Vec<Value>> {
+    let others = Report::default().with_peers(peers).costliest;
+    let mut sums = BTreeMap::<_, Cost>::new();
+    for Counted { text, user, cost } in environment.statements.list().into_iter().chain(others) {
+        sums.entry((text, user)).or_default().merge(cost);
+    }
+
+    let estimates: Vec<_> = sums.values().map(|cost| cost.estimated_rows).collect();
+    let all = sums.into_iter().map(|((text, user), cost)| Counted { text, user, cost }).collect();
+    let mut rows = rows(all, environment);
+    for (row, estimate) in rows.iter_mut().zip(estimates) {
+        // An estimate tells the selectivity of values, so it is hidden with the text.
+        let is_visible = !matches!(row[1], Value::Null);
+        row.push(estimate.filter(|_| is_visible).map_or(Value::Null, Value::Float));
+    }
+    rows
+}
+
+fn rows(all: Vec<Counted>, environment: &Environment) -> Vec<Vec<Value>> {
     let ms = |time: Duration| Value::Float(time.as_secs_f64() * 1000.0);
     let int = |number: u64| Value::Int(number as i64);
     let rights = environment.rights();
-    let all = environment.statements.list().into_iter();
-    all.map(|Counted { text: query, user, cost }| {
-        let is_visible =
-            rights.owns_everything || rights.inherits(READ_ALL_STATS) || *user == *environment.user;
-        vec![
-            role_id(&user, environment).map_or(Value::Null, id),
-            if is_visible { Value::Int(query_id(&query)) } else { Value::Null },
-            text(if is_visible { &*query } else { "<insufficient privilege>" }),
-            int(cost.plans),
-            int(cost.calls),
-            int(cost.failures),
-            ms(cost.total),
-            ms(cost.least),
-            ms(cost.most),
-            ms(cost.total / cost.calls.max(1) as u32),
-            int(cost.rows),
-        ]
-    })
-    .collect()
+    all.into_iter()
+        .map(|Counted { text: query, user, cost }| {
+            let is_visible =
+                rights.owns_everything || rights.inherits(READ_ALL_STATS) || *user == *environment.user;
+            vec![
+                role_id(&user, environment).map_or(Value::Null, id),
+                if is_visible { Value::Int(query_id(&query)) } else { Value::Null },
+                text(if is_visible { &*query } else { "<insufficient privilege>" }),
+                int(cost.plans),
+                int(cost.calls),
+                int(cost.failures),
+                ms(cost.total),
+                ms(cost.least),
+                ms(cost.most),
+                ms(cost.total / cost.calls.max(1) as u32),
+                int(cost.rows),
+            ]
+        })
+        .collect()
 }
 
 /// The OID and name of the database that has a table.
@@ -64,7 +88,27 @@ pub(super) const TABLES: &[Definition] = &[
             ("mean_exec_time", Float8),
             ("rows", Int8),
         ],
-        rows,
+        |environment| rows(environment.statements.list(), environment),
+    ),
+    table(
+        CLUSTER_ID,
+        "trandb_cluster_statements",
+        &[
+            ("userid", Oid),
+            ("queryid", Int8),
+            ("query", Text),
+            ("plans", Int8),
+            ("calls", Int8),
+            ("failures", Int8),
+            ("total_exec_time", Float8),
+            ("min_exec_time", Float8),
+            ("max_exec_time", Float8),
+            ("mean_exec_time", Float8),
+            ("rows", Int8),
+            ("estimated_rows", Float8),
+        ],
+        // Only the planner counts these. A scan passes the other nodes' statements.
+        |environment| cluster_rows(environment, Vec::new()),
     ),
     computed! {
         12_990 PG_CATALOG.pg_stat_progress_create_index(environment, catalog)

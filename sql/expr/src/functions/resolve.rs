@@ -59,6 +59,15 @@ impl Function {
         let actual = Polymorphic::bind(self.args, args)?;
         let element = self.common_element(args).unwrap_or(Type::Text);
         let cast_to = |(at, &given): (usize, &Type)| match self.arg(at) {
+            // An array that is derived from an `int2vector` or `oidvector` is an ordinary one.
+            Some(ANY_ARRAY)
+                if matches!(
+                    (given, &self.returns),
+                    (Type::Int2Vector | Type::OidVector, Returns::Same(_))
+                ) =>
+            {
+                element.array().unwrap_or(given)
+            }
             Some(ANY_ARRAY) if given.element() != Some(element) => element.array().unwrap_or(given),
             Some(ANY) if self.args.contains(&ANY_ARRAY) => element,
             Some(ANY | Type::Any) if given == Type::Unknown => Type::Text,

@@ -26,8 +26,9 @@ pub(super) fn optional(text: Option<String>) -> Result<Value> {
 
 /// A setting as `SHOW` displays it. Times are stored in milliseconds, and shown in the largest unit that divides them.
 pub fn shown_setting(name: &str, value: &str) -> String {
-    const TIMES: [&str; 5] = [
+    const TIMES: [&str; 6] = [
         "trandb.auto_index_unused_after",
+        "trandb.staleness",
         "idle_in_transaction_session_timeout",
         "lock_timeout",
         "log_min_duration_statement",

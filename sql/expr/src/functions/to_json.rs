@@ -6,7 +6,9 @@ use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::scalars::Hstore;
-use trandb_sql_types::value::{Array, Decimal, Json, Value, natural_type, size, to_text, write_json_string};
+use trandb_sql_types::value::{
+    Array, Decimal, Json, OutputStyle, Value, natural_type, size, to_text, write_json_string,
+};
 
 struct Writer<'a> {
     out: String,
@@ -82,7 +84,8 @@ impl Writer<'_> {
             _ if let Some(hstore) = value.as_scalar::<Hstore>() => self.out += &hstore.json_text(false),
             _ if ty == Type::Geometry => self.out += &super::geometry::json_text(value)?,
             Value::Timestamp(_) => write_json_string(&iso_timestamp(value, ty), &mut self.out),
-            _ => write_json_string(&to_text(value, ty), &mut self.out),
+            Value::Date(_) => write_json_string(&to_text(value, ty), &mut self.out),
+            _ => write_json_string(&OutputStyle::current().text(value, ty), &mut self.out),
         }
         spend(STEP + self.out.len() - start)?;
         size::check(self.out.len())

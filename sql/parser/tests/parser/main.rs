@@ -47,6 +47,20 @@ fn shape(tree: &impl std::fmt::Debug) -> String {
             rest = rest.split_once('}').expect("a span ends").1;
             continue;
         }
+        if next == '"' {
+            // The parentheses in a string need not be balanced.
+            let mut is_escaped = false;
+            let is_end = |(_, next): &(usize, char)| {
+                let is_end = *next == '"' && !is_escaped;
+                is_escaped = *next == '\\' && !is_escaped;
+                is_end
+            };
+            let (string, after) =
+                rest.split_at(rest.char_indices().skip(1).find(is_end).expect("a string ends").0 + 1);
+            shape.push_str(string);
+            rest = after;
+            continue;
+        }
         rest = &rest[next.len_utf8()..];
         if next == '(' {
             are_dropped.push(false);

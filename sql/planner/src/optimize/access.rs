@@ -162,7 +162,7 @@ impl<'a> Paths<'a> {
             let selectivity =
                 self.estimator.scan_selectivity(self.scan, &sources).min(SEARCH_SELECTIVITY_MAX);
             let rows = (table_rows(&self.scan.table) * selectivity).max(1.0);
-            let startup = 2.0 * self.estimator.round_trip() + cost::RANGE;
+            let startup = 2.0 * self.estimator.round_trip_to(&self.scan.table) + cost::RANGE;
             (!searches.is_empty()).then(|| Path {
                 access: Access { index: Some(position), searches, ..Access::default() },
                 estimate: Estimate { rows, startup, total: startup + rows * (1.0 + cost::FETCH) },
@@ -258,7 +258,7 @@ impl<'a> Paths<'a> {
         };
         let ranges = access.prefix.iter().map(count).product::<f64>().max(1.0);
         let (requests, fetch) = if access.index.is_some() { (2.0, cost::FETCH) } else { (1.0, 0.0) };
-        let mut startup = requests * estimator.round_trip();
+        let mut startup = requests * estimator.round_trip_to(table);
         if access.is_whole_key(table) {
             return Estimate { rows: ranges, startup, total: startup + ranges * (cost::FETCH + fetch) };
         }

@@ -6,6 +6,7 @@ use super::selectivity::{ColumnInfo, Selectivity};
 use super::{Options, multivariate};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use trandb_sql_catalog::catalog::{ObjectId, SystemTable, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Estimate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan};
@@ -24,6 +25,8 @@ pub(super) mod cost {
     pub(in crate::optimize) const FAN_OUT: f64 = 150.0;
     /// A round trip to other nodes.
     pub(in crate::optimize) const ROUND_TRIP: f64 = 500.0;
+    /// A millisecond of a round trip to another region.
+    pub(in crate::optimize) const MILLISECOND: f64 = 5000.0;
     /// Adding a row to a hash table.
     pub(in crate::optimize) const HASH: f64 = 4.0;
     /// Sorting a row.
@@ -89,20 +92,34 @@ pub(super) fn scan_column<'p>(scan: &'p Scan, expr: &Expr) -> Option<ColumnInfo<
     Some(table_column(&scan.table, ordinal))
 }
 
+/// The measured round-trip time to a keyspace whose leader is in another region; otherwise zero.
+pub type Latency = Box<dyn Fn(&str) -> Duration + Send + Sync>;
+
 /// Estimates the plans of one statement.
 pub struct Estimator<'a> {
     pub(super) environment: &'a Environment,
     pub(super) options: Options,
+    pub(super) latency: Option<Latency>,
     catalog_rows: RefCell<BTreeMap<ObjectId, f64>>,
 }
 
 impl<'a> Estimator<'a> {
     pub(super) fn new(environment: &'a Environment, options: Options) -> Self {
-        Self { environment, options, catalog_rows: RefCell::default() }
+        Self { environment, options, latency: None, catalog_rows: RefCell::default() }
     }
 
-    /// The latency of one request to the partitions.
-    pub(super) fn round_trip(&self) -> f64 {
+    /// The latency of one request to a table's partitions. A measured time is rounded to a power of two, so that jitter changes no plan.
+    pub(super) fn round_trip_to(&self, table: &Table) -> f64 {
+        let measured = self.latency.as_ref().map_or(Duration::ZERO, |latency| latency(&table.rows.keyspace));
+        self.round_trip()
+            + measured
+                .as_millis()
+                .checked_ilog2()
+                .map_or(0.0, |bits| f64::from(bits).exp2() * cost::MILLISECOND)
+    }
+
+    /// The same within a region.
+    fn round_trip(&self) -> f64 {
         if self.options.is_distributed { cost::ROUND_TRIP } else { cost::LOCAL_REQUEST }
     }
 

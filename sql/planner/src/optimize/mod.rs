@@ -22,7 +22,7 @@ mod unused_values;
 
 pub use advice::suggested_index;
 pub use catalog_keys::{CatalogKey, catalog_column, catalog_key};
-pub use estimate::Estimator;
+pub use estimate::{Estimator, Latency};
 pub use partial_keys::guard_partial_keys;
 pub(crate) use predicate::implies;
 pub(crate) use rules::simplify;
@@ -88,6 +88,13 @@ pub struct Optimizer<'a> {
 impl<'a> Optimizer<'a> {
     pub fn new(environment: &'a Environment, options: Options) -> Self {
         Self { estimator: Estimator::new(environment, options) }
+    }
+
+    /// Lets it weigh requests to other regions by their measured time.
+    #[must_use]
+    pub fn with_latency(mut self, latency: Option<Latency>) -> Self {
+        self.estimator.latency = latency;
+        self
     }
 
     pub fn estimator(&self) -> &Estimator<'a> {

@@ -63,7 +63,7 @@ impl Paths<'_> {
 
     fn spatial_path(&self, position: usize, search: SpatialAccess, selectivity: f64) -> Path {
         let rows = (table_rows(&self.scan.table) * selectivity).max(1.0);
-        let (round_trip, ranges) = (self.estimator.round_trip(), RANGES * cost::RANGE);
+        let (round_trip, ranges) = (self.estimator.round_trip_to(&self.scan.table), RANGES * cost::RANGE);
         // A nearest-neighbour search reads one range after the other.
         let startup = if search.nearest.is_some() { RANGES * round_trip + ranges } else { 2.0 * round_trip };
         Path {

@@ -1,4 +1,4 @@
-//! Runs plan fragments at the leader of each partition, on several processors at once.
+//! Runs plan fragments at the leader of each partition, or for a closed snapshot at its nearest replica, on several processors at once.
 //!
 //! Another node is asked for some of a partition's rows at a time, so it need not remember how far it came. If it cannot run a fragment, the
 //! rows come here.
@@ -399,7 +399,8 @@ pub(crate) fn send(
     at: Timestamp,
 ) -> Result<Option<Box<dyn Answers>>> {
     let Range { keyspace, start, end, .. } = range.clone();
-    let placed = source.backend.placed(&scan_of(range).0).map_err(translated)?;
+    let placed =
+        source.backend.placed(&ScanRequest { at: Some(at), ..scan_of(range).0 }).map_err(translated)?;
     if fragment.joined_keyspace().is_some_and(|joined| !is_colocated(source, &keyspace, joined, &placed)) {
         return Ok(None);
     }

@@ -99,9 +99,10 @@ impl Sessions {
         ListedForwarded { sessions: self, number }
     }
 
-    /// Their statements, encoded for another node's index advisor.
+    /// Their statements, encoded for another node's index advisor and `trandb_cluster_statements`.
     pub(crate) fn workload(&self, is_under_pressure: bool) -> Bytes {
-        self.of_node.statements.workload.encoded(is_under_pressure)
+        let statements = &self.of_node.statements;
+        statements.workload.encoded(is_under_pressure, statements.costliest())
     }
 
     /// Cancels the statement of the session with this key. False if this node has no such session.

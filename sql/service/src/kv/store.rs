@@ -21,6 +21,7 @@ use trandb_cluster::colocation::TableHome;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
+use trandb_cluster::regions::Policy;
 use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
@@ -34,8 +35,8 @@ use trandb_sql::kv::{
 };
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, Notification, PackedPuts, Page, Placement, Put, ReadAt, Signal, Snapshot,
-    TransactionSize,
+    Activity, Begin, CATALOG, KeyspaceHome, Notification, PackedPuts, Page, Placement, PolicyOptions, Put,
+    ReadAt, Signal, Snapshot, TransactionSize,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -44,6 +45,9 @@ const LOG_TARGET: &str = "trandb_gateway::sql_kv::store";
 
 /// How long one request to the database may take, a wait for a lock included.
 pub(crate) const REQUEST_MAX: Duration = Duration::from_secs(30);
+
+/// A request is repeated for so long even if its statement is cancelled, so that the statement's cleanup outlasts a failover.
+const FAILOVER: Duration = Duration::from_secs(3);
 
 /// Between two questions to a partition that has no leader.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
@@ -85,7 +89,10 @@ pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
         }
         context.deadline = Instant::now() + REQUEST_MAX;
     }
-    error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline
+    let left = context.deadline.saturating_duration_since(Instant::now());
+    error.code == ErrorCode::Unavailable
+        && left > PAUSE
+        && (left + FAILOVER > REQUEST_MAX || check_cancelled().is_ok())
 }
 
 /// The error of a statement for which the node has no room.
@@ -97,7 +104,7 @@ pub(super) fn out_of_memory(why: Error) -> SqlError {
 
 /// An error of the database in PostgreSQL's words.
 pub fn translated(error: Error) -> SqlError {
-    if error.is_behind_staged_commit()
+    if (error.is_behind_staged_commit() || error.code == ErrorCode::Unavailable)
         && let Err(cancelled) = check_cancelled()
     {
         return cancelled;
@@ -121,6 +128,15 @@ pub fn translated(error: Error) -> SqlError {
         _ => state::INTERNAL_ERROR,
     };
     SqlError::new(state, error.message)
+}
+
+fn invalid_policy(why: String) -> SqlError {
+    SqlError::new(state::INVALID_PARAMETER_VALUE, format!("invalid placement policy: {why}"))
+}
+
+pub(crate) fn parse_policy(options: &PolicyOptions) -> Result<Policy> {
+    let PolicyOptions { regions, replicas, leader_region } = options;
+    Policy::parse(regions.as_deref(), replicas.as_deref(), leader_region.as_deref()).map_err(invalid_policy)
 }
 
 /// The database for the sessions of one user.
@@ -294,6 +310,14 @@ impl Transactions for Source {
         !self.backend.leads(keyspace, keys)
     }
 
+    fn latency(&self, keyspace: &str) -> Duration {
+        self.backend.latency(keyspace)
+    }
+
+    fn stale_snapshot(&self, staleness: Duration) -> Option<Snapshot> {
+        self.backend.stale_snapshot(staleness).map(|at| Snapshot(at.0))
+    }
+
     fn is_in_recovery(&self) -> bool {
         self.backend.rules_for(None).0.check_writable().is_err()
     }
@@ -341,16 +365,25 @@ impl Keyspaces for Source {
         &self,
         name: &str,
         placement: Placement,
-        database: u32,
-        neighbor: Option<&str>,
+        home: KeyspaceHome<'_>,
     ) -> BoxFuture<'static, Result<()>> {
         let (source, name) = (self.clone(), name.to_owned());
         let placement = match placement {
             Placement::Column => KeyPlacement::Column,
             Placement::Range => KeyPlacement::Range,
         };
-        let home = TableHome { database, neighbor: neighbor.map(str::to_owned) };
-        Box::pin(async move { source.make(&name, placement, Some(home)).await })
+        let (database, neighbor) = (home.database, home.neighbor.map(str::to_owned));
+        let home = parse_policy(home.policy).map(|policy| TableHome { database, neighbor, policy });
+        Box::pin(async move { source.make(&name, placement, Some(home?)).await })
+    }
+
+    fn check_policy(&self, policy: &PolicyOptions) -> Result<()> {
+        if self.backend.cluster_version() < ClusterVersion::V11 {
+            let error =
+                SqlError::new(state::FEATURE_NOT_SUPPORTED, "placement policies need cluster version 11");
+            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
+        }
+        self.backend.check_policy(&parse_policy(policy)?).map_err(invalid_policy)
     }
 
     fn placement(&self, keyspace: &str) -> Result<Placement> {
@@ -493,6 +526,10 @@ impl Resources for Source {
 
     fn is_under_pressure(&self) -> bool {
         self.backend.is_under_pressure()
+    }
+
+    fn defers(&self, kind: &str) -> bool {
+        self.backend.defers(kind)
     }
 
     fn scratch(&self) -> Option<Box<dyn Scratch>> {

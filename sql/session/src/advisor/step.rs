@@ -3,6 +3,7 @@
 use super::settings::settings_of;
 use super::watch::first_marker;
 use crate::Session;
+use crate::jobs::Task;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -65,6 +66,9 @@ impl Session {
             {
                 let Some(table) = catalog.table(table) else { continue };
                 match action {
+                    Action::Build(decision)
+                        if table.automatic_index(&decision.key).is_none()
+                            && database.defers(Task::AutomaticIndexes.kind()) => {}
                     Action::Build(decision) => {
                         Box::pin(self.build_automatic(table.clone(), &decision)).await?
                     }

@@ -3,9 +3,10 @@
 use super::command::PluginOption;
 use super::history::{Writes, read_catalog};
 use super::options::Options;
-use super::order::Changes;
+use super::order::{Changes, TransientKeys};
 use super::output::{Described, Output, Sink};
 use super::published::{PublishedTable, PublishedTables};
+use super::records::send_recorded;
 use super::schema_change::Transaction;
 use super::sources::{Source, SourceReader, read_change};
 use crate::Session;
@@ -143,14 +144,14 @@ impl Decoder {
             let changes =
                 if end.is_some() { self.take_transaction(&mut writes, at, history).await? } else { None };
             if let Some(changes) = changes {
-                let output = Output::new(sink, &mut self.described, at, history.time_of(at));
-                send_ordered(changes, output).await?;
+                let mut output = Output::new(sink, &mut self.described, at, history.time_of(at));
+                send_ordered(changes, &mut output).await?;
+                output.commit().await?;
                 self.position = at;
             } else {
                 writes.skip_transaction(at);
-                let sources = self.tables.values().cloned().map(Source::Written).collect();
-                self.send_scanned(&Transaction { sources, ..Transaction::default() }, at, history, sink)
-                    .await?;
+                let transaction = Transaction::of_writes(&self.tables);
+                self.send_scanned(&transaction, at, history, sink).await?;
             }
             if sink.is_full() {
                 return Ok(());
@@ -189,19 +190,23 @@ impl Decoder {
     ) -> Result<()> {
         let mut output = Output::new(sink, &mut self.described, at, history.time_of(at));
         output.truncate(&transaction.truncated).await?;
-        match collect(&transaction.sources, at, history).await? {
-            Some(changes) => send_ordered(changes, output).await?,
-            None => send_in_two_passes(&transaction.sources, at, history, output).await?,
+        match collect(transaction, at, history).await? {
+            Some(changes) => send_ordered(changes, &mut output).await?,
+            None => send_in_two_passes(transaction, at, history, &mut output).await?,
         }
+        for table in &transaction.recorded {
+            send_recorded(table, at, history, &mut output).await?;
+        }
+        output.commit().await?;
         self.position = at;
         Ok(())
     }
 }
 
 /// None if the changes are too large for memory.
-async fn collect(sources: &[Source], at: u64, history: &dyn Replication) -> Result<Option<Changes>> {
+async fn collect(transaction: &Transaction, at: u64, history: &dyn Replication) -> Result<Option<Changes>> {
     let mut changes = Changes::default();
-    for source in sources {
+    for source in transaction.sources.iter().chain(&transaction.transient) {
         let mut reader = SourceReader::new(source, at)?;
         while let Some(change) = reader.next(false, history).await? {
             if !changes.add(change) {
@@ -212,28 +217,56 @@ async fn collect(sources: &[Source], at: u64, history: &dyn Replication) -> Resu
     Ok(Some(changes))
 }
 
-async fn send_ordered(changes: Changes, mut output: Output<'_>) -> Result<()> {
+async fn send_ordered(changes: Changes, output: &mut Output<'_>) -> Result<()> {
     for change in changes.ordered()? {
         output.change(change).await?;
     }
-    output.commit().await
+    Ok(())
 }
 
+/// The transient rows are sent between the passes.
 async fn send_in_two_passes(
-    sources: &[Source],
+    transaction: &Transaction,
     at: u64,
     history: &dyn Replication,
-    mut output: Output<'_>,
+    output: &mut Output<'_>,
 ) -> Result<()> {
-    let mut vacated = BTreeSet::new();
+    let (mut vacated, mut taken) = (BTreeSet::new(), TransientKeys::default());
+    for source in &transaction.transient {
+        let mut reader = SourceReader::new(source, at)?;
+        while let Some(change) = reader.next(false, history).await? {
+            taken.add(&change);
+        }
+    }
+
     for is_first in [true, false] {
-        for source in sources {
+        for source in &transaction.sources {
             let mut reader = SourceReader::new(source, at)?;
             while let Some(change) = reader.next(is_first, history).await? {
-                let [first, second] = change.split(&mut vacated)?;
+                let [first, second] = change.split(&mut vacated, &taken)?;
                 output.change(if is_first { first } else { second }).await?;
             }
         }
+        if is_first {
+            send_transient(&transaction.transient, at, history, output).await?;
+        }
     }
-    output.commit().await
+    Ok(())
+}
+
+async fn send_transient(
+    sources: &[Source],
+    at: u64,
+    history: &dyn Replication,
+    output: &mut Output<'_>,
+) -> Result<()> {
+    for source in sources {
+        let mut reader = SourceReader::new(source, at)?;
+        while let Some(change) = reader.next(false, history).await? {
+            for part in change.insert_and_delete()? {
+                output.change(part).await?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use std::ops::Range;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId};
+use trandb_sql_catalog::change_record::{ChangeRecord, RECORDS, RECORDS_END};
 use trandb_sql_catalog::encoding::{
     LARGE_VALUES, Loaded, has_pointers, missing_value, requests, resolve, wanted_pointers,
 };
@@ -33,6 +34,11 @@ impl Scan {
         Self { keyspace, rest, at, is_snapshot, page: VecDeque::new() }
     }
 
+    pub(super) fn of_records(keyspace: u32, at: u64) -> Self {
+        let rest = Some(Bytes::from_static(RECORDS)..Bytes::from_static(RECORDS_END));
+        Self { rest, ..Self::of_rows(keyspace, at, false) }
+    }
+
     /// The unread versions of the current page. Empty only at the end.
     pub(super) async fn page(&mut self, history: &dyn Replication) -> Result<&mut VecDeque<Version>> {
         while self.page.is_empty()
@@ -55,6 +61,14 @@ pub(super) struct RowPair {
     pub(super) key: Bytes,
     pub(super) old: Option<Bytes>,
     pub(super) new: Option<Bytes>,
+}
+
+/// Where the row is that a write has replaced. For the record of a transient row, that is under the row's key.
+fn previous_key((written, value): &Version) -> Result<KeyAt> {
+    let record = value.as_ref().filter(|_| written.key.starts_with(RECORDS)).cloned();
+    let row = record.map(ChangeRecord::decode).transpose()?.and_then(ChangeRecord::transient_row);
+    let key = row.map_or_else(|| written.key.clone(), |(key, _)| key);
+    Ok(KeyAt { keyspace: written.keyspace, key, at: written.at - 1 })
 }
 
 /// Writes, and the rows that the first of them have replaced.
@@ -84,12 +98,8 @@ impl Writes {
     pub(super) async fn next(&mut self, history: &dyn Replication) -> Result<Option<RowPair>> {
         if self.previous.is_empty() && !self.versions.is_empty() {
             let count = (LOOKUP_BYTES / self.largest_bytes.max(1)).clamp(1, LOOKUPS_MAX);
-            let keys: Vec<KeyAt> = self
-                .versions
-                .iter()
-                .take(count)
-                .map(|(key, _)| KeyAt { at: key.at - 1, ..key.clone() })
-                .collect();
+            let keys: Vec<KeyAt> =
+                self.versions.iter().take(count).map(previous_key).collect::<Result<_>>()?;
             self.previous = history.values_at(&keys).await?.into();
             self.largest_bytes = self.previous.iter().flatten().map(Bytes::len).max().unwrap_or(0);
         }

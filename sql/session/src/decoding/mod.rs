@@ -14,6 +14,7 @@ mod options;
 mod order;
 mod output;
 mod published;
+mod records;
 mod schema_change;
 mod slots;
 mod sources;

@@ -2,16 +2,59 @@
 //!
 //! Deletes come first and inserts last. An update follows those that free the unique keys which it takes. In a cycle, such as a swap, one
 //! update is split into a delete and an insert. So are the updates that could conflict in an exclusion constraint.
+//!
+//! A transient row, which the transaction has inserted and deleted, is sent before the inserts. An update that would conflict with it is split.
 
 use super::published::Image;
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_catalog::catalog::publications::Operation;
 use trandb_sql_types::error::Result;
 
 /// The size of the changes that are ordered in memory. A larger transaction is read twice, and uses [`Change::split`].
 const BYTES_MAX: usize = 16 << 20;
 
-/// An insert, an update, a delete, or nothing.
+/// The unique keys of transient rows that are remembered. Beyond it, all updates of their tables count as conflicts.
+const TRANSIENT_KEYS_MAX: usize = 1 << 20;
+
+/// The unique keys that a transaction's transient rows take at the subscriber.
+#[derive(Default)]
+pub(super) struct TransientKeys {
+    hashes: BTreeSet<u64>,
+    /// The keyspaces in which any row may conflict.
+    tables: BTreeSet<u32>,
+}
+
+impl TransientKeys {
+    pub(super) fn add(&mut self, change: &Change) {
+        let Some(row) = &change.new else { return };
+        // Otherwise no update can be split, and the subscriber would not have the row, or would keep it.
+        if !row.table.publishes(Operation::Insert) || !row.table.publishes(Operation::Delete) {
+            return;
+        }
+        if row.excluding.is_empty() && self.hashes.len() < TRANSIENT_KEYS_MAX {
+            self.hashes.extend(row.unique_keys.iter().map(hash_key));
+        } else {
+            self.tables.insert(row.table.keyspace);
+        }
+    }
+
+    fn conflict_with(&self, change: &Change) -> bool {
+        change.old.as_ref().and(change.new.as_ref()).is_some_and(|new| {
+            self.tables.contains(&new.table.keyspace)
+                || !self.hashes.is_empty()
+                    && new.unique_keys.iter().any(|key| self.hashes.contains(&hash_key(key)))
+        })
+    }
+}
+
+fn hash_key(key: &(ObjectId, Bytes)) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
+}
+
+/// An insert, an update, a delete, a transient row, or nothing.
 #[derive(Default)]
 pub(super) struct Change {
     pub(super) old: Option<Image>,
@@ -31,7 +74,7 @@ impl Change {
     }
 
     /// Removes the images that are not published. An update can so become an insert or a delete.
-    fn filtered(self) -> Result<Self> {
+    pub(super) fn filtered(self) -> Result<Self> {
         let is_update = self.is_update();
         let keep = |image: Option<Image>, operation| match image {
             Some(image) => image
@@ -42,9 +85,14 @@ impl Change {
         Ok(Self { old: keep(self.old, Operation::Delete)?, new: keep(self.new, Operation::Insert)? })
     }
 
+    /// The insert and the delete of a transient row, as far as they are published.
+    pub(super) fn insert_and_delete(self) -> Result<[Self; 2]> {
+        Ok([Self { old: None, new: self.new }.filtered()?, Self { old: self.old, new: None }.filtered()?])
+    }
+
     /// Returns its parts for the two passes over a large transaction. The first pass frees all unique keys that the second one takes.
     /// `vacated` collects the keyspaces in which a row has left its key.
-    pub(super) fn split(self, vacated: &mut BTreeSet<u32>) -> Result<[Self; 2]> {
+    pub(super) fn split(self, vacated: &mut BTreeSet<u32>, transient: &TransientKeys) -> Result<[Self; 2]> {
         if !self.is_update() {
             vacated.extend(self.old.as_ref().map(|old| old.table.keyspace));
             // The two halves of a changed primary key are not paired here.
@@ -57,7 +105,11 @@ impl Change {
         let change = self.filtered()?;
         let [old, new] =
             [&change.old, &change.new].map(|image| image.as_ref().map(|image| &image.unique_keys));
-        if change.is_update() && old == new && change.exclusion_table().is_none() {
+        if change.is_update()
+            && old == new
+            && change.exclusion_table().is_none()
+            && !transient.conflict_with(&change)
+        {
             return Ok([Self::default(), change]);
         }
         change.halves()
@@ -77,6 +129,7 @@ pub(super) struct Changes {
     updates: Vec<Change>,
     removed: Vec<Change>,
     added: Vec<Image>,
+    transient: Vec<Change>,
     bytes: usize,
 }
 
@@ -85,7 +138,9 @@ impl Changes {
     pub(super) fn add(&mut self, change: Change) -> bool {
         let has_room = self.bytes <= BYTES_MAX;
         self.bytes += change.old.iter().chain(&change.new).map(Image::weight).sum::<usize>();
-        if change.is_update() {
+        if change.new.as_ref().is_some_and(|new| new.is_transient) {
+            self.transient.push(change);
+        } else if change.is_update() {
             self.updates.push(change);
         } else {
             self.removed.extend(change.old.map(|old| Change { old: Some(old), new: None }));
@@ -111,7 +166,10 @@ impl Changes {
     }
 
     /// The published changes, in the order in which they are sent.
-    pub(super) fn ordered(self) -> Result<Vec<Change>> {
+    pub(super) fn ordered(mut self) -> Result<Vec<Change>> {
+        let (transient, mut taken) = (std::mem::take(&mut self.transient), TransientKeys::default());
+        transient.iter().for_each(|change| taken.add(change));
+
         let (mut all, mut updates, mut inserts) = (Vec::new(), Vec::new(), Vec::new());
         let mut excluding = BTreeSet::new();
         for change in self.paired() {
@@ -119,7 +177,7 @@ impl Changes {
             // One such update in a table is safe, because the others have been deleted before it.
             let may_conflict = change.exclusion_table().is_some_and(|table| !excluding.insert(table));
             match (&change.old, &change.new) {
-                _ if may_conflict => {
+                _ if may_conflict || taken.conflict_with(&change) => {
                     let [delete, insert] = change.halves()?;
                     all.push(delete);
                     inserts.push(insert);
@@ -138,6 +196,9 @@ impl Changes {
             updates[nth] = insert;
         }
         all.extend(order.into_iter().map(|nth| std::mem::take(&mut updates[nth])));
+        for change in transient {
+            all.extend(change.insert_and_delete()?);
+        }
         all.extend(inserts);
         Ok(all)
     }

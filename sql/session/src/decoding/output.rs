@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::catalog::publications::Operation;
 use trandb_sql_catalog::row_version::checksum;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_types::budget::reserve;
@@ -58,6 +59,8 @@ pub(super) struct Output<'a> {
     count: u64,
     /// The latest change. Its LSN depends on whether another one follows.
     pending: Option<Message>,
+    /// It inserts a row that the next change deletes, so it needs a lower LSN than a delete.
+    is_transient: bool,
 }
 
 fn old_tuple(tuple: Tuple, relation: &Relation) -> OldTuple {
@@ -83,7 +86,7 @@ fn replaced_tuple(old: Image, new: &Image) -> Result<Option<OldTuple>> {
 
 impl<'a> Output<'a> {
     pub(super) fn new(sink: &'a mut dyn Sink, described: &'a mut Described, at: u64, time: i64) -> Self {
-        Self { sink, described, at, time, count: 0, pending: None }
+        Self { sink, described, at, time, count: 0, pending: None, is_transient: false }
     }
 
     async fn send(&mut self, lsn: Option<u64>, message: Message) -> Result<()> {
@@ -103,6 +106,7 @@ impl<'a> Output<'a> {
                 lsn::begin(at),
                 Message::Begin { commit_lsn: lsn::commit(at), time, xid: transaction_id(at) },
             ),
+            Some(message) if self.is_transient => (lsn::begin(at), message),
             Some(message) => {
                 let is_removal = matches!(message, Message::Delete { .. } | Message::Truncate { .. });
                 (lsn::change(at, self.count, is_removal), message)
@@ -146,6 +150,9 @@ impl<'a> Output<'a> {
         self.describe(&table, if old.is_some() { &table.keyed_relation } else { &table.relation }).await?;
 
         let relation = table.relation.oid;
+        self.is_transient = new
+            .as_ref()
+            .is_some_and(|new| new.is_transient && matches!(new.is_published(Operation::Delete), Ok(true)));
         self.pending = match (old, new) {
             (Some(old), Some(new)) => {
                 Some(Message::Update { relation, old: replaced_tuple(old, &new)?, new: new.tuple })

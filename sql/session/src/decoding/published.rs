@@ -35,6 +35,8 @@ pub(super) struct PublishedTable {
     pub(super) types: Vec<Message>,
     /// The position in `table` of each published column.
     pub(super) places: Vec<usize>,
+    /// If all its publications are among the table's late ones, the position of the first.
+    pub(super) first_late_publication: Option<usize>,
     /// The operations and the row filter of each publication.
     filters: Vec<(BTreeSet<Operation>, Option<Expr>)>,
     /// The numbers of the columns that filters, unique indexes and exclusion constraints read.
@@ -55,6 +57,8 @@ pub(super) struct Image {
     pub(super) unique_keys: Vec<(ObjectId, Bytes)>,
     /// Its values in exclusion constraints.
     pub(super) excluding: Vec<Value>,
+    /// Its transaction has inserted and deleted it.
+    pub(super) is_transient: bool,
     /// By [`Operation`]: whether it is published. A filter's error counts only for an operation that occurs.
     matches: [Result<bool>; 3],
 }
@@ -162,6 +166,9 @@ impl PublishedTable {
 
         let relation = Arc::new(describe(as_table, &columns, catalog));
         let identity = as_table.identity_columns();
+        let late_position = |one: &Publishing<'_>| {
+            table.late_publications()?.publications.iter().position(|id| *id == one.publication.id)
+        };
         let published = Self {
             table: table.clone(),
             keyspace,
@@ -169,6 +176,7 @@ impl PublishedTable {
             relation,
             types: columns.iter().filter_map(|column| announce_type(column, catalog)).collect(),
             places: columns.iter().filter_map(|column| as_table.place(column.id)).map(own_place).collect(),
+            first_late_publication: all.iter().map(late_position).min().flatten(),
             filters,
             examined,
             environment: environment.clone(),
@@ -240,6 +248,7 @@ impl PublishedTable {
             excluding: exclusion_columns(table)
                 .filter_map(|id| Some(row.values[table.place(id)?].clone()))
                 .collect(),
+            is_transient: false,
             matches: [Operation::Insert, Operation::Update, Operation::Delete]
                 .map(|it| self.matches(it, &row.values)),
         })

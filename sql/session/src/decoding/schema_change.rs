@@ -20,9 +20,22 @@ use trandb_sql_types::value::Value;
 pub(super) struct Transaction {
     pub(super) truncated: Vec<Arc<PublishedTable>>,
     pub(super) sources: Vec<Source>,
+    pub(super) transient: Vec<Source>,
+    /// The tables that it has published after writing to them. Only their change records are sent.
+    pub(super) recorded: Vec<Arc<PublishedTable>>,
 }
 
 impl Transaction {
+    /// A transaction that has not changed the catalog.
+    pub(super) fn of_writes(tables: &PublishedTables) -> Self {
+        let transient = |table| Source::Transient { table, is_new_keyspace: false };
+        Self {
+            sources: tables.values().cloned().map(Source::Written).collect(),
+            transient: tables.values().cloned().map(transient).collect(),
+            ..Self::default()
+        }
+    }
+
     /// `catalog` and `before` precede the transaction.
     pub(super) async fn of_schema_change(
         catalog: &Catalog,
@@ -39,10 +52,24 @@ impl Transaction {
         let mut found = Self::default();
         for new in after.values() {
             let old = earlier.get(&new.table.id).copied();
-            match catalog.table(new.table.id) {
+            let previous = catalog.table(new.table.id);
+            if new.first_late_publication.is_some()
+                && previous.and_then(|table| table.late_publications()) != new.table.late_publications()
+            {
+                found.recorded.push(new.clone());
+                continue;
+            }
+
+            let may_be_written = end.is_none() || written.contains(&new.keyspace);
+            if may_be_written {
+                let is_new_keyspace =
+                    previous.is_none_or(|table| table.rows.keyspace != new.table.rows.keyspace);
+                found.transient.push(Source::Transient { table: new.clone(), is_new_keyspace });
+            }
+            match previous {
                 None => found.sources.push(Source::Loaded(new.clone(), None)),
                 Some(table) if table.rows.keyspace == new.table.rows.keyspace => {
-                    if end.is_none() || written.contains(&new.keyspace) {
+                    if may_be_written {
                         let [_, new] = with_common_identity([old.unwrap_or(new), new]);
                         found.sources.push(Source::Written(new));
                     }

@@ -3,8 +3,10 @@
 use super::history::{RowPair, Scan, Writes, with_large_values};
 use super::order::Change;
 use super::published::{Image, PublishedTable};
+use super::records::read_transient;
 use bytes::Bytes;
 use std::sync::Arc;
+use trandb_sql_catalog::change_record::RECORDS;
 use trandb_sql_catalog::encoding::without_values;
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::{RowReader, read_row};
@@ -21,6 +23,8 @@ pub(super) enum Source {
     Discarded(Arc<PublishedTable>),
     /// The differences between an old and a new keyspace, whose keys have the same encoding.
     Rewritten([Arc<PublishedTable>; 2]),
+    /// The records of the rows that the transaction has inserted and deleted.
+    Transient { table: Arc<PublishedTable>, is_new_keyspace: bool },
 }
 
 /// Decodes only the versions of a table's rows.
@@ -57,6 +61,9 @@ pub(super) async fn read_change(
     at: u64,
     history: &dyn Replication,
 ) -> Result<Change> {
+    if key.starts_with(RECORDS) {
+        return read_transient(after, RowPair { key, old, new });
+    }
     let change = Change {
         old: read_image(before, (&key, &old), at - 1, false, history).await?,
         new: read_image(after, (&key, &new), at, true, history).await?,
@@ -88,7 +95,10 @@ pub(super) struct SourceReader<'a> {
 impl<'a> SourceReader<'a> {
     pub(super) fn new(source: &'a Source, at: u64) -> Result<Self> {
         let tables = match source {
-            Source::Written(table) | Source::Loaded(table, _) | Source::Discarded(table) => [table, table],
+            Source::Written(table)
+            | Source::Loaded(table, _)
+            | Source::Discarded(table)
+            | Source::Transient { table, .. } => [table, table],
             Source::Rewritten([before, after]) => [before, after],
         };
         Ok(Self {
@@ -96,7 +106,10 @@ impl<'a> SourceReader<'a> {
             tables,
             at,
             before: Scan::of_rows(tables[0].keyspace, at - 1, true),
-            after: Scan::of_rows(tables[1].keyspace, at, !matches!(source, Source::Written(_))),
+            after: match source {
+                Source::Transient { .. } => Scan::of_records(tables[1].keyspace, at),
+                _ => Scan::of_rows(tables[1].keyspace, at, !matches!(source, Source::Written(_))),
+            },
             writes: Writes::default(),
             versions: VersionReader::new(tables[1])?,
         })
@@ -131,13 +144,13 @@ impl<'a> SourceReader<'a> {
 
     async fn next_pair(&mut self, history: &dyn Replication) -> Result<Option<RowPair>> {
         let (takes_old, takes_new) = match self.source {
-            Source::Written(_) => {
+            Source::Written(_) | Source::Transient { is_new_keyspace: false, .. } => {
                 if self.writes.peek().is_none() {
                     self.writes = Writes::new(std::mem::take(self.after.page(history).await?));
                 }
                 return self.writes.next(history).await;
             }
-            Source::Loaded(..) => (false, true),
+            Source::Loaded(..) | Source::Transient { .. } => (false, true),
             Source::Discarded(_) => (true, false),
             Source::Rewritten(_) => {
                 match (self.before.page(history).await?.front(), self.after.page(history).await?.front()) {

@@ -1,9 +1,9 @@
-//! Compares two definitions of a table that have the same stored rows.
+//! Compares two definitions of a table.
 
 use super::table_rows::TableRows;
 use serde_json::Value as Json;
 use trandb_sql_catalog::catalog::{Column, Table};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Attribute, Type};
 
 /// A change of a table's columns, or of their types.
@@ -104,13 +104,35 @@ fn key_columns(table: &Table) -> Vec<u32> {
     table.rows.columns.iter().map(|part| part.column).collect()
 }
 
+/// A feed deletes the rows of a replaced keyspace by their old keys, which a reader must still know after the schema event.
+fn require_same_table(old: &Table, new: &Table) -> Result<()> {
+    let keeps_form = |id: u32| {
+        old.column(id).zip(new.column(id)).is_some_and(|(past, now)| {
+            let mut changes = Changes::default();
+            past.name == now.name
+                && changes.compare_types(&now.name, past.ty(), now.ty())
+                && changes.listed.is_empty()
+        })
+    };
+    let keeps_key = || key_columns(old) == key_columns(new) && key_columns(old).into_iter().all(keeps_form);
+    let how = if old.id != new.id {
+        "dropped or renamed"
+    } else if old.rows.keyspace != new.rows.keyspace && !keeps_key() {
+        "rewritten with another primary key"
+    } else {
+        return Ok(());
+    };
+    Err(SqlError::new(state::UNDEFINED_TABLE, format!("the table {} was {how} after the cursor", old.name)))
+}
+
 impl TableRows {
     /// The changes since an earlier definition, if a reader of its rows can notice any.
     ///
     /// # Errors
-    /// `XX001` for a default that cannot be read.
+    /// `XX001` for a default that cannot be read, `42P01` if a feed cannot continue.
     pub fn changes_since(&self, earlier: &Self) -> Result<Option<SchemaChange>> {
         let (old, new, mut changes) = (earlier.definition(), self.definition(), Changes::default());
+        require_same_table(old, new)?;
         for past in visible(old).filter(|past| visible(new).all(|now| now.id != past.id)) {
             changes.list("drop_column", &[("column", past.name.as_str())], None);
             changes.alter(&past.name, "was dropped");

@@ -57,7 +57,7 @@ impl CatalogSnapshot {
         Some(view)
     }
 
-    /// Finds a table.
+    /// Finds a table by its name, or else by its OID.
     ///
     /// # Errors
     /// `3D000` or `42P01` if it does not exist.
@@ -65,7 +65,9 @@ impl CatalogSnapshot {
         let catalog = self.view_of(Some(database)).ok_or_else(|| {
             SqlError::new(state::INVALID_CATALOG_NAME, format!("database \"{database}\" does not exist"))
         })?;
-        let Relation::Table(table) = catalog.relation(&qualified_name(name, &catalog)?, &search_path())?
+        let by_name = catalog.relation(&qualified_name(name, &catalog)?, &search_path());
+        let by_oid = name.parse().ok().and_then(|id| catalog.own_object(id)?.as_table()).cloned();
+        let Relation::Table(table) = by_name.or_else(|error| by_oid.map(Relation::Table).ok_or(error))?
         else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));
         };

@@ -122,6 +122,10 @@ impl Session {
                 }
             };
 
+            if !may_write && self.settings.known().staleness.is_some() {
+                return None;
+            }
+
             // Showing these needs the environment of the statement.
             let has_names = fields.iter().any(|field| field.ty.contains(&Type::is_catalog_name));
             (!has_names).then_some(Candidate { may_write, catalog_version: catalog.version, fields })

@@ -1,10 +1,11 @@
 //! `show_chunks`, `drop_chunks`, `compress_chunk` and `decompress_chunk`.
 
-use super::{invalid, owned_hypertable, readable_hypertable, refuse_arguments};
+use super::aggregates::{chunked_relation, whole_buckets_end};
+use super::{invalid, owned_hypertable, refuse_arguments};
 use crate::natives::{Call, set_of};
 use trandb_sql_catalog::catalog::{Hypertable, Table, TimeSpan};
 use trandb_sql_catalog::store::Reading;
-use trandb_sql_exec::exec::chunks::{Operation, list_chunks};
+use trandb_sql_exec::exec::chunks::{Operation, list_chunks, require_all_rows};
 use trandb_sql_exec::exec::compressed::compressed_chunks;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
@@ -46,6 +47,7 @@ async fn chosen_chunks(call: &mut Call<'_>, table: &Table) -> Result<Vec<TimeSpa
     if start.zip(end).is_some_and(|(start, end)| start >= end) {
         return Err(invalid("invalid time range: older_than must be later than newer_than"));
     }
+    let end = end.map(|end| whole_buckets_end(table, end)).transpose()?;
     let Some(last) = end.map_or(Some(i64::MAX), |end| end.checked_sub(1)) else { return Ok(Vec::new()) };
     let (within, environment) =
         (TimeSpan { first: start.unwrap_or(i64::MIN), last }, call.session.current_environment());
@@ -54,7 +56,9 @@ async fn chosen_chunks(call: &mut Call<'_>, table: &Table) -> Result<Vec<TimeSpa
 
 pub(super) async fn show_chunks(mut call: Call<'_>) -> Result<Value> {
     refuse_arguments(&call, &["created_before", "created_after"])?;
-    let table = readable_hypertable(call.object("relation")?, &call.session.current_environment())?;
+    let environment = call.session.current_environment();
+    let table = chunked_relation(call.object("relation")?, &environment)?;
+    require_all_rows(&table, &environment)?;
     let chunks = chosen_chunks(&mut call, &table).await?;
     Ok(set_of(chunks.into_iter().map(|chunk| Value::text(qualified_name(&table, chunk)))))
 }
@@ -62,7 +66,9 @@ pub(super) async fn show_chunks(mut call: Call<'_>) -> Result<Value> {
 pub(super) async fn drop_chunks(mut call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     refuse_arguments(&call, &["created_before", "created_after"])?;
-    let table = owned_hypertable(call.object("relation")?, &call.session.current_environment())?;
+    let environment = call.session.current_environment();
+    let table = chunked_relation(call.object("relation")?, &environment)?;
+    environment.authority.require_owner(table.id, &environment.catalog)?;
     if call.arg("older_than").is_null() && call.arg("newer_than").is_null() {
         return Err(invalid("drop_chunks needs older_than or newer_than"));
     }

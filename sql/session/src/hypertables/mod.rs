@@ -1,5 +1,6 @@
 //! TimescaleDB's functions for hypertables and their chunks.
 
+mod aggregates;
 mod chunks;
 mod definition;
 mod sizes;

@@ -1,11 +1,12 @@
 //! Runs the steps of a chunk's [`Task`]: in transactions of their own if the calling statement stands alone, else in the caller's.
 
-use super::hypertable;
+use super::aggregates::chunked_relation;
 use crate::Session;
 use crate::migration::replaced;
 use trandb_sql_catalog::catalog::{Table, TimeSpan};
 use trandb_sql_catalog::store::{Isolation, LockTimeout};
 use trandb_sql_exec::exec::chunks::{Operation, Task};
+use trandb_sql_exec::exec::continuous::LockedState;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -55,9 +56,13 @@ impl Session {
         self.begin_statement().await?;
 
         let environment = self.environment(catalog);
-        let current = hypertable(table.id, &environment)?;
+        let current = chunked_relation(table.id, &environment)?;
         if current.rows.keyspace != table.rows.keyspace {
             return Err(replaced(&table.name));
+        }
+        // A refresh replaces rows under this lock, and locks none of them.
+        if let Some(aggregate) = &current.continuous {
+            LockedState::lock(aggregate, &mut *self.transaction().store).await?;
         }
         let is_last = task.step(&current, &mut self.exec(&environment, &[])).await?;
         self.transaction().store.flush().await.map(|()| is_last)

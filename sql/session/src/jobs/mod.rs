@@ -19,6 +19,7 @@ mod schedule;
 mod status;
 
 pub(super) use declarations::NATIVES;
+pub(crate) use run::Task;
 pub use run::{DueJob, JobRun};
 pub use schedule::Schedule;
 pub use status::{JobPhase, JobStatus, list_jobs};

@@ -156,10 +156,14 @@ fn action(call: &Call<'_>, table: &Table, kind: JobKind) -> Result<Action> {
             Ok(Action::Refresh { start_offset, end_offset })
         }
         (JobKind::Refresh, None) => Err(invalid(format!("\"{}\" is not a continuous aggregate", table.name))),
-        (_, Some(_)) => {
-            Err(SqlError::unsupported(format!("a {} policy on a continuous aggregate", kind.name())))
+        (JobKind::Compression, Some(_)) => {
+            Err(SqlError::unsupported("a compression policy on a continuous aggregate"))
         }
-        (JobKind::Retention, None) => Ok(Action::Retention { drop_after: age("drop_after")? }),
+        // An older node could claim the job, and would fail to run it.
+        (JobKind::Retention, Some(_)) if !call.session.shared.database.has_version_11() => Err(
+            SqlError::unsupported("a retention policy on a continuous aggregate below cluster version 11"),
+        ),
+        (JobKind::Retention, _) => Ok(Action::Retention { drop_after: age("drop_after")? }),
         (JobKind::Compression, None) if table.compression().is_some() => {
             Ok(Action::Compression { compress_after: age("compress_after")? })
         }

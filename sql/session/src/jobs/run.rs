@@ -33,7 +33,7 @@ const BUILDER_MICROS: i64 = 2_000_000;
 const CLUSTER: ObjectId = 0;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Task {
+pub(crate) enum Task {
     /// A job of this table.
     Policy(ObjectId, Job),
     AutomaticIndexes,
@@ -50,7 +50,7 @@ pub(super) enum Task {
 }
 
 impl Task {
-    fn kind(self) -> &'static str {
+    pub(crate) fn kind(self) -> &'static str {
         match self {
             Self::Policy(_, job) => job.action.kind().name(),
             Self::AutomaticIndexes => "auto_index",
@@ -86,6 +86,11 @@ impl DueJob {
     /// Whether a run has no end of its own, and so must not keep other jobs waiting.
     pub fn is_continuous(&self) -> bool {
         matches!(self.task, Task::Subscription(_))
+    }
+
+    /// Whether it waits for the maintenance window. The index advisor goes on reviewing its indexes, and defers only new builds.
+    pub(super) fn is_deferred(&self, database: &dyn Database) -> bool {
+        !matches!(self.task, Task::AutomaticIndexes) && database.defers(self.kind())
     }
 
     /// Whether a run continues from the memory of its node, as the backfill of an index does.

@@ -57,6 +57,7 @@ impl Schedule {
             }
             self.policies = policies;
             self.apply_start_delays(&mut jobs, now);
+            jobs.retain(|job| !job.is_deferred(database));
             if database.is_planted(Fault::JobsRunUnclaimed) {
                 return Ok(jobs);
             }

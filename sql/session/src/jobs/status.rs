@@ -16,6 +16,8 @@ pub enum JobPhase {
     Running,
     /// It waits for its next run, which begins at this time.
     Scheduled(i64),
+    /// It does not start before the maintenance window opens.
+    Deferred,
     /// It starts whenever a node has work for it, or has been up for long enough.
     OnDemand,
     /// Its owner has paused it.
@@ -62,9 +64,10 @@ fn number(object: ObjectId, task: Task) -> u64 {
 }
 
 /// None for a periodic step that has never had work.
-fn phase(job: &DueJob, state: &JobState, now: i64) -> Option<JobPhase> {
+fn phase(job: &DueJob, state: &JobState, now: i64, is_deferred: bool) -> Option<JobPhase> {
     Some(match job.task {
         _ if state.leased_until.is_some_and(|until| until > now) => JobPhase::Running,
+        _ if is_deferred && job.is_scheduled && state.is_due(&job.timing, now) => JobPhase::Deferred,
         Task::Analyze => JobPhase::OnDemand,
         Task::OrphanCleanup if state.runs == 0 => JobPhase::OnDemand,
         _ if job.is_scheduled => JobPhase::Scheduled(state.next_start(&job.timing).max(now)),
@@ -110,7 +113,7 @@ pub fn list_jobs(shared: Arc<Shared>) -> BoxFuture<'static, Result<Vec<JobStatus
                 number: number(job.object, job.task),
                 kind: job.kind(),
                 target,
-                phase: phase(&job, &state, now)?,
+                phase: phase(&job, &state, now, job.is_deferred(database))?,
                 runs: state.runs,
                 since: state.last_start.unwrap_or(now),
                 last_error: state.last_error,

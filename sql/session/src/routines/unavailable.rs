@@ -6,7 +6,9 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
-use trandb_sql_catalog::store::{Amendment, Begin, Lock, Page, Placement, Put, Range, Reading, Values};
+use trandb_sql_catalog::store::{
+    Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values,
+};
 use trandb_sql_exec::kv::{
     AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
     KvTransaction, Publishers, Resources, Runtime, Transactions, VersionGates,
@@ -36,13 +38,7 @@ impl Transactions for Unavailable {
 }
 
 impl Keyspaces for Unavailable {
-    fn create_keyspace(
-        &self,
-        _: &str,
-        _: Placement,
-        _: u32,
-        _: Option<&str>,
-    ) -> BoxFuture<'static, Result<()>> {
+    fn create_keyspace(&self, _: &str, _: Placement, _: KeyspaceHome<'_>) -> BoxFuture<'static, Result<()>> {
         refuse()
     }
 

@@ -73,6 +73,8 @@ pub struct Known {
     pub style: OutputStyle,
     /// Transactions see what was there then.
     pub as_of: Option<AsOf>,
+    /// How old the snapshot of a read-only transaction may be.
+    pub(crate) staleness: Option<Duration>,
     /// Optimizer rules that do not run.
     pub(crate) disabled_rules: RuleSet,
     pub(crate) lock_timeout: LockTimeout,
@@ -128,6 +130,12 @@ fn changes(old: &Arc<BTreeMap<String, String>>, new: &Arc<BTreeMap<String, Strin
         .collect()
 }
 
+/// Whether a name has TranDB's prefix, but is unknown. It is stored like an application's setting.
+pub(super) fn is_misspelled(name: &str) -> bool {
+    name.split_once('.').is_some_and(|(prefix, _)| prefix.eq_ignore_ascii_case("trandb"))
+        && !definitions::all().any(|(known, ..)| known.eq_ignore_ascii_case(name))
+}
+
 fn parse_path(text: &str, user: &str) -> Arc<[String]> {
     let names =
         text.split(',').filter(|name| !name.trim().is_empty()).filter_map(|name| parse_name(name).ok());
@@ -160,6 +168,7 @@ impl Known {
             date_order: DateOrder::Mdy.of_style(text("datestyle")).unwrap_or_default(),
             style: OutputStyle::of_settings(all),
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
+            staleness: time("trandb.staleness").filter(|age| !age.is_zero()),
             disabled_rules: RuleSet::parse(text("trandb.disabled_rules")).unwrap_or_default(),
             lock_timeout: LockTimeout::new(all.get("lock_timeout")),
             is_deferrable: text("default_transaction_deferrable") == "on",

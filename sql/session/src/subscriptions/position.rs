@@ -2,8 +2,12 @@
 
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// How long a group waits for further transactions.
-const LINGER_MICROS: u64 = 10_000;
+/// How long a group waits for further transactions, at least and at most.
+const LINGER_MICROS_MIN: u64 = 10_000;
+const LINGER_MICROS_MAX: u64 = 100_000;
+
+/// The wait for each transaction in the group. A busy publisher gets large groups, which share their statements and their commit.
+const LINGER_MICROS_PER_TRANSACTION: u64 = 5_000;
 
 /// The same for a position without changes. It bounds the writes of a subscription whose publisher is busy with other tables.
 const POSITION_LINGER_MICROS: u64 = 200_000;
@@ -75,7 +79,10 @@ impl Position {
     }
 
     pub(super) fn wait_micros(&self, now: i64) -> u64 {
-        let linger = if self.transactions > 0 { LINGER_MICROS } else { POSITION_LINGER_MICROS };
+        let linger = match self.transactions as u64 {
+            0 => POSITION_LINGER_MICROS,
+            count => (count * LINGER_MICROS_PER_TRANSACTION).clamp(LINGER_MICROS_MIN, LINGER_MICROS_MAX),
+        };
         self.age(now).map_or(WAIT_MICROS_MAX, |age| linger.saturating_sub(age))
     }
 

@@ -6,7 +6,7 @@ use super::date_order::{DateFormat, DateOrder};
 use super::datetime::{styled_date, styled_timestamp, write_timestamp};
 use super::digits::write_integer;
 use super::zone::present;
-use super::{Array, Value, natural_type, to_text};
+use super::{Array, Cut, Range, Value, natural_type, to_text};
 use crate::types::Type;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -84,6 +84,7 @@ impl OutputStyle {
             Type::Date | Type::Timestamp | Type::Timestamptz => self.dates != DateFormat::Iso,
             Type::Bytea => self.escaped_bytes,
             Type::Float4 | Type::Float8 => self.float_digits.is_some(),
+            Type::Range(range) | Type::Multirange(range) => self.affects(range.subtype),
             ty if ty.is_record() => self != Self::default(),
             _ => false,
         }
@@ -108,7 +109,7 @@ impl OutputStyle {
         written.unwrap_or_default();
     }
 
-    /// Replaces each affected value, also in arrays and records, by its text.
+    /// Replaces each affected value, also in arrays, ranges and records, by its text.
     fn formatted(self, value: &Value, ty: Type) -> Value {
         match (value, self.float_digits) {
             (Value::Interval(interval), _) => Value::text(interval.styled(self.intervals)),
@@ -128,6 +129,8 @@ impl OutputStyle {
                 let elements = array.elements.iter().map(|element| self.formatted(element, ty)).collect();
                 Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements }))
             }
+            (Value::Range(ranges), _) => Value::Range(self.formatted_ranges(ranges, ty)),
+            (Value::Multirange(ranges), _) => Value::Multirange(self.formatted_ranges(ranges, ty)),
             (Value::Record(fields), _) => {
                 let formatted = fields.iter().enumerate().map(|(at, field)| {
                     let declared = ty.attributes().and_then(|all| all.get(at));
@@ -140,6 +143,17 @@ impl OutputStyle {
             }
             _ => value.clone(),
         }
+    }
+
+    fn formatted_ranges(self, ranges: &[Range], ty: Type) -> Arc<[Range]> {
+        let bound =
+            |value: &Value| self.formatted(value, ty.subtype().unwrap_or_else(|| natural_type(value)));
+        let cut = |cut: &Cut| match cut {
+            Cut::Below(value) => Cut::Below(bound(value)),
+            Cut::Above(value) => Cut::Above(bound(value)),
+            Cut::Start | Cut::End => cut.clone(),
+        };
+        ranges.iter().map(|range| Range { lower: cut(&range.lower), upper: cut(&range.upper) }).collect()
     }
 }
 

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17trandb/v1/cluster.proto\x12\ttrandb.v1\"\x14\n\x12GetTopologyRequest\"B\n\x04Node\x12\n\n\x02id\x18\x01 \x01(\r\x12\x14\n\x0cgrpc_address\x18\x02 \x01(\t\x12\x0c\n\x04zone\x18\x03 \x01(\t\x12\n\n\x02up\x18\x04 \x01(\x08\"i\n\x13GetTopologyResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\r\x12\r\n\x05ready\x18\x03 \x01(\x08\x12\x1e\n\x05nodes\x18\x04 \x03(\x0b\x32\x0f.trandb.v1.Node2^\n\x0e\x43lusterService\x12L\n\x0bGetTopology\x12\x1d.trandb.v1.GetTopologyRequest\x1a\x1e.trandb.v1.GetTopologyResponseB3\n\ttrandb.v1B\x0c\x43lusterProtoP\x01Z\x16trandb/sdk/go/trandbv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17trandb/v1/cluster.proto\x12\ttrandb.v1\"\x14\n\x12GetTopologyRequest\"R\n\x04Node\x12\n\n\x02id\x18\x01 \x01(\r\x12\x14\n\x0cgrpc_address\x18\x02 \x01(\t\x12\x0c\n\x04zone\x18\x03 \x01(\t\x12\n\n\x02up\x18\x04 \x01(\x08\x12\x0e\n\x06region\x18\x05 \x01(\t\"i\n\x13GetTopologyResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\r\x12\r\n\x05ready\x18\x03 \x01(\x08\x12\x1e\n\x05nodes\x18\x04 \x03(\x0b\x32\x0f.trandb.v1.Node2^\n\x0e\x43lusterService\x12L\n\x0bGetTopology\x12\x1d.trandb.v1.GetTopologyRequest\x1a\x1e.trandb.v1.GetTopologyResponseB3\n\ttrandb.v1B\x0c\x43lusterProtoP\x01Z\x16trandb/sdk/go/trandbv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,9 +35,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETTOPOLOGYREQUEST']._serialized_start=38
   _globals['_GETTOPOLOGYREQUEST']._serialized_end=58
   _globals['_NODE']._serialized_start=60
-  _globals['_NODE']._serialized_end=126
-  _globals['_GETTOPOLOGYRESPONSE']._serialized_start=128
-  _globals['_GETTOPOLOGYRESPONSE']._serialized_end=233
-  _globals['_CLUSTERSERVICE']._serialized_start=235
-  _globals['_CLUSTERSERVICE']._serialized_end=329
+  _globals['_NODE']._serialized_end=142
+  _globals['_GETTOPOLOGYRESPONSE']._serialized_start=144
+  _globals['_GETTOPOLOGYRESPONSE']._serialized_end=249
+  _globals['_CLUSTERSERVICE']._serialized_start=251
+  _globals['_CLUSTERSERVICE']._serialized_end=345
 # @@protoc_insertion_point(module_scope)

@@ -10,16 +10,18 @@ class GetTopologyRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "grpc_address", "zone", "up")
+    __slots__ = ("id", "grpc_address", "zone", "up", "region")
     ID_FIELD_NUMBER: _ClassVar[int]
     GRPC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
     UP_FIELD_NUMBER: _ClassVar[int]
+    REGION_FIELD_NUMBER: _ClassVar[int]
     id: int
     grpc_address: str
     zone: str
     up: bool
-    def __init__(self, id: _Optional[int] = ..., grpc_address: _Optional[str] = ..., zone: _Optional[str] = ..., up: bool = ...) -> None: ...
+    region: str
+    def __init__(self, id: _Optional[int] = ..., grpc_address: _Optional[str] = ..., zone: _Optional[str] = ..., up: bool = ..., region: _Optional[str] = ...) -> None: ...
 
 class GetTopologyResponse(_message.Message):
     __slots__ = ("cluster_id", "node_id", "ready", "nodes")

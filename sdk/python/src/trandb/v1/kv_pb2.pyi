@@ -62,16 +62,18 @@ class Range(_message.Message):
     def __init__(self, prefix: _Optional[bytes] = ..., start: _Optional[bytes] = ..., end: _Optional[bytes] = ...) -> None: ...
 
 class GetRequest(_message.Message):
-    __slots__ = ("keyspace", "key", "at", "for_update")
+    __slots__ = ("keyspace", "key", "at", "for_update", "staleness_ms")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     FOR_UPDATE_FIELD_NUMBER: _ClassVar[int]
+    STALENESS_MS_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     key: bytes
     at: int
     for_update: bool
-    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., at: _Optional[int] = ..., for_update: bool = ...) -> None: ...
+    staleness_ms: int
+    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., at: _Optional[int] = ..., for_update: bool = ..., staleness_ms: _Optional[int] = ...) -> None: ...
 
 class GetResponse(_message.Message):
     __slots__ = ("entry",)
@@ -158,7 +160,7 @@ class DeleteRangeResponse(_message.Message):
     def __init__(self, deleted: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
 
 class ScanRequest(_message.Message):
-    __slots__ = ("keyspace", "range", "reverse", "limit", "keys_only", "at", "cursor")
+    __slots__ = ("keyspace", "range", "reverse", "limit", "keys_only", "at", "cursor", "staleness_ms")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
     REVERSE_FIELD_NUMBER: _ClassVar[int]
@@ -166,6 +168,7 @@ class ScanRequest(_message.Message):
     KEYS_ONLY_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
+    STALENESS_MS_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     range: Range
     reverse: bool
@@ -173,7 +176,8 @@ class ScanRequest(_message.Message):
     keys_only: bool
     at: int
     cursor: bytes
-    def __init__(self, keyspace: _Optional[str] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., reverse: bool = ..., limit: _Optional[int] = ..., keys_only: bool = ..., at: _Optional[int] = ..., cursor: _Optional[bytes] = ...) -> None: ...
+    staleness_ms: int
+    def __init__(self, keyspace: _Optional[str] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., reverse: bool = ..., limit: _Optional[int] = ..., keys_only: bool = ..., at: _Optional[int] = ..., cursor: _Optional[bytes] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
 
 class ScanResponse(_message.Message):
     __slots__ = ("entries", "cursor", "at")
@@ -238,14 +242,16 @@ class BatchResponse(_message.Message):
 class TransactRequest(_message.Message):
     __slots__ = ("begin", "operation", "commit", "rollback")
     class Begin(_message.Message):
-        __slots__ = ("isolation", "read_only", "at")
+        __slots__ = ("isolation", "read_only", "at", "staleness_ms")
         ISOLATION_FIELD_NUMBER: _ClassVar[int]
         READ_ONLY_FIELD_NUMBER: _ClassVar[int]
         AT_FIELD_NUMBER: _ClassVar[int]
+        STALENESS_MS_FIELD_NUMBER: _ClassVar[int]
         isolation: Isolation
         read_only: bool
         at: int
-        def __init__(self, isolation: _Optional[_Union[Isolation, str]] = ..., read_only: bool = ..., at: _Optional[int] = ...) -> None: ...
+        staleness_ms: int
+        def __init__(self, isolation: _Optional[_Union[Isolation, str]] = ..., read_only: bool = ..., at: _Optional[int] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
     class Commit(_message.Message):
         __slots__ = ()
         def __init__(self) -> None: ...

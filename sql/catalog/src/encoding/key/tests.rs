@@ -3,6 +3,9 @@
 use super::*;
 use trandb_sql_types::value::{compare, from_text};
 
+/// The bytes of the prefix of change records.
+const RESERVED: [u8; 2] = [u8::MAX, 0];
+
 fn key(values: &[Value], parts: &[Part]) -> Bytes {
     let mut builder = KeyBuilder::default();
     values.iter().zip(parts).for_each(|(value, part)| builder.push(value, *part));
@@ -65,9 +68,23 @@ fn keys_are_in_the_order_of_their_values() {
                 // As the first column, and behind another one.
                 let first = |value: &Value| key(std::slice::from_ref(value), &[part]);
                 let second = |value: &Value| key(&[Value::Null, value.clone()], &[part, part]);
+                assert!(!RESERVED.contains(&first(&pair[0])[0]));
                 assert_eq!(first(&pair[0]) < first(&pair[1]), !descending, "{pair:?} {descending}");
                 assert_eq!(second(&pair[0]) < second(&pair[1]), !descending, "{pair:?} {descending}");
             }
+        }
+    }
+}
+
+/// A key that began with `0xff`, or a large value whose row's key began with zero, could be taken for a change record and expire.
+#[test]
+fn no_key_begins_with_a_reserved_byte() {
+    let [lowest, highest] = [Value::Int(i64::MIN), Value::Null];
+    for (value, ascending) in [(lowest, tag::INT - 8), (highest, tag::NULL)] {
+        for (descending, first) in [(false, ascending), (true, !ascending)] {
+            let part = Part { descending, ..Part::bytewise(Type::Int8) };
+            assert_eq!(key(std::slice::from_ref(&value), &[part])[0], first);
+            assert!(!RESERVED.contains(&first));
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::insert::whole_row;
 use super::part::Part;
-use super::write;
+use super::{change_records, write};
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use crate::kv::large::{puts_of, salt};
 use bytes::{Bytes, BytesMut};
@@ -69,7 +69,9 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
         }
         false => table_access(table).allows_append() && !table.has_primary_key() && table.indexes.is_empty(),
     };
-    let is_bare = table.triggers.is_empty() && table.foreign_keys.is_empty();
+    let is_bare = table.triggers.is_empty()
+        && table.foreign_keys.is_empty()
+        && !change_records::records_all(table, exec);
     let computes_little = defaults.iter().all(|(_, default)| !default.needs_database())
         && change.rules.generated.is_empty()
         && change.returning.is_none();

@@ -19,6 +19,7 @@ use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
+use trandb_sql::change_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Once, Page, Put, Range, Reading,
@@ -220,8 +221,10 @@ impl Transaction {
             }
         }
         let write = |Put { keyspace, key, value, is_new }| SessionWrite {
-            lifetime: (&*keyspace == CATALOG && key.starts_with(FORWARDING.as_bytes()))
-                .then(|| FORWARDING_LIFETIME.into()),
+            lifetime: match &*keyspace == CATALOG {
+                true => key.starts_with(FORWARDING.as_bytes()).then(|| FORWARDING_LIFETIME.into()),
+                false => (value.is_some() && key.starts_with(RECORDS)).then(|| RECORD_LIFETIME.into()),
+            },
             keyspace,
             key,
             value,

@@ -31,6 +31,7 @@ export interface Node {
   grpcAddress: string;
   zone: string;
   up: boolean;
+  region: string;
 }
 
 export interface GetTopologyResponse {
@@ -76,7 +77,7 @@ export const GetTopologyRequest: MessageFns<GetTopologyRequest> = {
 };
 
 function createBaseNode(): Node {
-  return { id: 0, grpcAddress: "", zone: "", up: false };
+  return { id: 0, grpcAddress: "", zone: "", up: false, region: "" };
 }
 
 export const Node: MessageFns<Node> = {
@@ -92,6 +93,9 @@ export const Node: MessageFns<Node> = {
     }
     if (message.up !== false) {
       writer.uint32(32).bool(message.up);
+    }
+    if (message.region !== "") {
+      writer.uint32(42).string(message.region);
     }
     return writer;
   },
@@ -139,6 +143,14 @@ export const Node: MessageFns<Node> = {
             }
 
             message.up = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.region = reader.string();
             continue;
           }
         }

@@ -68,6 +68,7 @@ export interface GetRequest {
   key: Buffer;
   at?: bigint | undefined;
   forUpdate: boolean;
+  stalenessMs?: bigint | undefined;
 }
 
 export interface GetResponse {
@@ -129,6 +130,7 @@ export interface ScanRequest {
   keysOnly: boolean;
   at?: bigint | undefined;
   cursor: Buffer;
+  stalenessMs?: bigint | undefined;
 }
 
 export interface ScanResponse {
@@ -179,6 +181,7 @@ export interface TransactRequest_Begin {
   isolation: Isolation;
   readOnly: boolean;
   at?: bigint | undefined;
+  stalenessMs?: bigint | undefined;
 }
 
 export interface TransactRequest_Commit {
@@ -454,7 +457,7 @@ export const Range: MessageFns<Range> = {
 };
 
 function createBaseGetRequest(): GetRequest {
-  return { keyspace: "", key: Buffer.alloc(0), at: undefined, forUpdate: false };
+  return { keyspace: "", key: Buffer.alloc(0), at: undefined, forUpdate: false, stalenessMs: undefined };
 }
 
 export const GetRequest: MessageFns<GetRequest> = {
@@ -473,6 +476,12 @@ export const GetRequest: MessageFns<GetRequest> = {
     }
     if (message.forUpdate !== false) {
       writer.uint32(32).bool(message.forUpdate);
+    }
+    if (message.stalenessMs !== undefined) {
+      if (BigInt.asUintN(64, message.stalenessMs) !== message.stalenessMs) {
+        throw new globalThis.Error("value provided for field message.stalenessMs of type uint64 too large");
+      }
+      writer.uint32(40).uint64(message.stalenessMs);
     }
     return writer;
   },
@@ -520,6 +529,14 @@ export const GetRequest: MessageFns<GetRequest> = {
             }
 
             message.forUpdate = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.stalenessMs = reader.uint64() as bigint;
             continue;
           }
         }
@@ -1156,6 +1173,7 @@ function createBaseScanRequest(): ScanRequest {
     keysOnly: false,
     at: undefined,
     cursor: Buffer.alloc(0),
+    stalenessMs: undefined,
   };
 }
 
@@ -1187,6 +1205,12 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.cursor.length !== 0) {
       writer.uint32(58).bytes(message.cursor);
+    }
+    if (message.stalenessMs !== undefined) {
+      if (BigInt.asUintN(64, message.stalenessMs) !== message.stalenessMs) {
+        throw new globalThis.Error("value provided for field message.stalenessMs of type uint64 too large");
+      }
+      writer.uint32(64).uint64(message.stalenessMs);
     }
     return writer;
   },
@@ -1258,6 +1282,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             }
 
             message.cursor = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.stalenessMs = reader.uint64() as bigint;
             continue;
           }
         }
@@ -1780,7 +1812,7 @@ export const TransactRequest: MessageFns<TransactRequest> = {
 };
 
 function createBaseTransactRequest_Begin(): TransactRequest_Begin {
-  return { isolation: 0, readOnly: false, at: undefined };
+  return { isolation: 0, readOnly: false, at: undefined, stalenessMs: undefined };
 }
 
 export const TransactRequest_Begin: MessageFns<TransactRequest_Begin> = {
@@ -1796,6 +1828,12 @@ export const TransactRequest_Begin: MessageFns<TransactRequest_Begin> = {
         throw new globalThis.Error("value provided for field message.at of type uint64 too large");
       }
       writer.uint32(24).uint64(message.at);
+    }
+    if (message.stalenessMs !== undefined) {
+      if (BigInt.asUintN(64, message.stalenessMs) !== message.stalenessMs) {
+        throw new globalThis.Error("value provided for field message.stalenessMs of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.stalenessMs);
     }
     return writer;
   },
@@ -1835,6 +1873,14 @@ export const TransactRequest_Begin: MessageFns<TransactRequest_Begin> = {
             }
 
             message.at = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.stalenessMs = reader.uint64() as bigint;
             continue;
           }
         }

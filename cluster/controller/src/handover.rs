@@ -4,8 +4,8 @@
 //! over: the one that is asked may lag, or be about to go itself. So a group that is still led here is offered again after a
 //! pause, to those first that refused it least often.
 
-use crate::ids::{NodeId, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
+use trandb_cluster::ids::{NodeId, PartitionId};
 
 /// Transfers under way at once: each holds a group's writes up for a moment, and the nodes that take over have other work.
 pub const TRANSFERS_MAX: usize = 8;

@@ -1,9 +1,12 @@
 //! The planner on model clusters, in which every move takes effect at once.
 
 use super::*;
-use crate::settings::Settings;
-use crate::span::{Span, Territory};
 use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
+use trandb_cluster::placement::{equal_seats, place};
+use trandb_cluster::settings::Settings;
+use trandb_cluster::span::{Span, Territory};
+use trandb_cluster::{KeyspaceId, NodeId, PartitionId};
 
 const MIB: u64 = 1 << 20;
 
@@ -29,7 +32,10 @@ impl Model {
 
     fn add_node(&mut self, zones: u64) {
         let id = self.nodes.len() as u64 + 1;
-        self.nodes.insert(NodeId(id), NodeState { zone: format!("z{}", id % zones), status: Status::Up });
+        self.nodes.insert(
+            NodeId(id),
+            NodeState { region: String::new(), zone: format!("z{}", id % zones), status: Status::Up },
+        );
     }
 
     fn planner(&self) -> Planner {
@@ -160,7 +166,7 @@ fn a_colocated_database_splits_by_size_or_saturation_but_not_by_rate_or_for_bala
     let policy = ResizePolicy { settings: &settings, nodes: 5, mean_bytes: 40 * MIB, is_stuck: true };
     let busy = Measured {
         id,
-        span: Span::whole(crate::ids::KeyspaceId::of_group(id)),
+        span: Span::whole(KeyspaceId::of_group(id)),
         bytes: 75 * MIB,
         rate: 50_000,
         observed_ms: u64::MAX,
@@ -214,10 +220,10 @@ fn no_zone_of_three_has_half_of_the_system_voters() {
     for (zones, expected) in
         [("aabc", "134"), ("aaabc", "145"), ("aaaaabc", "167"), ("aabbc", "13524"), ("aabb", "1324")]
     {
-        let node = |zone: char| NodeState { zone: zone.into(), status: Status::Up };
+        let node = |zone: char| NodeState { region: String::new(), zone: zone.into(), status: Status::Up };
         let planner = Planner::new((1..).map(NodeId).zip(zones.chars().map(node)).collect(), Vec::new());
         assert_eq!(
-            planner.system_voters(|_| true).iter().map(|id| id.0.to_string()).collect::<String>(),
+            planner.system_voters(None, |_| true).iter().map(|id| id.0.to_string()).collect::<String>(),
             expected,
             "{zones}"
         );
@@ -258,5 +264,47 @@ proptest! {
             let has_leaver = placed.replicas.iter().any(|node| model.nodes[node].status >= Status::Draining);
             prop_assert!(!has_leaver || up.iter().all(|node| placed.replicas.contains(node)));
         }
+    }
+}
+
+/// Nodes in the regions with these letters, all with the same zone name.
+fn in_regions(regions: &str) -> BTreeMap<NodeId, NodeState> {
+    let node = |region: char| NodeState { region: region.into(), zone: "z".to_owned(), status: Status::Up };
+    (1..).map(NodeId).zip(regions.chars().map(node)).collect()
+}
+
+#[test]
+fn replicas_spread_over_regions_and_one_is_in_that_of_the_leader() {
+    for (regions, wanted, leader_region, expected) in [
+        ("aaabbbccc", 3, None, "abc"),
+        ("aaaaaaabc", 3, None, "abc"),
+        ("aaaabbc", 5, None, "aabbc"),
+        ("aaabbbccc", 1, Some("c"), "c"),
+    ] {
+        let mut model = Model::new(regions.len() as u64, 1, &[MIB; 12]);
+        model.nodes = in_regions(regions);
+        for partition in &mut model.partitions {
+            (partition.wanted, partition.leader_region) = (wanted, leader_region.map(str::to_owned));
+        }
+        model.settle();
+        for partition in &model.partitions {
+            let mut found: Vec<&str> = partition.replicas.iter().map(|id| &*model.nodes[id].region).collect();
+            found.sort_unstable();
+            assert_eq!(found.concat(), expected, "{regions}: {partition:?}");
+        }
+    }
+}
+
+#[test]
+fn the_system_group_survives_the_loss_of_a_region_and_can_be_led_from_the_preferred_one() {
+    for (regions, leader_region, expected) in
+        [("aaabbbccc", None, "14725"), ("aaaabc", None, "156"), ("abcdefg", Some("g"), "71234")]
+    {
+        let voters = Planner::new(in_regions(regions), Vec::new()).system_voters(leader_region, |_| true);
+        assert_eq!(
+            voters.iter().take(5).map(|id| id.0.to_string()).collect::<String>(),
+            expected,
+            "{regions}"
+        );
     }
 }

@@ -1,12 +1,11 @@
-//! Plans the moves of replicas: repairs first, then drains and dead nodes, then zones, then homes, then the balance of bytes.
+//! Plans the moves of replicas: repairs first, then drains and dead nodes, then regions and zones, then homes, then the balance of bytes.
 //!
 //! The stored map is the starting point, so a cluster without a reason to move moves nothing.
 
-use super::SYSTEM_VOTERS_MAX;
-use crate::ids::{NodeId, PartitionId};
-use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use trandb_cluster::ids::{NodeId, PartitionId};
+use trandb_cluster::placement::{Move, Reason, SYSTEM_VOTERS_MAX};
 
 /// The weight of a replica beside its data, so that empty partitions are spread too.
 const REPLICA_BYTES: u64 = 64 << 10;
@@ -33,7 +32,9 @@ pub enum Status {
 /// A member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeState {
-    /// Nodes without a zone count as one zone.
+    /// Nodes without a region count as one region.
+    pub region: String,
+    /// Nodes of a region without a zone count as one zone.
     pub zone: String,
     /// Its fitness.
     pub status: Status,
@@ -50,6 +51,8 @@ pub struct Placed {
     pub wanted: usize,
     /// The nodes that may have them; empty if all may.
     pub among: Vec<NodeId>,
+    /// The region that should lead it, and so needs a replica.
+    pub leader_region: Option<String>,
     /// The nodes that are still receiving a copy.
     pub receivers: Vec<NodeId>,
     /// Its live data.
@@ -64,39 +67,22 @@ pub struct Placed {
     pub is_busy: bool,
 }
 
-/// Why a replica moves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Reason {
-    /// The partition has the wrong number of replicas, or one on a node that must not have it.
-    Repair,
-    /// Its node is dead.
-    Dead,
-    /// Its node is being drained.
-    Drain,
-    /// Another zone has fewer of the partition's replicas.
-    Zone,
-    /// Another node has less data, or should lead the partition.
-    Balance,
-}
-
-/// A change of one replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Move {
-    /// The partition.
-    pub partition: PartitionId,
-    /// None if a replica is added.
-    pub from: Option<NodeId>,
-    /// None if a replica is removed.
-    pub to: Option<NodeId>,
-    /// Why.
-    pub reason: Reason,
+/// How badly a replica on some node fits with the others. Less is better.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Crowding {
+    /// The leader's region has no replica.
+    lacks_leader_region: bool,
+    /// The other replicas in the same region.
+    in_region: usize,
+    /// The other replicas in the same zone.
+    in_zone: usize,
 }
 
 /// A copy of the placement, which each planned move changes.
 #[derive(Debug, Clone)]
 pub struct Planner {
     nodes: BTreeMap<NodeId, NodeState>,
+    regions: usize,
     partitions: Vec<Placed>,
     weights: BTreeMap<NodeId, u64>,
     /// The copies that each node is receiving, and their limit.
@@ -128,14 +114,15 @@ impl Planner {
         for node in partitions.iter().flat_map(|partition| &partition.receivers) {
             *incoming.entry(*node).or_default() += 1;
         }
-        Self { nodes, partitions, weights, incoming, incoming_max: 0, moves: Vec::new() }
+        let regions = nodes.values().map(|node| &node.region).collect::<BTreeSet<_>>().len();
+        Self { nodes, regions, partitions, weights, incoming, incoming_max: 0, moves: Vec::new() }
     }
 
     /// Plans all repairs, and other moves to nodes that receive fewer than `limit` copies. No two of these concern the same partition.
     pub fn plan(&mut self, limit: usize, may_balance: bool) -> Vec<Move> {
         (0..self.partitions.len()).for_each(|nth| self.repair(nth));
         self.incoming_max = limit;
-        let finders = [Self::evacuation, Self::zone_move, Self::home_move];
+        let finders = [Self::evacuation, Self::spreading_move, Self::home_move];
         for find in &finders[..if may_balance { 3 } else { 2 }] {
             for nth in 0..self.partitions.len() {
                 if !self.partitions[nth].is_busy
@@ -173,25 +160,40 @@ impl Planner {
         self.nodes.iter().filter(|(_, node)| node.status == Status::Up).map(|(&id, _)| id)
     }
 
-    /// The candidates for voters of the system group, best first: one of each zone in turn, oldest first.
-    /// Nodes that are draining or dead are left out if three others remain. Only the first three are returned if they survive the
-    /// loss of any zone and more voters would not.
-    pub fn system_voters(&self, is_eligible: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
-        let mut seen: BTreeMap<(bool, &str), usize> = BTreeMap::new();
-        let mut ranked: Vec<_> = (self.nodes.iter().filter(|(id, _)| is_eligible(**id)))
+    /// The candidates for voters of the system group, best first: one of each region in turn, starting with `leader_region`, and within a
+    /// region one of each zone in turn, oldest first. Nodes that are draining or dead are left out if three others remain.
+    ///
+    /// Only the first three are returned if they survive the loss of any zone and more voters would not. With three regions or more, that
+    /// applies to the loss of a region.
+    pub fn system_voters(
+        &self,
+        leader_region: Option<&str>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Vec<NodeId> {
+        fn next_turn<K: Ord>(turns: &mut BTreeMap<K, usize>, key: K) -> usize {
+            *turns.entry(key).and_modify(|turn| *turn += 1).or_default()
+        }
+        let (mut zone_turns, mut region_turns) = (BTreeMap::new(), BTreeMap::new());
+        let by_zone: BTreeSet<_> = (self.nodes.iter().filter(|(id, _)| is_eligible(**id)))
             .map(|(&id, node)| {
                 let is_leaving = node.status >= Status::Draining;
-                let turn = seen.entry((is_leaving, &node.zone)).or_default();
-                *turn += 1;
-                (is_leaving, *turn, id)
+                (is_leaving, next_turn(&mut zone_turns, (is_leaving, &node.region, &node.zone)), id)
             })
             .collect();
-        ranked.sort_unstable();
-        ranked.truncate(ranked.iter().filter(|(is_leaving, ..)| !is_leaving).count().max(3));
-        let mut voters: Vec<NodeId> = ranked.into_iter().map(|(.., id)| id).collect();
+        let ranked: BTreeSet<_> = (by_zone.into_iter())
+            .map(|(is_leaving, zone_turn, id)| {
+                let region = self.nodes[&id].region.as_str();
+                let turn = next_turn(&mut region_turns, (is_leaving, region));
+                (is_leaving, turn, Some(region) != leader_region, zone_turn, id)
+            })
+            .collect();
+        let count = ranked.iter().filter(|(is_leaving, ..)| !is_leaving).count().max(3);
+        let mut voters: Vec<NodeId> = ranked.into_iter().take(count).map(|(.., id)| id).collect();
+
         let survives = |count: usize| {
-            let zones = || voters.iter().take(count).map(|id| &self.nodes[id].zone);
-            zones().all(|lost| zones().filter(|zone| *zone == lost).count() * 2 < zones().count())
+            let nodes = || voters.iter().take(count).map(|id| &self.nodes[id]);
+            let domains = || nodes().map(|node| (&node.region, (self.regions < 3).then_some(&node.zone)));
+            domains().all(|lost| domains().filter(|domain| *domain == lost).count() * 2 < nodes().count())
         };
         if survives(3) && !survives(SYSTEM_VOTERS_MAX) {
             voters.truncate(3);
@@ -218,14 +220,24 @@ impl Planner {
         self.incoming.get(&node).copied().unwrap_or(0) < self.incoming_max
     }
 
-    /// The replicas in a node's zone, apart from the one on `except`.
-    fn in_zone(&self, partition: &Placed, node: NodeId, except: Option<NodeId>) -> usize {
-        let zone = |node: &NodeId| self.nodes.get(node).map(|node| &node.zone);
-        partition
-            .replicas
-            .iter()
-            .filter(|other| Some(**other) != except && zone(other) == zone(&node))
-            .count()
+    /// How a replica on `node` fits with the others, apart from the one on `except`.
+    fn crowding(&self, partition: &Placed, node: NodeId, except: Option<NodeId>) -> Crowding {
+        let Some(own) = self.nodes.get(&node) else { return Crowding::default() };
+        let others = partition.replicas.iter().filter(|other| Some(**other) != except);
+        let others = others.filter_map(|other| self.nodes.get(other));
+        let neighbors = others.clone().filter(|other| other.region == own.region);
+        let is_absent =
+            |region: &String| own.region != *region && others.clone().all(|other| other.region != *region);
+        Crowding {
+            lacks_leader_region: partition.leader_region.as_ref().is_some_and(is_absent),
+            in_region: neighbors.clone().count(),
+            in_zone: neighbors.filter(|other| other.zone == own.zone).count(),
+        }
+    }
+
+    fn is_last_in_leader_region(&self, partition: &Placed, node: NodeId) -> bool {
+        partition.leader_region.as_ref() == Some(&self.nodes[&node].region)
+            && self.crowding(partition, node, Some(node)).in_region == 0
     }
 
     /// The best node for a replica that leaves `from`. Any light node that can receive it now is better than waiting for the lightest.
@@ -235,7 +247,7 @@ impl Planner {
         let mean = self.mean_bytes();
         let is_ready = |id| self.can_receive(id) && self.weights[&id] <= mean;
         free.map(|(&id, node)| {
-            (node.status, self.in_zone(partition, id, from), !is_ready(id), self.weights[&id], id)
+            (node.status, self.crowding(partition, id, from), !is_ready(id), self.weights[&id], id)
         })
         .min()
         .map(|(.., id)| id)
@@ -253,7 +265,12 @@ impl Planner {
             let count = partition.replicas.iter().filter(|node| is_allowed(node)).count();
             let to = (count < partition.wanted).then(|| self.best_target(partition, misplaced)).flatten();
             let badness = |node: &NodeId| {
-                (self.nodes[node].status, self.in_zone(partition, *node, None), self.weights[node])
+                (
+                    self.nodes[node].status,
+                    !self.is_last_in_leader_region(partition, *node),
+                    self.crowding(partition, *node, None),
+                    self.weights[node],
+                )
             };
             let from = match misplaced {
                 None if count > partition.wanted => partition.replicas.iter().copied().max_by_key(badness),
@@ -280,15 +297,24 @@ impl Planner {
         !partition.is_pinned && !partition.is_busy && partition.replicas.iter().all(is_up)
     }
 
-    fn zone_move(&self, partition: &Placed) -> Option<(NodeId, NodeId, Reason)> {
+    /// A move that spreads the replicas over more regions or zones, or gives the leader's region one.
+    fn spreading_move(&self, partition: &Placed) -> Option<(NodeId, NodeId, Reason)> {
         let replicas = partition.replicas.iter().copied().filter(|_| self.is_movable(partition));
-        let from = replicas.max_by_key(|node| (self.in_zone(partition, *node, None), self.weights[node]))?;
-        let crowd = Some(self.in_zone(partition, from, Some(from))).filter(|crowd| *crowd > 0)?;
-        let to = self.target_that_is_up(partition, from)?;
-        (self.in_zone(partition, to, Some(from)) < crowd).then_some((from, to, Reason::Zone))
+        let mut crowded: Vec<_> = (replicas.map(|node| (self.crowding(partition, node, Some(node)), node)))
+            .filter(|(it, _)| {
+                it.lacks_leader_region || it.in_zone > 0 || it.in_region > 0 && self.regions > 1
+            })
+            .collect();
+        crowded.sort_by_key(|(crowding, node)| (*crowding, self.weights[node]));
+        // In a single region, no move helps if that of the most crowded replica does not.
+        let tried = if self.regions > 1 { usize::MAX } else { 1 };
+        crowded.into_iter().rev().take(tried).find_map(|(crowding, from)| {
+            let to = self.target_that_is_up(partition, from)?;
+            (self.crowding(partition, to, Some(from)) < crowding).then_some((from, to, Reason::Zone))
+        })
     }
 
-    /// A move to the partition's home that does not put more replicas into one zone.
+    /// A move to the partition's home that does not put more replicas into one region or zone.
     fn home_move(&self, partition: &Placed) -> Option<(NodeId, NodeId, Reason)> {
         let to = partition.home.filter(|to| {
             self.is_movable(partition)
@@ -297,7 +323,7 @@ impl Planner {
                 && self.up().any(|node| node == *to)
         })?;
         let keeps_zones = |from: &NodeId| {
-            self.in_zone(partition, to, Some(*from)) <= self.in_zone(partition, *from, Some(*from))
+            self.crowding(partition, to, Some(*from)) <= self.crowding(partition, *from, Some(*from))
         };
         let from =
             partition.replicas.iter().copied().filter(keeps_zones).max_by_key(|node| self.weights[node])?;
@@ -332,8 +358,8 @@ impl Planner {
                     partition.weight() * 5 <= (heavy - light) * 4
                         && partition.allows(to)
                         && !partition.replicas.contains(&to)
-                        && self.in_zone(partition, to, Some(from))
-                            <= self.in_zone(partition, from, Some(from))
+                        && self.crowding(partition, to, Some(from))
+                            <= self.crowding(partition, from, Some(from))
                 };
                 let ideal = (heavy - light) / 2;
                 let candidates = held.iter().filter(|(_, partition)| fits(partition));

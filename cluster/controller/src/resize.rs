@@ -1,9 +1,9 @@
 //! Decides which partition to split or merge. The conditions for a merge are far below those for a split, so neither undoes the other.
 
-use crate::ids::PartitionId;
-use crate::limits::GROWN_PARTITIONS_MAX;
-use crate::settings::{MERGE, MERGE_AFTER, SPLIT, SPLIT_BYTES, SPLIT_RATE, Settings};
-use crate::span::Span;
+use trandb_cluster::ids::PartitionId;
+use trandb_cluster::limits::GROWN_PARTITIONS_MAX;
+use trandb_cluster::settings::{MERGE, MERGE_AFTER, SPLIT, SPLIT_BYTES, SPLIT_RATE, Settings};
+use trandb_cluster::span::Span;
 
 /// How long a partition's load is observed before it counts.
 const OBSERVED_MS_MIN: u64 = 10_000;

@@ -1,7 +1,7 @@
 //! Balances leaders by their load.
 
-use crate::ids::{NodeId, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
+use trandb_cluster::ids::{NodeId, PartitionId};
 
 /// One leadership transfer, as (partition, from, to), that relieves a node with a fifth more requests than the mean.
 ///

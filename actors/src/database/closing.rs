@@ -1,0 +1,162 @@
+//! Publishes closed timestamps. In each round a node takes one timestamp, closes it in all partitions that it leads, and sends every other
+//! node one message. `trandb_replica` decides when a partition has closed it.
+
+use super::{Database, RequestContext};
+use crate::context::NodeContext;
+use crate::mailboxes::{ControlCall, ControlMessage};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+use trandb_cluster::calls::ClosedPartitions;
+use trandb_cluster::settings::FOLLOWER_READS;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{NodeId, PartitionId, Timestamp};
+
+/// Between two rounds: at least, and for each partition that this node leads.
+const ROUND: Duration = Duration::from_millis(500);
+const ROUND_PER_PARTITION: Duration = Duration::from_millis(1);
+
+/// How long a round waits for its timestamp, and a message for its response.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A node without a replica uses a closed timestamp only after this, when the followers have applied its log index.
+const APPLY_MARGIN: Duration = Duration::from_millis(100);
+
+/// How often a node with stale reads asks the others to close timestamps, in a cluster with one region.
+const ASK_AGAIN: Duration = Duration::from_secs(5);
+
+/// The timestamps of the last rounds that a node remembers. One that takes longer to close is of no use.
+const ATTEMPTS_MAX: usize = 64;
+
+/// Replicas that are visited before the task yields.
+const REPLICAS_PER_YIELD: usize = 64;
+
+/// Takes in what a leader has published. That may be this node.
+pub(crate) async fn receive_closed(context: &NodeContext, from: NodeId, published: Vec<ClosedPartitions>) {
+    let delay_ms = context.hub.round_trip_to(from).map_or(0, |time| time.as_millis() as u64);
+    let sent_ms = context.uptime_ms().saturating_sub(delay_ms);
+    for closed in &published {
+        context.granted.note_past(closed.at);
+        for chunk in closed.indexes.chunks(REPLICAS_PER_YIELD) {
+            for (replica, index) in
+                chunk.iter().filter_map(|(id, index)| Some((context.replica(*id)?, *index)))
+            {
+                replica.core(|core| core.note_closed(index, closed.at));
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+    sleep(APPLY_MARGIN).await;
+    for ClosedPartitions { at, age_ms, indexes } in published {
+        context.closed.note(
+            at,
+            sent_ms.saturating_sub(age_ms),
+            indexes.into_iter().map(|(partition, _)| partition),
+        );
+    }
+}
+
+/// A message that is lost is replaced by that of the next round.
+fn tell_others(context: &Arc<NodeContext>, call: &ControlCall, weight: usize) {
+    let system = context.system();
+    for (node, _) in system.members().filter(|(node, _)| *node != context.node && context.is_node_up(*node)) {
+        let (context, call) = (context.clone(), call.clone());
+        tokio::spawn(async move {
+            let make = |reply| ControlMessage::Control(call, reply);
+            if let Err(error) = context.hub.call(node, "control", WAIT_MAX, weight, make).await {
+                tracing::debug!(%node, %error, "a message about closed timestamps was not delivered");
+            }
+        });
+    }
+}
+
+impl Database {
+    /// Runs until the node stops. A cluster with several regions always closes timestamps, and another one while it has stale reads.
+    pub(crate) async fn close_timestamps(self) {
+        let (context, mut attempts) = (&self.context, BTreeMap::new());
+        let mut asked_at: Option<Instant> = None;
+        loop {
+            let (began, system) = (Instant::now(), context.system());
+            let (is_wanted_here, is_wanted) = context.closed.demand(context.uptime_ms());
+            let has_regions = system.layout.regions.are_several();
+            let is_on =
+                system.version() >= ClusterVersion::V11 && system.layout.settings.is_on(FOLLOWER_READS);
+            if !is_on || !(has_regions || is_wanted) {
+                drop(system);
+                sleep(ROUND).await;
+                continue;
+            }
+            if is_wanted_here && !has_regions && asked_at.is_none_or(|at| at.elapsed() >= ASK_AGAIN) {
+                asked_at = Some(began);
+                tell_others(context, &ControlCall::WantClosed, 64);
+            }
+            let histories = system.keyspace_settings.values().filter_map(|settings| settings.history_ms);
+            let history_ms = histories.fold(context.live.get().storage.history_ms, u64::min);
+            let active: BTreeSet<PartitionId> = system.active_partitions().map(|(id, _)| id).collect();
+            context.closed.tend(history_ms / 2, |partition| active.contains(&partition));
+            // A read-only transaction takes its ID from these, and so need not ask the oracle.
+            self.spare_timestamp();
+
+            let led: Vec<PartitionId> =
+                active.into_iter().filter(|id| context.leader(*id) == Some(context.node)).collect();
+            let round = ROUND.max(ROUND_PER_PARTITION * led.len() as u32);
+            if !led.is_empty()
+                && let Ok(at) = self.timestamp(&RequestContext::until(began + WAIT_MAX)).await
+            {
+                attempts.insert(at, began);
+                if attempts.len() > ATTEMPTS_MAX {
+                    attempts.pop_first();
+                }
+                // What was slow in the last round has ended by now, and must not hold up this one.
+                self.publish_closed(&led, &attempts).await;
+                self.begin_closing(&led, at).await;
+                sleep(round / 2).await;
+                self.publish_closed(&led, &attempts).await;
+            }
+            sleep_until(began + round).await;
+        }
+    }
+
+    async fn begin_closing(&self, led: &[PartitionId], at: Timestamp) {
+        let context = &self.context;
+        for chunk in led.chunks(REPLICAS_PER_YIELD) {
+            for replica in chunk.iter().filter_map(|id| context.replica(*id)) {
+                let is_due =
+                    replica.core(|core| core.begin_closing(at, context.now(), context.granted_lease()));
+                if let Some(seat) = replica.seat().filter(|_| is_due == Some(true)) {
+                    context.turns.want(&seat);
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// `attempts` has the time at which each timestamp was requested.
+    async fn publish_closed(&self, led: &[PartitionId], attempts: &BTreeMap<Timestamp, Instant>) {
+        let (context, mut closed) = (&self.context, BTreeMap::<Timestamp, Vec<_>>::new());
+        for chunk in led.chunks(REPLICAS_PER_YIELD) {
+            for (id, replica) in chunk.iter().filter_map(|id| Some((*id, context.replica(*id)?))) {
+                let Some((index, at, is_due)) =
+                    replica.core(|core| core.finish_closing(context.now())).flatten()
+                else {
+                    continue;
+                };
+                closed.entry(at).or_default().push((id, index));
+                if let Some(seat) = replica.seat().filter(|_| is_due) {
+                    context.turns.want(&seat);
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        let with_age = |(at, indexes)| {
+            Some(ClosedPartitions { at, age_ms: attempts.get(&at)?.elapsed().as_millis() as u64, indexes })
+        };
+        let published: Vec<ClosedPartitions> = closed.into_iter().filter_map(with_age).collect();
+        if !published.is_empty() {
+            tell_others(context, &ControlCall::Closed(context.node, published.clone()), 16 * led.len());
+            let context = context.clone();
+            tokio::spawn(async move { receive_closed(&context, context.node, published).await });
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Requests to the process of any node: its configuration, logs, profiles and metric history.
+
+use super::access::Asked;
+use super::{Database, RequestContext};
+use crate::context::NodeContext;
+use bytes::Bytes;
+use std::sync::Arc;
+use tokio::time::Instant;
+use trandb_cluster::access::Need;
+use trandb_cluster::wire::{decode, encode};
+use trandb_cluster::{Error, NodeId};
+use trandb_runtime::monitoring::{HotPartitions, MonitoringRequest};
+use trandb_runtime::node_request::NodeRequest;
+use trandb_runtime::telemetry::{PROFILE_MEMORY_BYTES, take_profile};
+
+/// Serves an encoded [`NodeRequest`] whose rights have been checked.
+pub(crate) async fn serve_node_request(context: &Arc<NodeContext>, request: &[u8]) -> Result<Bytes, Error> {
+    let control = || {
+        let missing = || Error::invalid(format!("{} shares its process with other programs", context.node));
+        context.process_control.as_ref().ok_or_else(missing)
+    };
+    Ok(Bytes::from(match decode(request)? {
+        NodeRequest::Monitoring(request) => {
+            return Box::pin(crate::monitoring::serve(context, request)).await;
+        }
+        NodeRequest::Reload => encode(&Box::pin(control()?.reload()).await?),
+        NodeRequest::Logs(query) => encode(&control()?.logs(&query)?),
+        NodeRequest::Profile { seconds, format } => {
+            control()?;
+            // Not `overloaded`, which a client would retry until too little time is left for the profile.
+            context.headroom.take(PROFILE_MEMORY_BYTES, context.now()).map_err(|error| {
+                Error::invalid(format!("there is too little memory for a profile: {}", error.message))
+            })?;
+            encode(&Box::pin(take_profile(seconds, format)).await?)
+        }
+    }))
+}
+
+impl Database {
+    /// Checks the caller's rights, and passes an encoded [`NodeRequest`] to its node.
+    pub(super) async fn node_request_allowed(
+        &self,
+        node: NodeId,
+        request: Bytes,
+        context: &RequestContext,
+    ) -> Result<Bytes, Error> {
+        let decoded: NodeRequest = decode(&request)?;
+        let names_keys = decoded == NodeRequest::Monitoring(MonitoringRequest::HotPartitions);
+        let (action, need, is_audited) = match decoded {
+            NodeRequest::Reload => ("reload configuration", Need::Cluster, true),
+            NodeRequest::Logs(_) => ("read logs", Need::Cluster, false),
+            NodeRequest::Profile { .. } => ("profile", Need::Cluster, true),
+            NodeRequest::Monitoring(request) if request.needs_administrator() => {
+                ("read measurements", Need::Cluster, false)
+            }
+            NodeRequest::Monitoring(_) => ("read measurements", Need::SignedIn, false),
+        };
+        let asked = Asked { action, on: node.to_string(), is_write: is_audited };
+        let allowed = self.allow(context, &need);
+        let response = self.operate(context, allowed, asked, self.ask_node(node, request, context)).await?;
+        if names_keys { self.hide_unreadable_keys(&response, context) } else { Ok(response) }
+    }
+
+    /// Removes the keys that the caller may not scan from encoded [`HotPartitions`].
+    fn hide_unreadable_keys(&self, response: &[u8], context: &RequestContext) -> Result<Bytes, Error> {
+        let (rules, mut report) = (self.current_rules()?, decode::<HotPartitions>(response)?);
+        let user = self.user(&rules, context);
+        report.hide_keys(|key| self.allow_range(&rules, user, key.keyspace(), &key.user_key()).is_ok());
+        Ok(encode(&report).into())
+    }
+
+    async fn ask_node(&self, node: NodeId, request: Bytes, context: &RequestContext) -> Result<Bytes, Error> {
+        if node == self.node() {
+            return serve_node_request(&self.context, &request).await;
+        }
+        let within = context.deadline.saturating_duration_since(Instant::now());
+        self.context.ask_other_node(node, request, within).await
+    }
+}

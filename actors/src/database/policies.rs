@@ -1,0 +1,147 @@
+//! Placement policies: the requests of operators, and the report of how far each policy is met.
+
+use super::access::Asked;
+use super::{Database, RequestContext};
+use crate::survey::Survey;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_backend::SqlPolicy;
+use trandb_cluster::access::Need;
+use trandb_cluster::keyspace::SQL_PREFIX;
+use trandb_cluster::layout::LayoutCommand;
+use trandb_cluster::partition_map::PartitionMap;
+use trandb_cluster::regions::{Compliance, Policy, PolicyReport, PolicyRequest, RegionCommand};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
+use trandb_controller::{Scope, Status, keyspace_scopes};
+
+impl Database {
+    pub(super) async fn policies_allowed(
+        &self,
+        request: PolicyRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<PolicyReport>, Error> {
+        let on = match &request {
+            PolicyRequest::List => "policies".to_owned(),
+            PolicyRequest::Set(None, _) => "policy of the cluster".to_owned(),
+            PolicyRequest::Set(Some(keyspace), _) => format!("policy of {keyspace:.64}"),
+        };
+        let asked = Asked { action: "placement", on, is_write: request != PolicyRequest::List };
+        self.operate(context, self.allow(context, &Need::Cluster), asked, self.policies(request, context))
+            .await
+    }
+
+    async fn policies(
+        &self,
+        request: PolicyRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<PolicyReport>, Error> {
+        if self.context.cluster_version() < ClusterVersion::V11 {
+            return Err(Error::invalid(
+                "placement policies need cluster version 11: finalize the upgrade first",
+            ));
+        }
+        if let PolicyRequest::Set(name, policy) = request {
+            if name.as_ref().is_some_and(|name| name.starts_with(SQL_PREFIX)) {
+                return Err(Error::invalid(
+                    "this keyspace belongs to SQL: use ALTER TABLE or ALTER DATABASE",
+                ));
+            }
+            policy.check().map_err(Error::invalid)?;
+            let keyspace = name.map(|name| self.keyspace(Some(&name))).transpose()?;
+            if !policy.is_empty() {
+                let (survey, mut wanted) = (Survey::now(&self.context), policy.clone());
+                wanted.replicas =
+                    wanted.replicas.or(keyspace.and_then(|id| survey.state.settings_of(id).replicas));
+                // The system group has a better reason for a policy that no nodes can meet.
+                if survey.state.check_policy(&wanted).is_ok() {
+                    survey.check_policy_is_up(&wanted).map_err(Error::condition_failed)?;
+                }
+            }
+            let state = self
+                .change_layout(LayoutCommand::Regions(RegionCommand::SetPolicy(keyspace, policy)), context)
+                .await?;
+            self.until_heard(state.epoch, context).await;
+        }
+
+        let scopes = tokio::time::timeout_at(context.deadline, self.policy_scopes()).await;
+        let scopes = scopes.map_err(|_| Error::unavailable("the SQL catalog has not answered in time"))??;
+        Ok(report(&Survey::now(&self.context), scopes))
+    }
+
+    /// The policies that all key-value keyspaces, databases and tables want.
+    pub(crate) async fn policy_scopes(&self) -> Result<Vec<Scope>, Error> {
+        let backend = Arc::new(Self { is_sql: true, ..Self::new(self.context.clone()) });
+        let of_sql = self.context.sql.placement_policies(backend).await?;
+        let state = self.context.system();
+        let scope = |SqlPolicy { name, database, policy, keyspaces }| {
+            let keyspaces =
+                keyspaces.iter().filter_map(|name: &String| state.keyspaces.get(name).copied()).collect();
+            Scope { name, database, policy, keyspaces }
+        };
+        Ok(keyspace_scopes(&state).chain(of_sql.into_iter().map(scope)).collect())
+    }
+}
+
+/// The cluster's row covers the system group and all data without a policy of its own.
+fn report(survey: &Survey<'_>, scopes: Vec<Scope>) -> Vec<PolicyReport> {
+    let (state, map) = (&survey.state, survey.state.partition_map());
+    let (plain, own): (Vec<Scope>, Vec<Scope>) =
+        scopes.into_iter().partition(|scope| scope.policy.is_empty());
+    let keyspaces: Vec<KeyspaceId> = plain.into_iter().flat_map(|scope| scope.keyspaces).collect();
+    let inheriting = state
+        .live_partitions()
+        .filter(|(_, info)| state.layout.regions.of_ring(info.territory.keyspace).is_empty());
+    let partitions = inheriting.map(|(id, _)| id).chain([PartitionId::SYSTEM]).collect();
+    let cluster = row(survey, &map, "cluster".to_owned(), (&Policy::default(), &keyspaces), partitions);
+
+    let others = own.into_iter().map(|scope| {
+        let partitions = scope.keyspaces.iter().flat_map(|id| map.partitions_of(*id)).collect();
+        row(survey, &map, scope.name, (&scope.policy, &scope.keyspaces), partitions)
+    });
+    std::iter::once(cluster).chain(others).collect()
+}
+
+fn row(
+    survey: &Survey<'_>,
+    map: &PartitionMap,
+    target: String,
+    (own, keyspaces): (&Policy, &[KeyspaceId]),
+    partitions: BTreeSet<PartitionId>,
+) -> PolicyReport {
+    let (state, routes, regions) = (&survey.state, &survey.groups.routes, &survey.state.layout.regions);
+    let is_placed = keyspaces.iter().all(|id| regions.of_ring(map.ring_of(*id)) == own)
+        && partitions.iter().all(|id| survey.follows_policy(*id));
+    let settings = keyspaces.first().filter(|_| !own.is_empty()).map(|id| state.settings_of(*id));
+    let own =
+        &Policy { replicas: own.replicas.or(settings.and_then(|settings| settings.replicas)), ..own.clone() };
+    let policy = regions.effective(own);
+    let replicas = |id: &PartitionId| {
+        state.partitions.get(id).map(|info| &info.replicas[..]).or_else(|| routes.voters(*id))
+    };
+    let nodes: BTreeSet<NodeId> = partitions.iter().filter_map(replicas).flatten().copied().collect();
+
+    let check = || {
+        if !policy.is_empty() {
+            state.check_policy(own)?;
+        }
+        survey.check_policy_is_up(&Policy { leader_region: policy.leader_region.clone(), ..own.clone() })?;
+        let is_needed =
+            |node: &NodeId| nodes.contains(node) || !is_placed && policy.allows(regions.of_node(*node));
+        let mut members = state.members().map(|(node, _)| node);
+        members
+            .find(|node| is_needed(node) && survey.status(*node) == Status::Down)
+            .map_or(Ok(()), |node| Err(format!("{node} is down")))
+    };
+    let compliance = match check() {
+        Err(why) => Compliance::Unmet(why),
+        Ok(()) if is_placed => Compliance::Met,
+        Ok(()) => Compliance::Moving,
+    };
+    let leaders = partitions
+        .iter()
+        .filter_map(|id| routes.leader(*id))
+        .filter(|node| survey.groups.is_up(*node))
+        .collect();
+    PolicyReport { target, policy, compliance, partitions, nodes, leaders }
+}

@@ -1,0 +1,17 @@
+//! The controller's decisions: which replicas and leaders move, which partitions split or merge, and which keyspaces change their partitions.
+//!
+//! All of it is pure. Unlike the state machines of `trandb-cluster`, it need not be the same on all nodes: its results enter the system group's log.
+
+mod handover;
+mod leaders;
+mod planner;
+#[cfg(test)]
+mod planner_tests;
+mod policies;
+mod resize;
+
+pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
+pub use leaders::relieve_busiest;
+pub use planner::{NodeState, Placed, Planner, Status};
+pub use policies::{PolicyStep, Scope, keyspace_scopes, policy_steps};
+pub use resize::{Measured, Resize, ResizePolicy};

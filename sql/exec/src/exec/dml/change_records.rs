@@ -1,0 +1,80 @@
+//! Writes the [change records](trandb_sql_catalog::change_record) of published tables.
+
+use super::large;
+use super::write::own_version;
+use crate::exec::Exec;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::change_record::{ChangeRecord, RECORDS, RecordedRow};
+use trandb_sql_catalog::row_version::RowVersion;
+use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Value;
+
+/// The number of publications to which this transaction has added the table after writing to it.
+#[inline]
+fn late_publications(table: &Table, exec: &Exec<'_>) -> u32 {
+    let late = table.late_publications().filter(|late| late.xmin == own_version(exec).xmin());
+    late.map_or(0, |late| late.publications.len() as u32)
+}
+
+/// Whether every change of the table needs a record.
+#[inline]
+pub(super) fn records_all(table: &Table, exec: &Exec<'_>) -> bool {
+    late_publications(table, exec) > 0
+}
+
+/// Whether this transaction has inserted a published row under its present key, so that deleting it would leave no trace.
+#[inline]
+pub(super) fn is_transient(table: &Arc<Table>, row: &StoredRow, exec: &Exec<'_>) -> bool {
+    let catalog = &exec.environment.catalog;
+    catalog.access.publications != 0
+        && row.version.xmin() == own_version(exec).xmin()
+        && row.version.identity(&row.key) == own_version(exec).identity(&row.key)
+        && catalog.publications().iter().any(|known| catalog.publishing(known, table).is_some())
+}
+
+fn recorded(table: &Table, row: &[Value], version: RowVersion) -> Result<Option<RecordedRow>> {
+    Ok(Some((row_key(table, row), versioned_value(table, row, &[], version)?)))
+}
+
+/// The keys of a transaction's records ascend.
+async fn write(table: &Table, record: ChangeRecord, exec: &mut Exec<'_>) -> Result<()> {
+    let id = exec.sequences.row_ids.allocate(exec.environment);
+    let key = [RECORDS, &id[..]].concat();
+    exec.store.put(&table.rows.keyspace, key.into(), Some(record.encode()), None).await
+}
+
+pub(super) async fn insert(table: &Table, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    let new = recorded(table, row, own_version(exec))?;
+    let record = ChangeRecord { late_publications: late_publications(table, exec), old: None, new };
+    write(table, record, exec).await
+}
+
+/// Must precede the update, which frees large values.
+pub(super) async fn update(
+    table: &Table,
+    old: &mut StoredRow,
+    new: &mut [Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    large::complete(table, (&mut *old, Some(&mut *new)), |_| true, exec).await?;
+    let record = ChangeRecord {
+        late_publications: late_publications(table, exec),
+        old: recorded(table, &old.values, old.version)?,
+        new: recorded(table, new, old.version.updated_by(own_version(exec), &old.key))?,
+    };
+    write(table, record, exec).await
+}
+
+/// Must precede the delete.
+pub(super) async fn delete(table: &Arc<Table>, row: &mut StoredRow, exec: &mut Exec<'_>) -> Result<()> {
+    large::complete(table, (&mut *row, None), |_| true, exec).await?;
+    let old = recorded(table, &row.values, row.version)?;
+    let record = ChangeRecord { late_publications: late_publications(table, exec), old, new: None };
+    if record.late_publications > 0 && is_transient(table, row, exec) {
+        // For the table's other publications.
+        write(table, ChangeRecord { late_publications: 0, ..record.clone() }, exec).await?;
+    }
+    write(table, record, exec).await
+}

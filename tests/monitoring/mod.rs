@@ -1,0 +1,4 @@
+//! The history of metrics, and the capacity forecast.
+
+pub(crate) mod forecast;
+mod history;

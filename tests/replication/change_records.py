@@ -1,0 +1,185 @@
+#!/usr/bin/env python3
+"""Published changes that the committed rows do not show: transient rows, and those around ATTACH PARTITION. PostgreSQL is the judge."""
+
+from harness import main
+from publications import LARGE, Pair, changes, comparable, create_slot, kinds
+
+
+def compare(pair, publications):
+    query = changes(pair.name, publications, "peek")
+    found, expected = (comparable(database.sql(query)) for database in (pair.source.through(-1), pair.target))
+    assert expected
+    for number, (one, other) in enumerate(zip(found, expected, strict=True)):
+        assert one == other, (publications, number, str(one)[:200], str(other)[:200])
+
+
+def outbox_rows_are_sent(lab):
+    schema = """
+        CREATE TABLE outbox (id int PRIMARY KEY, body text);
+        CREATE TABLE bag (n int);
+        ALTER TABLE bag REPLICA IDENTITY FULL;
+        CREATE PUBLICATION p FOR ALL TABLES;
+        CREATE PUBLICATION inserts FOR TABLE outbox WHERE (id > 1) WITH (publish = 'insert')"""
+    pair = Pair(lab, "outbox", schema)
+
+    def event(key, body="'x'"):
+        return f"INSERT INTO outbox VALUES ({key}, {body}); DELETE FROM outbox WHERE id = {key};"
+
+    pair.both(
+        create_slot("outbox"),
+        event(3) + event(1) + event(2, LARGE) + event(3, "'again'"),
+        f"BEGIN; {event(4)} SAVEPOINT s; {event(5)} ROLLBACK TO s; {event(6)} COMMIT",
+        "BEGIN; INSERT INTO outbox VALUES (7); SAVEPOINT s; DELETE FROM outbox; ROLLBACK TO s; COMMIT",
+        f"BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM outbox; {event(7)} INSERT INTO outbox VALUES (7); COMMIT",
+        f"TRUNCATE outbox; {event(8)}",
+        f"ALTER TABLE outbox ADD n int DEFAULT 1; {event(9)}",
+        f"DO $$ BEGIN FOR k IN REVERSE 1500..1 LOOP {event('k')} END LOOP; END $$",
+        "INSERT INTO bag VALUES (1); DELETE FROM bag",
+    )
+    assert pair.source.sql("SELECT count(*) FROM outbox") == pair.source.sql("SELECT count(*) FROM bag") == [(0,)]
+    compare(pair, "p")
+    compare(pair, "inserts")
+    pair.both("SELECT pg_drop_replication_slot('outbox')")
+
+
+def transient_rows_violate_no_constraint_of_a_subscriber(lab):
+    pair = Pair(lab, "transient", "CREATE TABLE t (id int PRIMARY KEY, rank int UNIQUE, pad text)")
+    transient = "INSERT INTO t VALUES (0, 1); DELETE FROM t WHERE id = 0;"
+    frees, takes = "UPDATE t SET rank = NULL WHERE id = 1;", "UPDATE t SET rank = 1 WHERE id = 1;"
+    load = "INSERT INTO t SELECT n, n, repeat(md5(n::text), 50) FROM generate_series(2, 11000) n;"
+    with pair.subscribed():
+        pair.check(transient + "INSERT INTO t VALUES (1, 1)", frees + transient, transient + takes, frees + transient + takes)
+        pair.source.sql(create_slot("large"))
+        pair.check(frees + transient + takes + load, "TRUNCATE t;" + load + transient)
+        assert kinds(pair.source.sql(changes("large"))).replace("R", "") == f"BDID{'I' * 11000}CBTID{'I' * 10999}C"
+        pair.source.sql("SELECT pg_drop_replication_slot('large')")
+
+
+def records_outlast_their_lifetime_for_a_slot(lab):
+    cluster = lab.new_cluster(1, TRANDB_STORAGE__HISTORY_MS="1000", TRANDB_TXN__SPILL_BYTES="65536")
+    database = cluster.admin
+    database.sql("CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("held"))
+    database.sql(*(f"INSERT INTO t SELECT generate_series(1, {rows}); DELETE FROM t" for rows in (1, 3000)))
+    database.sql("SELECT pg_sleep(12)", "INSERT INTO t VALUES (1)")
+    cluster.trandb("checkpoint")
+    cluster.kill()
+    cluster.start()
+    found = kinds(database.sql(changes("held"))).replace("R", "")
+    assert found == f"BIDCB{'ID' * 3000}CBIC", (len(found), found[:40])
+    cluster.kill()
+
+
+def rows_before_attach_partition_are_not_sent(lab):
+    schema = """
+        CREATE TABLE tree (id int PRIMARY KEY, note text) PARTITION BY RANGE (id);
+        CREATE TABLE a (LIKE tree INCLUDING ALL);
+        CREATE TABLE b (note text, id int NOT NULL);
+        CREATE TABLE plain (LIKE tree INCLUDING ALL);
+        CREATE PUBLICATION p FOR TABLE tree;
+        CREATE PUBLICATION root FOR TABLE tree WHERE (id <> 23) WITH (publish_via_partition_root);
+        CREATE PUBLICATION early FOR TABLE a"""
+    pair = Pair(lab, "attach", schema)
+
+    def attach(table, start, rows=10):
+        return f"ALTER TABLE tree ATTACH PARTITION {table} FOR VALUES FROM ({start}) TO ({start + rows});"
+
+    pair.both(
+        create_slot("attach"),
+        f"INSERT INTO a VALUES (1); {attach('a', 0)} INSERT INTO tree VALUES (2)",
+        f"INSERT INTO b VALUES ('b', 11); {attach('b', 10)}",
+        f"""CREATE TABLE c (LIKE tree); INSERT INTO c VALUES (20), (21), (22); {attach("c", 20)}
+            INSERT INTO c VALUES (25, {LARGE}); UPDATE tree SET id = 23 WHERE id = 21; DELETE FROM c WHERE id IN (22, 25)""",
+        f"""CREATE TABLE d (LIKE tree INCLUDING ALL); INSERT INTO d SELECT generate_series(100, 5000); {attach("d", 100, 9000)}
+            UPDATE d SET note = 'd' WHERE id = 100; INSERT INTO d SELECT generate_series(6000, 8000)""",
+        "ALTER TABLE tree ADD n int; UPDATE tree SET n = 1 WHERE id = 11",
+        "INSERT INTO c VALUES (26)",
+        """BEGIN; INSERT INTO plain VALUES (1); SAVEPOINT s; ALTER PUBLICATION early ADD TABLE plain; INSERT INTO plain VALUES (2); ROLLBACK TO s;
+            ALTER PUBLICATION p ADD TABLE plain; INSERT INTO plain SELECT generate_series(3, 200);
+            ALTER PUBLICATION root ADD TABLE plain; INSERT INTO plain VALUES (0); COMMIT""",
+    )
+    for publications in "p", "root", "early", "p, early":
+        compare(pair, publications)
+    pair.both("SELECT pg_drop_replication_slot('attach')")
+
+
+def materialized_views_are_not_published(lab):
+    pair = Pair(lab, "views", "CREATE TABLE t (id int PRIMARY KEY); CREATE PUBLICATION p FOR ALL TABLES")
+    pair.both(
+        create_slot("views"),
+        "INSERT INTO t VALUES (1); CREATE MATERIALIZED VIEW m AS TABLE t; REFRESH MATERIALIZED VIEW m",
+        "CREATE UNIQUE INDEX ON m (id)",
+        "INSERT INTO t VALUES (2); REFRESH MATERIALIZED VIEW CONCURRENTLY m",
+    )
+    assert pair.source.sql("TABLE m ORDER BY 1") == [(1,), (2,)]
+    compare(pair, "p")
+    pair.both("SELECT pg_drop_replication_slot('views')")
+
+
+def changes_survive_the_replacement_of_a_publication(lab):
+    pair = Pair(lab, "replaced", "CREATE TABLE t (id int PRIMARY KEY, n int)")
+    create, drop = "CREATE PUBLICATION p FOR TABLE t;", "DROP PUBLICATION p;"
+    pair.both(
+        create_slot("replaced"),
+        f"ALTER TABLE t ALTER n TYPE text; {create} INSERT INTO t VALUES (1)",
+        f"INSERT INTO t VALUES (2); {drop} {create} INSERT INTO t VALUES (3)",
+        f"{drop} ALTER TABLE t ALTER n TYPE int USING 7; {create} INSERT INTO t VALUES (4)",
+        "ALTER PUBLICATION p DROP TABLE t",
+        "TRUNCATE t; ALTER PUBLICATION p ADD TABLE t; INSERT INTO t VALUES (5)",
+    )
+    compare(pair, "p")
+    pair.both("SELECT pg_drop_replication_slot('replaced')")
+
+    for change in "INSERT INTO t VALUES (6)", "TRUNCATE t":
+        for narrowing in (
+            "ALTER PUBLICATION p DROP TABLE t",
+            "ALTER PUBLICATION p SET (publish = 'update')",
+            f"{drop} CREATE PUBLICATION p",
+            "CREATE PUBLICATION q; ALTER PUBLICATION p RENAME TO old; ALTER PUBLICATION q RENAME TO p",
+        ):
+            pair.source.fails("0A000", f"{change}; {narrowing}")
+    pair.source.sql("TRUNCATE t; DROP TABLE t")
+
+
+def a_publication_is_widened_only_before_writes(lab):
+    schema = "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE PUBLICATION p FOR TABLE t WHERE (id < 5) WITH (publish = 'insert')"
+    pair = Pair(lab, "widened", schema)
+    pair.both(create_slot("widened"), "INSERT INTO t VALUES (1)")
+    all_rows, truncations = "ALTER PUBLICATION p SET TABLE t;", "ALTER PUBLICATION p SET (publish = 'insert, truncate');"
+    for statements in (
+        f"INSERT INTO t VALUES (9); {all_rows}",
+        "INSERT INTO t VALUES (9); ALTER PUBLICATION p ADD TABLES IN SCHEMA public",
+        "INSERT INTO t VALUES (9); DROP PUBLICATION p; CREATE PUBLICATION p FOR TABLE t WITH (publish = 'insert')",
+        "DELETE FROM t; ALTER PUBLICATION p SET (publish = 'insert, delete')",
+        f"TRUNCATE t; {truncations}",
+    ):
+        pair.source.fails("0A000", statements)
+    pair.both(f"{all_rows} INSERT INTO t VALUES (9)", f"INSERT INTO t VALUES (10); {truncations}", "TRUNCATE t")
+    compare(pair, "p")
+    pair.both("SELECT pg_drop_replication_slot('widened')")
+
+
+def a_newly_published_table_is_rewritten_only_beforehand(lab):
+    pair = Pair(lab, "rewritten", "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2); CREATE PUBLICATION p")
+    publish, rewrite = "ALTER PUBLICATION p ADD TABLE t;", "ALTER TABLE t ALTER n TYPE text;"
+    change = "UPDATE t SET n = '5' WHERE id = 1; DELETE FROM t WHERE id = 2;"
+    pair.both(create_slot("rewritten"))
+    for statements in publish + rewrite + change, publish + change + rewrite, change + publish + rewrite:
+        pair.source.fails("0A000", statements)
+    pair.both(rewrite + publish + change)
+    compare(pair, "p")
+    pair.both("SELECT pg_drop_replication_slot('rewritten')")
+
+
+if __name__ == "__main__":
+    main(
+        [
+            outbox_rows_are_sent,
+            transient_rows_violate_no_constraint_of_a_subscriber,
+            records_outlast_their_lifetime_for_a_slot,
+            rows_before_attach_partition_are_not_sent,
+            materialized_views_are_not_published,
+            changes_survive_the_replacement_of_a_publication,
+            a_publication_is_widened_only_before_writes,
+            a_newly_published_table_is_rewritten_only_beforehand,
+        ]
+    )
