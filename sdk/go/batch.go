@@ -66,7 +66,7 @@ func (c *Client) Batch(ctx context.Context, ops ...Op) (result BatchResult, err 
 }
 
 func (c *Client) batchOnce(ctx context.Context, e effect, request *pb.BatchRequest) (result BatchResult, err error) {
-	n, err := c.cluster.pick()
+	n, err := c.cluster.pick(roundRobin)
 	if err != nil {
 		return result, err
 	}

@@ -70,10 +70,14 @@ func (c *cluster) callNode(ctx context.Context, n *node, e effect, method string
 }
 
 func (c *Client) call(ctx context.Context, e effect, method string, request, response any) error {
+	return c.callVia(ctx, roundRobin, e, method, request, response)
+}
+
+func (c *Client) callVia(ctx context.Context, r route, e effect, method string, request, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	return retry(ctx, func() error {
-		n, err := c.cluster.pick()
+		n, err := c.cluster.pick(r)
 		if err != nil {
 			return err
 		}

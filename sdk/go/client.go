@@ -60,9 +60,13 @@ func (c *Client) WithKeyspace(keyspace string) *Client {
 
 // Get reads a key, linearizably. It returns nil if the key does not exist.
 func (c *Client) Get(ctx context.Context, key string) (*Entry, error) {
+	return c.get(ctx, key, nil)
+}
+
+func (c *Client) get(ctx context.Context, key string, stalenessMs *uint64) (*Entry, error) {
 	var response pb.GetResponse
-	request := &pb.GetRequest{Keyspace: c.keyspace, Key: []byte(key)}
-	if err := c.call(ctx, noEffect, pb.KvService_Get_FullMethodName, request, &response); err != nil {
+	request := &pb.GetRequest{Keyspace: c.keyspace, Key: []byte(key), StalenessMs: stalenessMs}
+	if err := c.callVia(ctx, routeFor(stalenessMs), noEffect, pb.KvService_Get_FullMethodName, request, &response); err != nil {
 		return nil, err
 	}
 	return entry(response.Entry), nil

@@ -64,17 +64,29 @@ func (c *cluster) close() {
 	c.monitors.Wait()
 }
 
-// pick returns the next of the healthiest nodes.
-func (c *cluster) pick() (*node, error) {
+// route is a rule for choosing among the healthiest nodes.
+type route int
+
+const (
+	roundRobin route = iota
+	// near takes the first in the order of the addresses.
+	near
+)
+
+// pick returns one of the healthiest nodes.
+func (c *cluster) pick(r route) (*node, error) {
 	if c.lifetime.Err() != nil {
 		return nil, errorf(ErrInvalid, "the client is closed")
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	best, bestRank := 0, unreachable
+	first, best, bestRank := c.next, 0, unreachable
+	if r == near {
+		first = 0
+	}
 	for step := 0; step < len(c.nodes) && bestRank != healthy; step++ {
-		index := (c.next + step) % len(c.nodes)
+		index := (first + step) % len(c.nodes)
 		if rank := c.nodes[index].rank(); rank < bestRank {
 			best, bestRank = index, rank
 		}
@@ -82,7 +94,9 @@ func (c *cluster) pick() (*node, error) {
 	if bestRank == unreachable {
 		return nil, c.unreachableError()
 	}
-	c.next = best + 1
+	if r == roundRobin {
+		c.next = best + 1
+	}
 	return c.nodes[best], nil
 }
 

@@ -48,10 +48,15 @@ type Change struct {
 
 // Scan iterates over one snapshot of a range. An error ends the iteration.
 func (c *Client) Scan(ctx context.Context, keys Range, options ScanOptions) iter.Seq2[Entry, error] {
+	return c.scan(ctx, keys, options, nil)
+}
+
+func (c *Client) scan(ctx context.Context, keys Range, options ScanOptions, stalenessMs *uint64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		pages := resumable[pb.ScanResponse]{cluster: c.cluster, method: pb.KvService_Scan_FullMethodName}
+		pages := resumable[pb.ScanResponse]{cluster: c.cluster, route: routeFor(stalenessMs), method: pb.KvService_Scan_FullMethodName}
 		defer pages.close()
 		scan(c.keyspace, keys, options, yield, func(request *pb.ScanRequest) (page *pb.ScanResponse, err error) {
+			request.StalenessMs = stalenessMs
 			ctx, cancel := context.WithTimeout(ctx, c.timeout)
 			defer cancel()
 			err = retry(ctx, func() error {
@@ -145,6 +150,7 @@ func assemble(ctx context.Context, feed *resumable[pb.WatchResponse], request *p
 // resumable is a server stream that the next receive reopens after a failure.
 type resumable[R any] struct {
 	cluster *cluster
+	route   route
 	method  string
 	stream  *stream[R]
 }
@@ -152,7 +158,7 @@ type resumable[R any] struct {
 func (r *resumable[R]) receive(ctx context.Context, request any) (response *R, err error) {
 	if r.stream != nil {
 		request = nil
-	} else if r.stream, err = openStream[R](ctx, r.cluster, r.method, false); err != nil {
+	} else if r.stream, err = openStream[R](ctx, r.cluster, r.route, r.method, false); err != nil {
 		return nil, err
 	}
 	if response, err = r.stream.receive(ctx, noEffect, request); err != nil {

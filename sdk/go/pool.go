@@ -68,7 +68,7 @@ func (p *pool) acquire(ctx context.Context) (*session, error) {
 			}
 			s.close()
 		default:
-			s, err := openSession(ctx, p.cluster, p.database)
+			s, err := openSession(ctx, p.cluster, p.database, nil)
 			if err != nil {
 				<-p.permits
 			}

@@ -3,6 +3,7 @@ package trandb
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -51,11 +52,15 @@ type Session struct {
 
 // Session opens a dedicated session, for settings, temporary tables, cursors and advisory locks.
 func (c *Client) Session(ctx context.Context) (*Session, error) {
+	return c.session(ctx, nil)
+}
+
+func (c *Client) session(ctx context.Context, stalenessMs *uint64) (*Session, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	s := &Session{timeout: c.timeout}
 	err := retry(ctx, func() (err error) {
-		s.open, err = openSession(ctx, c.cluster, c.pool.database)
+		s.open, err = openSession(ctx, c.cluster, c.pool.database, stalenessMs)
 		return err
 	})
 	if err != nil {
@@ -83,13 +88,16 @@ type session struct {
 	usedAt         time.Time
 }
 
-func openSession(ctx context.Context, c *cluster, database string) (*session, error) {
-	opened, err := openStream[pb.SessionResponse](ctx, c, pb.SqlService_Session_FullMethodName, true)
+func openSession(ctx context.Context, c *cluster, database string, stalenessMs *uint64) (*session, error) {
+	opened, err := openStream[pb.SessionResponse](ctx, c, routeFor(stalenessMs), pb.SqlService_Session_FullMethodName, true)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{stream: opened}
 	open := &pb.SessionRequest_Open_{Open: &pb.SessionRequest_Open{Database: database}}
+	if stalenessMs != nil {
+		open.Open.Settings = map[string]string{"trandb.staleness": fmt.Sprintf("%dms", *stalenessMs)}
+	}
 	if _, err = s.request(ctx, noEffect, &pb.SessionRequest{Kind: open}); err != nil {
 		s.close()
 		return nil, err

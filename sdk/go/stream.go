@@ -26,8 +26,8 @@ type stream[R any] struct {
 }
 
 // openStream starts a call that outlives ctx. Unless it is bidirectional, it takes one request.
-func openStream[R any](ctx context.Context, c *cluster, method string, bidirectional bool) (*stream[R], error) {
-	n, err := c.pick()
+func openStream[R any](ctx context.Context, c *cluster, r route, method string, bidirectional bool) (*stream[R], error) {
+	n, err := c.pick(r)
 	if err != nil {
 		return nil, err
 	}

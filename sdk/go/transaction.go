@@ -20,11 +20,13 @@ const (
 
 // Txn is a key-value transaction. It sees its own writes. The context of [Client.Transact] governs its operations.
 type Txn struct {
-	ctx      context.Context
-	id       string
-	keyspace string
-	mu       sync.Mutex
-	stream   *stream[pb.TransactResponse]
+	ctx       context.Context
+	id        string
+	keyspace  string
+	isolation Isolation
+	snapshot  uint64
+	mu        sync.Mutex
+	stream    *stream[pb.TransactResponse]
 }
 
 // Transact runs body in a serializable transaction and commits. After a conflict or a lost node, body is rerun.
@@ -35,24 +37,29 @@ func (c *Client) Transact(ctx context.Context, body func(*Txn) error) error {
 
 // TransactWith is [Client.Transact] at another isolation level.
 func (c *Client) TransactWith(ctx context.Context, isolation Isolation, body func(*Txn) error) error {
+	return c.transact(ctx, isolation, nil, body)
+}
+
+func (c *Client) transact(ctx context.Context, isolation Isolation, stalenessMs *uint64, body func(*Txn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	begin := &pb.TransactRequest_Begin_{Begin: &pb.TransactRequest_Begin{Isolation: pb.Isolation(isolation)}}
+	options := &pb.TransactRequest_Begin{Isolation: pb.Isolation(isolation), ReadOnly: stalenessMs != nil, StalenessMs: stalenessMs}
+	begin := &pb.TransactRequest_Begin_{Begin: options}
 	commit := &pb.TransactRequest_Commit_{Commit: &pb.TransactRequest_Commit{}}
 
 	return retry(ctx, func() error {
-		s, err := openStream[pb.TransactResponse](ctx, c.cluster, pb.KvService_Transact_FullMethodName, true)
+		s, err := openStream[pb.TransactResponse](ctx, c.cluster, routeFor(stalenessMs), pb.KvService_Transact_FullMethodName, true)
 		if err != nil {
 			return err
 		}
 		defer s.close()
 
-		t := &Txn{ctx: ctx, keyspace: c.keyspace, stream: s}
+		t := &Txn{ctx: ctx, keyspace: c.keyspace, isolation: isolation, stream: s}
 		begun, err := t.request(noEffect, &pb.TransactRequest{Kind: begin})
 		if err != nil {
 			return err
 		}
-		t.id = begun.GetBegun().GetId()
+		t.id, t.snapshot = begun.GetBegun().GetId(), begun.GetBegun().GetAt()
 		if err = body(t); err != nil {
 			return err
 		}

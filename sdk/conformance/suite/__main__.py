@@ -19,11 +19,13 @@ from .checks import (
     history,
     keys,
     languages,
+    locks,
     lost_replies,
     misuse,
     model,
     security,
     sql,
+    stale_reads,
     streams,
 )
 from .cluster import program, running
@@ -53,24 +55,42 @@ EACH_SDK = [
     abandonment.killed_client_rolls_back,
 ]
 # The Rust client runs SQL over the PostgreSQL protocol, with the types of tokio-postgres.
+# Its stale reads are tested in tests/grpc.
 EACH_GRPC_SDK = [
     sql.further_types_round_trip,
     sql.parameters_keep_their_type,
     lost_replies.lost_sql_writes_apply_once,
     sql.results_are_bounded,
     lost_replies.unresolved_commits_have_an_id,
+    stale_reads.stale_reads_are_near_and_consistent,
 ]
-FULL_ONLY = [failover.stalls_do_not_cancel_calls, sql.results_are_bounded, lost_replies.unresolved_commits_have_an_id]
+FULL_ONLY = [
+    failover.stalls_do_not_cancel_calls,
+    sql.results_are_bounded,
+    lost_replies.unresolved_commits_have_an_id,
+    documents.documented_lock_programs_run,
+    locks.paused_lock_holders_are_fenced,
+]
 TOGETHER = {
     "steady": [
+        locks.locks_refuse_and_fence,
+        locks.languages_contend_for_one_lock,
+        locks.elections_span_languages,
+        locks.lock_waits_are_bounded,
+        locks.locks_are_renewed_until_lost,
+        locks.lost_lock_replies_are_resolved,
+        locks.paused_lock_holders_are_fenced,
         failover.clients_stay_with_their_cluster,
         documents.grpcurl_calls_every_service,
         documents.documented_programs_run,
+        documents.documented_lock_programs_run,
         misuse.mistakes_are_refused,
         languages.usual_values_are_parameters,
         languages.dropped_python_clients_end,
         languages.shaded_jar_connects,
         streams.open_feeds_leave_room_for_calls,
+        # Last, because it ends the interpreters.
+        locks.locks_of_killed_holders_expire,
     ],
     "faulty": [failover.calls_resume_on_discovered_nodes, history.histories_are_strictly_serializable],
     "secure": [security.largest_value_over_mutual_tls],
@@ -84,7 +104,7 @@ def cases(kind: str, sdks: list[Interpreter], full: bool) -> list[Case]:
     for sdk in sdks if kind == "steady" else []:
         checks = (EACH_GRPC_SDK if sdk.uses_grpc else []) + EACH_SDK
         result += [(check, [sdk]) for check in checks if full or check not in FULL_ONLY]
-    return result + [(check, []) for check in TOGETHER[kind]]
+    return result + [(check, []) for check in TOGETHER[kind] if full or check not in FULL_ONLY]
 
 
 def passes(run: Run, check: Callable[..., None], arguments: list[Interpreter]) -> bool:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from .processes import PATIENCE_S, run, wait_for
 
-PEER, GRPC, POSTGRES = 1, 4, 5
+PEER, HTTP, GRPC, POSTGRES = 1, 2, 4, 5
 PORTS_PER_NODE = 6
 
 # A stall of a saturated machine must not start an election, which would leave outcomes unknown.

@@ -2,12 +2,15 @@ import { type Rows, split, type Table } from "./bulk.js";
 import { Cluster } from "./cluster.js";
 import { scan, watch, type WatchEvent, type WatchOptions } from "./cursors.js";
 import { Deadline } from "./deadline.js";
+import { Election } from "./election.js";
 import { invalid } from "./errors.js";
 import { KvServiceService as kv } from "./generated/trandb/v1/kv.js";
 import { bytes, condition, operation, putRequest, range, ttl } from "./keys.js";
 import type { Condition, Data, Entry, Operation, Range, ScanOptions, WriteOptions } from "./keys.js";
-import { authorization, CALL, checkOptions, CONNECT, isolation, RANGE, SCAN, security, WRITE } from "./options.js";
-import type { CallOptions, ConnectOptions, TransactOptions } from "./options.js";
+import { acquire, checkLockOptions, type Lock, type LockKey, type LockOptions, tryAcquire } from "./lock.js";
+import { CALL, CONNECT, RANGE, SCAN, STALE, WRITE } from "./options.js";
+import { authorization, checkOptions, isolation, security, staleness } from "./options.js";
+import type { CallOptions, ConnectOptions, StaleOptions, TransactOptions } from "./options.js";
 import { Pool } from "./pool.js";
 import { type Column, OpenSession, type Result, result, statement } from "./session.js";
 import { load, pooled, Session, sqlTransact, type SqlTransaction } from "./sql.js";
@@ -46,10 +49,11 @@ export class Client {
     return new Client(this.cluster, this.pool, keyspace, this.timeoutMs);
   }
 
-  /** Reads a key, linearizably. */
-  async get(key: Data, options?: CallOptions): Promise<Entry | undefined> {
-    const request = { keyspace: this.keyspace, key: bytes(key), forUpdate: false };
-    return (await this.cluster.call(kv.get, request, this.#deadline(options), "no effect")).entry;
+  /** Reads a key, by default linearizably. */
+  async get(key: Data, options?: StaleOptions & CallOptions): Promise<Entry | undefined> {
+    const deadline = this.#deadline(options, STALE);
+    const request = { keyspace: this.keyspace, key: bytes(key), forUpdate: false, stalenessMs: staleness(options) };
+    return (await this.cluster.call(kv.get, request, deadline, "no effect", request.stalenessMs !== undefined)).entry;
   }
 
   /** Sets a key and returns its version. */
@@ -93,8 +97,8 @@ export class Client {
   }
 
   /** Iterates over one snapshot of a range. The timeout applies to each page. */
-  scan(options: ScanOptions & CallOptions = {}): AsyncGenerator<Entry, void> {
-    return scan(this.cluster, this.keyspace, options, this.#deadline(options, SCAN));
+  scan(options: ScanOptions & StaleOptions & CallOptions = {}): AsyncGenerator<Entry, void> {
+    return scan(this.cluster, this.keyspace, options, this.#deadline(options, [...SCAN, ...STALE]), staleness(options));
   }
 
   /** Iterates over committed transactions, in commit order. */
@@ -114,15 +118,36 @@ export class Client {
     return batch(this.cluster, messages, this.#deadline(options));
   }
 
-  /** Runs `body` and commits. It is rerun after a conflict or a lost node; any other error rolls back. */
-  async transact<T>(body: (txn: Transaction) => Promise<T>, options?: TransactOptions): Promise<T> {
-    return transact(this.cluster, this.keyspace, body, this.#deadline(options, ["isolation"]), isolation(options));
+  /**
+   * Runs `body` and commits. It is rerun after a conflict or a lost node; any other error rolls back.
+   * With `stalenessMs`, it is read-only.
+   */
+  async transact<T>(body: (txn: Transaction) => Promise<T>, options?: TransactOptions & StaleOptions): Promise<T> {
+    const deadline = this.#deadline(options, ["isolation", ...STALE]);
+    return transact(this.cluster, this.keyspace, body, deadline, isolation(options), staleness(options));
   }
 
   /** Returns the outcome of a transaction or batch. */
   async outcome(id: string, options?: CallOptions): Promise<Outcome> {
     const { outcome } = await this.cluster.call(kv.getOutcome, { id }, this.#deadline(options), "no effect");
     return OUTCOMES[outcome] ?? "open";
+  }
+
+  /** Waits for the lock on a key, or fails with `unavailable` at the timeout. Waiters are not served in order. */
+  async lock(key: Data, options: LockOptions): Promise<Lock> {
+    checkLockOptions(options);
+    return acquire(this.#lockKey(key), Buffer.alloc(0), { ...options, timeoutMs: options.timeoutMs ?? this.timeoutMs });
+  }
+
+  /** Takes the lock on a key, or returns undefined if it is held. */
+  async tryLock(key: Data, options: LockOptions): Promise<Lock | undefined> {
+    checkLockOptions(options);
+    return tryAcquire(this.#lockKey(key), Buffer.alloc(0), options.ttlMs, this.#deadline(options, ["ttlMs"]));
+  }
+
+  /** Returns the election on a key. */
+  election(key: Data): Election {
+    return new Election(this.#lockKey(key));
   }
 
   /** Runs and commits one statement, with parameters for $1, $2 and so on. */
@@ -146,16 +171,25 @@ export class Client {
     return sqlTransact(this.pool, body, this.#deadline(options, ["isolation"]), isolation(options));
   }
 
-  /** Opens a dedicated session, for settings, temporary tables, cursors and advisory locks. */
-  async session(options?: CallOptions): Promise<Session> {
-    const deadline = this.#deadline(options);
-    const open = await deadline.retry(() => OpenSession.open(this.cluster, this.pool.database, deadline));
+  /**
+   * Opens a dedicated session, for settings, temporary tables, cursors and advisory locks.
+   * `stalenessMs` is its initial `trandb.staleness`.
+   */
+  async session(options?: StaleOptions & CallOptions): Promise<Session> {
+    const deadline = this.#deadline(options, STALE);
+    const stalenessMs = staleness(options);
+    const open = await deadline.retry(() => OpenSession.open(this.cluster, this.pool.database, deadline, stalenessMs));
     return new Session(open, this.timeoutMs);
   }
 
   /** Closes the connections, and cancels the calls in flight. */
   close(): void {
     this.cluster.close();
+  }
+
+  #lockKey(key: Data): LockKey {
+    // The caller may reuse its buffer.
+    return { cluster: this.cluster, keyspace: this.keyspace, key: Buffer.from(bytes(key)), timeoutMs: this.timeoutMs };
   }
 
   #deadline(options?: CallOptions, others: readonly string[] = []): Deadline {

@@ -34,6 +34,7 @@ export class Cluster {
   /** When the latest successful probe of any node was sent. */
   #answeredAt = 0;
   #closed = false;
+  readonly #closeListeners = new Set<() => void>();
 
   constructor(
     private readonly security: ChannelCredentials,
@@ -60,10 +61,10 @@ export class Cluster {
     }
   }
 
-  /** Returns the next of the healthiest nodes. */
-  pick(): Node {
+  /** Returns the next of the healthiest nodes. With `near`, it is the first in the order of the addresses. */
+  pick(near = false): Node {
     if (this.#closed) throw invalid("the client is closed");
-    const first = this.#next;
+    const first = near ? 0 : this.#next;
     let best: Node | undefined;
     for (let step = 0, bestRank = Rank.Unreachable; step < this.#nodes.length && bestRank !== Rank.Healthy; step++) {
       const index = (first + step) % this.#nodes.length;
@@ -71,20 +72,34 @@ export class Cluster {
       if (rank < bestRank) {
         best = this.#nodes[index];
         bestRank = rank;
-        this.#next = index + 1;
+        if (!near) this.#next = index + 1;
       }
     }
     if (!best) throw this.#unreachable();
     return best;
   }
 
-  call<Q, R>(method: MethodDefinition<Q, R>, request: NoInfer<Q>, deadline: Deadline, effect: Effect): Promise<R> {
-    return deadline.retry(() => this.pick().call(method, request, deadline, effect));
+  call<Q, R>(
+    method: MethodDefinition<Q, R>,
+    request: NoInfer<Q>,
+    deadline: Deadline,
+    effect: Effect,
+    near = false,
+  ): Promise<R> {
+    return deadline.retry(() => this.pick(near).call(method, request, deadline, effect));
   }
 
   close(): void {
     this.#closed = true;
     for (const node of this.#nodes.splice(0)) node.close();
+    for (const listener of this.#closeListeners) listener();
+  }
+
+  /** Calls `listener` once the client is closed, unless the returned function was called. */
+  onClose(listener: () => void): () => void {
+    if (this.#closed) listener();
+    else this.#closeListeners.add(listener);
+    return () => this.#closeListeners.delete(listener);
   }
 
   #unreachable(): TranDBError {

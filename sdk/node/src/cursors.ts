@@ -43,11 +43,12 @@ class Resumable<Q, R> {
   constructor(
     private readonly cluster: Cluster,
     private readonly method: MethodDefinition<Q, R>,
+    private readonly near = false,
   ) {}
 
   async receive(request: Q, deadline: Deadline): Promise<R> {
     const unsent = this.stream ? undefined : request;
-    this.stream ??= new Stream(this.cluster.pick(), this.method);
+    this.stream ??= new Stream(this.cluster.pick(this.near), this.method);
     try {
       return await this.stream.receive(deadline, "no effect", unsent);
     } catch (error) {
@@ -80,12 +81,13 @@ export async function* scan(
   keyspace: string,
   options: ScanOptions,
   limit: Deadline,
+  stalenessMs?: bigint,
 ): AsyncGenerator<Entry, void> {
-  const pages = new Resumable(cluster, pb.KvServiceService.scan);
+  const pages = new Resumable(cluster, pb.KvServiceService.scan, stalenessMs !== undefined);
   try {
     yield* entries(keyspace, options, (request) => {
       const deadline = limit.renewed();
-      return deadline.retry(() => pages.receive(request, deadline));
+      return deadline.retry(() => pages.receive({ ...request, stalenessMs }, deadline));
     });
   } finally {
     pages.stream?.close();

@@ -3,9 +3,11 @@
 export type { Rows, Table } from "./bulk.js";
 export { type Client, connect, type Statement } from "./client.js";
 export type { Change, WatchEvent, WatchOptions } from "./cursors.js";
+export type { Election } from "./election.js";
 export { TranDBError, UnknownOutcomeError } from "./errors.js";
 export type { Condition, Data, Entry, Operation, Range, ScanOptions, WriteOptions } from "./keys.js";
-export type { CallOptions, ConnectOptions, Isolation, TransactOptions } from "./options.js";
+export type { Leader, Lock, LockOptions } from "./lock.js";
+export type { CallOptions, ConnectOptions, Isolation, StaleOptions, TransactOptions } from "./options.js";
 export type { Column, Result } from "./session.js";
 export type { Session, SqlTransaction } from "./sql.js";
 export type { BatchResult, Outcome, Transaction } from "./transaction.js";

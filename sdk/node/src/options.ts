@@ -28,6 +28,11 @@ export interface CallOptions {
   signal?: AbortSignal;
 }
 
+export interface StaleOptions {
+  /** Lets the replicas nearest to the first healthy address serve data that is at most this old. */
+  stalenessMs?: number;
+}
+
 export type Isolation = "serializable" | "snapshot" | "read_committed";
 
 export interface TransactOptions extends CallOptions {
@@ -48,6 +53,7 @@ export const CONNECT = [
 ];
 export const CALL = ["timeoutMs", "signal"];
 export const WRITE = ["onlyIf", "ttlMs"];
+export const STALE = ["stalenessMs"];
 export const RANGE = ["prefix", "start", "end"];
 export const SCAN = [...RANGE, "reverse", "limit", "at"];
 
@@ -64,6 +70,13 @@ export function checkOptions(options: object | undefined, ...known: (readonly st
 export function isolation({ isolation = "serializable" }: TransactOptions = {}): Isolation {
   if (["serializable", "snapshot", "read_committed"].includes(isolation)) return isolation;
   throw invalid(`unknown isolation level ${isolation}`);
+}
+
+export function staleness({ stalenessMs }: StaleOptions = {}): bigint | undefined {
+  if (stalenessMs === undefined) return undefined;
+  if (typeof stalenessMs === "number" && stalenessMs >= 0 && stalenessMs < 2 ** 64)
+    return BigInt(Math.floor(stalenessMs));
+  throw invalid(`stalenessMs must be a finite number that is not negative: ${stalenessMs}`);
 }
 
 export function authorization({ user, password, token }: ConnectOptions): Metadata {

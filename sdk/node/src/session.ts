@@ -42,10 +42,17 @@ export class OpenSession {
 
   private constructor(readonly stream: Stream<pb.SessionRequest, pb.SessionResponse>) {}
 
-  static async open(cluster: Cluster, database: string, deadline: Deadline): Promise<OpenSession> {
-    const session = new OpenSession(new Stream(cluster.pick(), pb.SqlServiceService.session));
+  static async open(
+    cluster: Cluster,
+    database: string,
+    deadline: Deadline,
+    stalenessMs?: bigint,
+  ): Promise<OpenSession> {
+    const near = stalenessMs !== undefined;
+    const settings: Record<string, string> = near ? { "trandb.staleness": `${stalenessMs}ms` } : {};
+    const session = new OpenSession(new Stream(cluster.pick(near), pb.SqlServiceService.session));
     try {
-      await session.request({ open: { database, settings: {} } }, deadline, "no effect");
+      await session.request({ open: { database, settings } }, deadline, "no effect");
       return session;
     } catch (error) {
       session.stream.close();

@@ -45,6 +45,10 @@ export interface BatchResult {
 export class Transaction {
   /** Identifies the transaction to `Client.outcome`. */
   id = "";
+  /** @internal */
+  snapshot = 0n;
+  /** @internal */
+  isolation: Isolation = "serializable";
   readonly #turn = new Semaphore(1, "the transaction's previous operation");
 
   constructor(
@@ -95,12 +99,18 @@ export function transact<T>(
   body: (txn: Transaction) => Promise<T>,
   deadline: Deadline,
   isolation: Isolation = "serializable",
+  stalenessMs?: bigint,
 ): Promise<T> {
+  const stale = stalenessMs !== undefined;
   return deadline.retry(async () => {
-    const stream = new Stream(cluster.pick(), kv.transact);
+    const stream = new Stream(cluster.pick(stale), kv.transact);
     try {
       const txn = new Transaction(stream, keyspace, deadline);
-      txn.id = (await txn.request({ begin: { isolation: LEVELS[isolation], readOnly: false } })).begun?.id ?? "";
+      const { begun } = await txn.request({ begin: { isolation: LEVELS[isolation], readOnly: stale, stalenessMs } });
+      txn.id = begun?.id ?? "";
+      txn.snapshot = begun?.at ?? 0n;
+      // An earlier snapshot cannot show that a lock is still held.
+      txn.isolation = stale ? "snapshot" : isolation;
       const result = await body(txn);
       await txn.request({ commit: {} }).catch((error: unknown) => resolve(cluster, txn.id, error, deadline));
       return result;

@@ -18,7 +18,7 @@ import (
 
 type request struct {
 	Op, Key, Value, If, Prefix, Start, End, ID, SQL, Table string
-	Keyspace, Database, User, Password, Token              string
+	Keyspace, Database, User, Password, Token, Isolation   string
 
 	Addresses, Columns          []string
 	Discovery, Reverse          bool
@@ -35,6 +35,7 @@ type request struct {
 	TimeoutMs   int    `json:"timeout_ms"`
 	TTLMs       int    `json:"ttl_ms"`
 	CancelMs    int    `json:"cancel_ms"`
+	StalenessMs *int   `json:"staleness_ms"`
 	IgnoreError bool   `json:"ignore_error"`
 }
 
@@ -129,7 +130,7 @@ func step(txn *trandb.Txn, r request) (any, error) {
 
 func transact(ctx context.Context, r request) (any, error) {
 	results, id := make([]any, len(r.Steps)), ""
-	err := db.Transact(ctx, func(txn *trandb.Txn) (err error) {
+	body := func(txn *trandb.Txn) (err error) {
 		id = txn.ID()
 		for i, s := range r.Steps {
 			if results[i], err = step(txn, s); err != nil {
@@ -137,8 +138,21 @@ func transact(ctx context.Context, r request) (any, error) {
 			}
 		}
 		return r.finish()
-	})
+	}
+	var err error
+	if r.StalenessMs != nil {
+		err = db.TransactStale(ctx, ms(*r.StalenessMs), body)
+	} else {
+		err = db.Transact(ctx, body)
+	}
 	return object{"id": id, "results": results}, err
+}
+
+func get(ctx context.Context, r request) (*trandb.Entry, error) {
+	if r.StalenessMs != nil {
+		return db.GetStale(ctx, r.Key, ms(*r.StalenessMs))
+	}
+	return db.Get(ctx, r.Key)
 }
 
 func batch(ctx context.Context, r request) (any, error) {
@@ -211,7 +225,7 @@ func run(ctx context.Context, r request) (any, error) {
 	case "connect":
 		return nil, connect(ctx, r)
 	case "get":
-		entry, err := db.Get(ctx, r.Key)
+		entry, err := get(ctx, r)
 		if entry == nil {
 			return nil, err
 		}
@@ -228,7 +242,11 @@ func run(ctx context.Context, r request) (any, error) {
 	case "delete_range":
 		return db.DeleteRange(ctx, r.keys())
 	case "scan":
-		return pairs(db.Scan(ctx, r.keys(), trandb.ScanOptions{Reverse: r.Reverse, Limit: r.Limit}))
+		options := trandb.ScanOptions{Reverse: r.Reverse, Limit: r.Limit}
+		if r.StalenessMs != nil {
+			return pairs(db.ScanStale(ctx, r.keys(), options, ms(*r.StalenessMs)))
+		}
+		return pairs(db.Scan(ctx, r.keys(), options))
 	case "watch":
 		return watch(ctx, r)
 	case "batch":
@@ -241,7 +259,7 @@ func run(ctx context.Context, r request) (any, error) {
 	case "parallel":
 		return parallel(r.Requests), nil
 	}
-	return runSQL(ctx, r)
+	return runLocks(ctx, r)
 }
 
 func respond(r request) object {

@@ -118,7 +118,7 @@ func runSQL(ctx context.Context, r request) (results any, err error) {
 		})
 		return results, err
 	case "session":
-		session, err := db.Session(ctx)
+		session, err := openSession(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -126,4 +126,11 @@ func runSQL(ctx context.Context, r request) (results any, err error) {
 		return statements(r, func(sql string, values ...any) (*trandb.Result, error) { return session.Execute(ctx, sql, values...) })
 	}
 	panic("unknown operation " + r.Op)
+}
+
+func openSession(ctx context.Context, r request) (*trandb.Session, error) {
+	if r.StalenessMs != nil {
+		return db.SessionStale(ctx, ms(*r.StalenessMs))
+	}
+	return db.Session(ctx)
 }

@@ -27,12 +27,14 @@ import trandb.Result;
 import trandb.Table;
 import trandb.TranDbException;
 import trandb.Transaction;
+import trandb.TransactionBody;
 import trandb.UnknownOutcomeException;
 import trandb.Watch;
 
 /** The conformance interpreter of the Java SDK. */
 public final class Interpreter {
   private final ExecutorService threads = Executors.newCachedThreadPool();
+  private final Locks locks = new Locks();
   private Client db;
 
   public static void main(String[] arguments) {
@@ -76,7 +78,7 @@ public final class Interpreter {
         db = Client.connect(r.addresses(), r.settings());
         yield null;
       }
-      case "get" -> db.get(r.key())
+      case "get" -> (r.staleness() == null ? db.get(r.key()) : db.get(r.key(), r.staleness()))
           .map(e -> List.of(hex(e.value()), Long.toString(e.version()), e.expiresAt() != 0)).orElse(null);
       case "put" -> Long.toString(db.put(r.key(), r.bytes(), r.options()));
       case "delete" -> {
@@ -88,22 +90,25 @@ public final class Interpreter {
       case "scan" -> pairs(db.scan(r.scan()));
       case "watch" -> watch(r);
       case "batch" -> map(db.batch(map(r.steps(), Request::operation)).results(), Interpreter::value);
-      case "transact" ->
-          db.transact(txn -> finish(r, Map.of("id", txn.id(), "results", map(r.steps(), s -> step(txn, s)))));
+      case "transact" -> {
+        TransactionBody<Transaction, Object, IOException> body =
+            txn -> finish(r, Map.of("id", txn.id(), "results", map(r.steps(), s -> step(txn, s))));
+        yield r.staleness() == null ? db.transact(body) : db.transactStale(r.staleness(), body);
+      }
       case "outcome" -> db.outcome(r.id()).name().toLowerCase(Locale.ROOT);
       case "execute" -> SqlValues.table(db.execute(r.sql(), r.parameters()));
       case "prepare" -> SqlValues.table(db.prepare(r.sql()).execute(r.parameters()));
       case "bulk_insert" -> db.bulkInsert(new Table("", r.table(), r.columns()), map(r.rows(), SqlValues::parseRow));
       case "sql_transact" -> db.sqlTransact(txn -> finish(r, map(r.statements(), s -> statement(s, txn::execute))));
       case "session" -> {
-        try (var session = db.session()) {
+        try (var session = r.staleness() == null ? db.session() : db.session(r.staleness())) {
           yield map(r.statements(), s -> statement(s, session::execute));
         }
       }
       case "relay" -> relay(r);
       case "parallel" -> map(
           map(r.requests(), s -> CompletableFuture.supplyAsync(() -> respond(s), threads)), CompletableFuture::join);
-      default -> throw new IllegalArgumentException(r.op());
+      default -> locks.run(db, r);
     };
   }
 

@@ -15,11 +15,11 @@ import trandb.WriteOption;
 record Request(
     String op, String key, String value, @SerializedName("if") String condition, Long ttlMs, long delta,
     String prefix, String start, String end, boolean reverse, long limit, long after, int count, String id,
-    String sql, List<List<String>> params, boolean ignoreError, Long cancelMs,
+    String sql, List<List<String>> params, boolean ignoreError, Long cancelMs, Long stalenessMs,
     String table, List<String> columns, List<List<List<String>>> rows,
     List<Request> steps, List<Request> statements, List<Request> requests,
     List<String> addresses, boolean discovery, long timeoutMs, int poolSize,
-    String keyspace, String database, String tlsDir, String user, String password, String token) {
+    String keyspace, String database, String tlsDir, String user, String password, String token, String isolation) {
 
   Options settings() {
     var options = new Options().discovery(discovery).timeout(Duration.ofMillis(timeoutMs)).poolSize(poolSize);
@@ -53,8 +53,15 @@ record Request(
     return prefix == null ? Range.all().from(start).before(end) : Range.prefix(prefix);
   }
 
+  Duration staleness() {
+    return stalenessMs == null ? null : Duration.ofMillis(stalenessMs);
+  }
+
   Scan scan() {
     var scan = Scan.of(range()).limit(limit);
+    if (stalenessMs != null) {
+      scan = scan.staleness(staleness());
+    }
     return reverse ? scan.reverse() : scan;
   }
 

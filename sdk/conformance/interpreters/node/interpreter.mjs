@@ -6,11 +6,14 @@ import { connect, Decimal, Timestamp, TranDBError, UnknownOutcomeError } from "t
 
 const callerError = new Error("the closure failed");
 let db;
+// The lock that was acquired last, and the leader that was read last.
+let lock, known;
 
 const unhex = (text) => Buffer.from(text, "hex");
 const value = (entry) => entry?.value?.toString("hex") ?? null;
 const pair = (entry) => [entry.key.toString(), value(entry)];
 const range = ({ prefix, start, end, reverse, limit }) => ({ prefix, start, end, reverse, limit });
+const stale = (r, call) => ({ stalenessMs: r.staleness_ms, ...call });
 const writeOptions = (r) => ({ onlyIf: /^\d/.test(r.if) ? BigInt(r.if) : r.if, ttlMs: r.ttl_ms });
 
 const PARSERS = {
@@ -61,6 +64,13 @@ function statements(r, target, call) {
   );
 }
 
+function keep(acquired) {
+  lock = acquired ?? lock;
+  return acquired?.token.toString();
+}
+
+const leader = (found) => found && [value(found), String(found.token)];
+
 const STEPS = {
   get: (txn, r) => txn.get(r.key).then(value),
   lock: (txn, r) => txn.get(r.key, { forUpdate: true }).then(value),
@@ -87,14 +97,14 @@ const OPERATIONS = {
     });
   },
   async get(r, call) {
-    const entry = await db.get(r.key, call);
+    const entry = await db.get(r.key, stale(r, call));
     return entry && [value(entry), String(entry.version), entry.expiresAt !== undefined];
   },
   put: (r, call) => db.put(r.key, unhex(r.value), { ...writeOptions(r), ...call }).then(String),
   delete: (r, call) => db.delete(r.key, { ...writeOptions(r), ...call }).then(() => null),
   increment: (r, call) => db.increment(r.key, BigInt(r.delta), call).then(String),
   delete_range: (r, call) => db.deleteRange({ ...range(r), ...call }),
-  scan: (r, call) => collect(db.scan({ ...range(r), ...call }), pair),
+  scan: (r, call) => collect(db.scan({ ...range(r), ...stale(r, call) }), pair),
   async watch(r, call) {
     const events = [];
     for await (const { cursor, changes } of db.watch({ prefix: r.prefix, after: BigInt(r.after), ...call })) {
@@ -112,7 +122,7 @@ const OPERATIONS = {
   },
   transact(r, call) {
     const body = async (txn) => finish(r, { id: txn.id, results: await collect(r.steps, (s) => STEPS[s.op](txn, s)) });
-    return db.transact(body, call);
+    return db.transact(body, stale(r, call));
   },
   outcome: (r, call) => db.outcome(r.id, call),
   execute: (r, call) => db.execute(r.sql, parse(r.params), call).then(table),
@@ -120,7 +130,7 @@ const OPERATIONS = {
   bulk_insert: (r, call) => db.bulkInsert(r.table, r.columns, r.rows.map(parse), call),
   sql_transact: (r, call) => db.sqlTransact(async (txn) => finish(r, await statements(r, txn)), call),
   async session(r, call) {
-    const session = await db.session(call);
+    const session = await db.session(stale(r, call));
     return statements(r, session, call).finally(() => session.close());
   },
   async relay(r) {
@@ -129,6 +139,18 @@ const OPERATIONS = {
     await session.bulkInsert(r.table, [], rows).finally(() => session.close());
     return table(await db.execute(r.statements[1].sql, rows[0]));
   },
+  try_lock: (r, call) => db.tryLock(r.key, { ttlMs: r.ttl_ms, ...call }).then(keep),
+  wait_lock: (r, call) => db.lock(r.key, { ttlMs: r.ttl_ms, ...call }).then(keep),
+  campaign: async (r, call) => keep(await db.election(r.key).campaign(unhex(r.value), { ttlMs: r.ttl_ms, ...call })),
+  leader: async (r, call) => leader((known = await db.election(r.key).leader(call))),
+  leader_changed: (r, call) => db.election(r.key).changed(known, call).then(leader),
+  held: () => lock.held,
+  wait_lost: () => lock.waitLost(),
+  fenced_put(r, call) {
+    const body = (txn) => lock.check(txn).then(() => txn.put(r.key, unhex(r.value)));
+    return db.withKeyspace(r.keyspace).transact(body, { isolation: r.isolation, ...call });
+  },
+  release: (r, call) => lock.release(call),
   parallel: (r) => Promise.all(r.requests.map(respond)),
 };
 

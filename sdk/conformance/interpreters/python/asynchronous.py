@@ -8,7 +8,7 @@ from contextlib import aclosing
 import codec
 import trandb
 from codec import Json, arguments, parse, table
-from trandb.aio import Client, Session, SqlTransaction, Transaction, connect
+from trandb.aio import Client, Lock, Session, SqlTransaction, Transaction, connect
 
 
 async def step(txn: Transaction, r: Json) -> object:
@@ -51,7 +51,7 @@ async def run(db: Client, r: Json) -> object:
 
     match r["op"]:
         case "get":
-            found = await db.get(r["key"])
+            found = await db.get(r["key"], staleness=codec.staleness(r))
             return found and [found.value.hex(), str(found.version), found.expires_at is not None]
         case "put":
             return str(await db.put(**arguments(r)))
@@ -63,14 +63,14 @@ async def run(db: Client, r: Json) -> object:
         case "delete_range":
             return await db.delete_range(**arguments(r))
         case "scan":
-            return [codec.pair(entry) async for entry in db.scan(**arguments(r))]
+            return [codec.pair(entry) async for entry in db.scan(**arguments(r), staleness=codec.staleness(r))]
         case "watch":
             return await watch(db, r)
         case "batch":
             batch = await db.batch(map(codec.operation, r["steps"]))
             return [codec.value(entry) for entry in batch.results]
         case "transact":
-            return await db.transact(body)
+            return await db.transact(body, staleness=codec.staleness(r))
         case "outcome":
             return await db.outcome(r["id"])
     return await run_sql(db, r)
@@ -91,7 +91,7 @@ async def run_sql(db: Client, r: Json) -> object:
         case "sql_transact":
             return await db.sql_transact(body)
         case "session":
-            async with await db.session() as session:
+            async with await db.session(staleness=codec.staleness(r)) as session:
                 return [await statement(session, s) for s in r["statements"]]
         case "relay":
             source = await db.execute(r["statements"][0]["sql"])
@@ -101,8 +101,51 @@ async def run_sql(db: Client, r: Json) -> object:
     raise ValueError(r["op"])
 
 
+class Locks:
+    """The lock that was acquired last, and the leader that was read last."""
+
+    lock: Lock
+    known: trandb.Leader | None = None
+
+    async def run(self, db: Client, r: Json) -> object:
+        async def fenced(txn: Transaction) -> None:
+            await self.lock.check(txn)
+            await txn.put(r["key"], bytes.fromhex(r["value"]))
+
+        match r["op"]:
+            case "try_lock":
+                return self.keep(await db.try_lock(r["key"], ttl=r["ttl_ms"] / 1000))
+            case "wait_lock":
+                return self.keep(await db.lock(r["key"], ttl=r["ttl_ms"] / 1000))
+            case "campaign":
+                value, ttl = bytes.fromhex(r["value"]), r["ttl_ms"] / 1000
+                return self.keep(await db.election(r["key"]).campaign(value, ttl=ttl))
+            case "leader":
+                self.known = await db.election(r["key"]).leader()
+                return codec.leader(self.known)
+            case "leader_changed":
+                return codec.leader(await db.election(r["key"]).changed(self.known))
+            case "held":
+                return self.lock.held
+            case "wait_lost":
+                await self.lock.wait_lost()
+            case "fenced_put":
+                await db.with_keyspace(r["keyspace"]).transact(fenced, isolation=r["isolation"])
+            case "release":
+                await self.lock.release()
+            case _:
+                return await run(db, r)
+        return None
+
+    def keep(self, lock: Lock | None) -> str | None:
+        if lock:
+            self.lock = lock
+        return str(lock.token) if lock else None
+
+
 class Interpreter:
     db: Client | None = None
+    locks = Locks()
 
     async def respond(self, r: Json) -> Json:
         try:
@@ -113,8 +156,8 @@ class Interpreter:
             if r["op"] == "parallel":
                 return {"ok": await asyncio.gather(*map(self.respond, r["requests"]))}
             assert self.db
-            async with asyncio.timeout(r["cancel_ms"] / 1000 if "cancel_ms" in r else None):
-                return {"ok": await run(self.db, r)}
+            async with asyncio.timeout(codec.cancel_after(r)):
+                return {"ok": await self.locks.run(self.db, r)}
         except (trandb.Error, codec.CallerError, TimeoutError) as error:
             return codec.failure(error)
 

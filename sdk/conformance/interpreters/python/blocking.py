@@ -8,7 +8,7 @@ from contextlib import closing
 import codec
 import trandb
 from codec import Json, arguments, parse, table
-from trandb import Client, Session, SqlTransaction, Transaction, connect
+from trandb import Client, Lock, Session, SqlTransaction, Transaction, connect
 
 
 def step(txn: Transaction, r: Json) -> object:
@@ -51,7 +51,7 @@ def run(db: Client, r: Json) -> object:
 
     match r["op"]:
         case "get":
-            found = db.get(r["key"])
+            found = db.get(r["key"], staleness=codec.staleness(r))
             return found and [found.value.hex(), str(found.version), found.expires_at is not None]
         case "put":
             return str(db.put(**arguments(r)))
@@ -63,14 +63,14 @@ def run(db: Client, r: Json) -> object:
         case "delete_range":
             return db.delete_range(**arguments(r))
         case "scan":
-            return [codec.pair(entry) for entry in db.scan(**arguments(r))]
+            return [codec.pair(entry) for entry in db.scan(**arguments(r), staleness=codec.staleness(r))]
         case "watch":
             return watch(db, r)
         case "batch":
             batch = db.batch(map(codec.operation, r["steps"]))
             return [codec.value(entry) for entry in batch.results]
         case "transact":
-            return db.transact(body)
+            return db.transact(body, staleness=codec.staleness(r))
         case "outcome":
             return db.outcome(r["id"])
     return run_sql(db, r)
@@ -91,7 +91,7 @@ def run_sql(db: Client, r: Json) -> object:
         case "sql_transact":
             return db.sql_transact(body)
         case "session":
-            with db.session() as session:
+            with db.session(staleness=codec.staleness(r)) as session:
                 return [statement(session, s) for s in r["statements"]]
         case "relay":
             source = db.execute(r["statements"][0]["sql"])
@@ -101,8 +101,51 @@ def run_sql(db: Client, r: Json) -> object:
     raise ValueError(r["op"])
 
 
+class Locks:
+    """The lock that was acquired last, and the leader that was read last."""
+
+    lock: Lock
+    known: trandb.Leader | None = None
+
+    def run(self, db: Client, r: Json) -> object:
+        def fenced(txn: Transaction) -> None:
+            self.lock.check(txn)
+            txn.put(r["key"], bytes.fromhex(r["value"]))
+
+        match r["op"]:
+            case "try_lock":
+                return self.keep(db.try_lock(r["key"], ttl=r["ttl_ms"] / 1000))
+            case "wait_lock":
+                return self.keep(db.lock(r["key"], ttl=r["ttl_ms"] / 1000))
+            case "campaign":
+                value, ttl = bytes.fromhex(r["value"]), r["ttl_ms"] / 1000
+                return self.keep(db.election(r["key"]).campaign(value, ttl=ttl, timeout=codec.cancel_after(r)))
+            case "leader":
+                self.known = db.election(r["key"]).leader()
+                return codec.leader(self.known)
+            case "leader_changed":
+                return codec.leader(db.election(r["key"]).changed(self.known, timeout=codec.cancel_after(r)))
+            case "held":
+                return self.lock.held
+            case "wait_lost":
+                self.lock.wait_lost()
+            case "fenced_put":
+                db.with_keyspace(r["keyspace"]).transact(fenced, isolation=r["isolation"])
+            case "release":
+                self.lock.release()
+            case _:
+                return run(db, r)
+        return None
+
+    def keep(self, lock: Lock | None) -> str | None:
+        if lock:
+            self.lock = lock
+        return str(lock.token) if lock else None
+
+
 class Interpreter:
     db: Client | None = None
+    locks = Locks()
 
     def respond(self, r: Json) -> Json:
         try:
@@ -114,7 +157,8 @@ class Interpreter:
                 with ThreadPoolExecutor(len(r["requests"])) as threads:
                     return {"ok": list(threads.map(self.respond, r["requests"]))}
             assert self.db
-            return {"ok": run(self.db.with_timeout(r["cancel_ms"] / 1000) if "cancel_ms" in r else self.db, r)}
+            limit = codec.cancel_after(r)
+            return {"ok": self.locks.run(self.db.with_timeout(limit) if limit else self.db, r)}
         except (trandb.Error, codec.CallerError) as error:
             return codec.failure(error)
 

@@ -54,6 +54,18 @@ def pair(entry: trandb.Entry | trandb.Change) -> list[str | None]:
     return [entry.key.decode(), value(entry)]
 
 
+def leader(found: trandb.Leader | None) -> list[str] | None:
+    return [found.value.hex(), str(found.token)] if found else None
+
+
+def cancel_after(r: Json) -> float | None:
+    return r["cancel_ms"] / 1000 if "cancel_ms" in r else None
+
+
+def staleness(r: Json) -> float | None:
+    return r["staleness_ms"] / 1000 if "staleness_ms" in r else None
+
+
 def settings(r: Json) -> Json:
     return {name: r[name] for name in trandb.Options.__annotations__ if name in r} | {"timeout": r["timeout_ms"] / 1000}
 

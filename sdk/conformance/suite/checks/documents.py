@@ -20,12 +20,23 @@ CALLS = {
 }
 FILES = {"python": "quickstart.py", "js": "quickstart.mjs", "go": "quickstart.go", "java": "Quickstart.java"}
 OUTPUT = "hello, world\n42\n"
+# For each language: the SDK's directory, and the file of the second program in its README.
+READMES = {
+    "python": ("python", "locks.py"),
+    "js": ("node", "locks.mjs"),
+    "go": ("go", "locks.go"),
+    "java": ("java", "Locks.java"),
+}
+
+
+def blocks(document: str, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\b.*?\n(.*?)^```", (ROOT / document).read_text(), re.M | re.S)
 
 
 def block(document: str, language: str) -> str:
-    blocks: list[str] = re.findall(rf"^```{language}\b.*?\n(.*?)^```", (ROOT / document).read_text(), re.M | re.S)
-    equal(len(blocks), 1, f"{language} blocks in {document}")
-    return blocks[0]
+    found = blocks(document, language)
+    equal(len(found), 1, f"{language} blocks in {document}")
+    return found[0]
 
 
 def grpcurl_calls_every_service(run: Run) -> None:
@@ -46,6 +57,15 @@ def documented_programs_run(run: Run) -> None:
     for language, name in FILES.items():
         (folder / name).write_text(block("docs/clients.md", language))
         equal(processes.run(*build(run.scratch, folder / name), run.cluster.addresses(GRPC)[0]), OUTPUT, name)
+        equal(blocks(f"sdk/{READMES[language][0]}/README.md", language)[0], block("docs/clients.md", language))
 
     equal(block("docs/clients.md", "rust"), (ROOT / "client/examples/quickstart.rs").read_text())
     equal(processes.run(program("examples/quickstart"), run.cluster.addresses(0)[0]), OUTPUT)
+
+
+def documented_lock_programs_run(run: Run) -> None:
+    folder = run.scratch / "readmes"
+    folder.mkdir()
+    for language, (sdk, name) in READMES.items():
+        (folder / name).write_text(blocks(f"sdk/{sdk}/README.md", language)[1])
+        equal(processes.run(*build(run.scratch, folder / name), run.cluster.addresses(GRPC)[0]), "host-1\n", name)

@@ -21,4 +21,3 @@ def open_feeds_leave_room_for_calls(run: Run) -> None:
                 *feeds, written = sdk.ok("parallel", requests=[*[feed] * FEEDS, write])
                 assert all("ok" in response for response in [written, *feeds]), (sdk.name, written, feeds)
                 equal([response["ok"][0][1] for response in feeds], [[["awaited", "00"]]] * FEEDS, sdk.name)
-            sdk.kill()

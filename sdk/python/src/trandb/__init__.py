@@ -5,10 +5,10 @@ with trandb.connect(["db1:7404", "db2:7404"]) as db:
     db.execute("select $1::int", [1])
 """
 
-from ._client import Client, Session, SqlTransaction, Statement, Transaction, connect
+from ._client import Client, Election, Lock, Session, SqlTransaction, Statement, Transaction, connect
 from ._errors import Error, UnknownOutcomeError
 from ._options import Options
-from ._types import BatchResult, Change, Column, Delete, Entry, Event, Get, Outcome, Put, Result
+from ._types import BatchResult, Change, Column, Delete, Entry, Event, Get, Leader, Outcome, Put, Result
 
 __all__ = [
     "BatchResult",
@@ -16,10 +16,13 @@ __all__ = [
     "Client",
     "Column",
     "Delete",
+    "Election",
     "Entry",
     "Error",
     "Event",
     "Get",
+    "Leader",
+    "Lock",
     "Options",
     "Outcome",
     "Put",

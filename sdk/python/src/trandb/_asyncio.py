@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import lru_cache
 from time import monotonic
 from typing import Any, Generic, cast
+from weakref import WeakSet
 
 import grpc
 import grpc.aio
@@ -108,9 +109,27 @@ class Semaphore:
         self._semaphore.release()
 
 
+class Event:
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    def is_set(self) -> bool:
+        return self._event.is_set()
+
+    async def wait(self, timeout: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                await self._event.wait()
+
+
 class AsyncioRuntime:
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()
+        self._events: WeakSet[Event] = WeakSet()
+        self._closed = False
 
     def channel(self, address: str, credentials: grpc.ChannelCredentials | None) -> Channel:
         if credentials is None:
@@ -120,8 +139,15 @@ class AsyncioRuntime:
     def semaphore(self, size: int) -> Semaphore:
         return Semaphore(size)
 
-    def spawn(self, task: Coroutine[Any, Any, None]) -> None:
-        started = asyncio.create_task(task, name="trandb-probe")
+    def event(self) -> Event:
+        event = Event()
+        self._events.add(event)
+        if self._closed:
+            event.set()
+        return event
+
+    def spawn(self, task: Coroutine[Any, Any, None], name: str) -> None:
+        started = asyncio.create_task(task, name=name)
         self._tasks.add(started)
         started.add_done_callback(self._tasks.discard)
 
@@ -129,6 +155,9 @@ class AsyncioRuntime:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
+        self._closed = True
+        for event in self._events:
+            event.set()
         others = self._tasks - {asyncio.current_task()}
         for task in others:
             task.cancel()

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Coroutine
 from time import monotonic
 from typing import Any, Generic, TypeVar
+from weakref import WeakSet
 
 import grpc
 
@@ -129,10 +130,26 @@ class Semaphore:
         self._semaphore.release()
 
 
+class Event:
+    def __init__(self) -> None:
+        self._event = threading.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    def is_set(self) -> bool:
+        return self._event.is_set()
+
+    async def wait(self, timeout: float) -> None:
+        self._event.wait(timeout)
+
+
 class BlockingRuntime:
     def __init__(self) -> None:
         self._watchdog = Watchdog()
         self._closed = threading.Event()
+        self._events: WeakSet[Event] = WeakSet()
+        self._events_lock = threading.Lock()
 
     def channel(self, address: str, credentials: grpc.ChannelCredentials | None) -> Channel:
         if credentials is None:
@@ -142,12 +159,23 @@ class BlockingRuntime:
     def semaphore(self, size: int) -> Semaphore:
         return Semaphore(size)
 
-    def spawn(self, task: Coroutine[Any, Any, None]) -> None:
-        threading.Thread(target=run, args=(task,), name="trandb-probe", daemon=True).start()
+    def event(self) -> Event:
+        event = Event()
+        with self._events_lock:
+            self._events.add(event)
+        if self._closed.is_set():
+            event.set()
+        return event
+
+    def spawn(self, task: Coroutine[Any, Any, None], name: str) -> None:
+        threading.Thread(target=run, args=(task,), name=name, daemon=True).start()
 
     async def sleep(self, seconds: float) -> None:
         self._closed.wait(seconds)
 
     async def close(self) -> None:
         self._closed.set()
+        with self._events_lock:
+            for event in self._events:
+                event.set()
         self._watchdog.close()

@@ -52,18 +52,22 @@ async def call_node(
     return response
 
 
-def call(cluster: Cluster, method: Method[R], request: Message, timeout: float, *, writes: bool) -> Awaitable[R]:
+def call(
+    cluster: Cluster, method: Method[R], request: Message, timeout: float, *, writes: bool, near: bool = False
+) -> Awaitable[R]:
     deadline = monotonic() + timeout
     return retry(
-        cluster, deadline, lambda: call_node(cluster, cluster.pick(), method, request, deadline, writes=writes)
+        cluster, deadline, lambda: call_node(cluster, cluster.pick(near), method, request, deadline, writes=writes)
     )
 
 
 class Stream(Generic[R]):
     """A streaming call to one node. Any failure closes it, including a timeout or a cancellation."""
 
-    def __init__(self, cluster: Cluster, method: Method[R], request: Message | None = None) -> None:
-        self.node = cluster.pick()
+    def __init__(
+        self, cluster: Cluster, method: Method[R], request: Message | None = None, *, near: bool = False
+    ) -> None:
+        self.node = cluster.pick(near)
         encoded = None if request is None else request.SerializeToString()
         self._call = self.node.channel.stream(method, encoded, cluster.metadata)
         self._failure: Error | None = None

@@ -7,15 +7,16 @@ from inspect import isasyncgen, isawaitable, isgenerator
 from time import monotonic
 from typing import Self, TypeVar, Unpack
 
-from . import _sql
+from . import _locks, _sql
 from ._blocking import BlockingRuntime, run
 from ._bulk import Load, Rows
 from ._core import Core, start
+from ._errors import Error
 from ._messages import key_range
 from ._options import Options, Settings
 from ._session import Done, OpenSession, result, statement
 from ._transactions import OpenTransaction
-from ._types import BatchResult, Condition, Data, Delete, Entry, Event, Get, Isolation, Outcome, Put, Result
+from ._types import BatchResult, Condition, Data, Delete, Entry, Event, Get, Isolation, Leader, Outcome, Put, Result
 from .v1.kv_pb2 import ScanRequest
 
 T = TypeVar("T")
@@ -119,6 +120,66 @@ class Session:
         self.close()
 
 
+class Lock:
+    """A held lock. A background thread renews it until it is released or lost, or the client is closed.
+
+    A paused or partitioned holder can lose the lock before it notices. Protect writes with `check`, or send `token`,
+    which is greater than that of every earlier holder, to a resource that rejects tokens below the highest it has seen.
+    """
+
+    def __init__(self, claim: _locks.Claim) -> None:
+        self._claim = claim
+        self.token = claim.token
+
+    @property
+    def held(self) -> bool:
+        """False after a release, once a renewal finds the key deleted, or a second before an unrenewed lock expires."""
+        return self._claim.held()
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Waits until `held` is false. Returns False if the timeout ends first."""
+        return run(self._claim.wait_lost(timeout))
+
+    def check(self, transaction: Transaction) -> None:
+        """Makes a serializable transaction commit only under this lock. Raises `condition_failed` if it is lost."""
+        run(self._claim.read(transaction._open))
+
+    def release(self) -> None:
+        """Raises `condition_failed` if the lock was lost. After another error, the lock expires with its TTL."""
+        run(self._claim.release())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _type: object, raised: BaseException | None, _traceback: object) -> None:
+        try:
+            self.release()
+        except Error as error:
+            if raised is None:
+                raise
+            raised.add_note(f"releasing the lock failed: {error}")
+
+
+class Election:
+    """An election on one key: a lock whose holder publishes a value."""
+
+    def __init__(self, core: Core, key: Data) -> None:
+        self._core = core
+        self._key = key
+
+    def campaign(self, value: Data, *, ttl: float, timeout: float | None = None) -> Lock:
+        """Waits until it is elected, or raises `unavailable` at the timeout. Releasing the result resigns."""
+        return Lock(run(_locks.acquire(self._core, self._key, value, ttl, timeout)))
+
+    def leader(self) -> Leader | None:
+        """Returns the current leader."""
+        return run(_locks.leader(self._core, self._key))
+
+    def changed(self, known: Leader | None, *, timeout: float | None = None) -> Leader | None:
+        """Waits until the leader differs from `known`, and returns it. A term under 100 ms may be missed."""
+        return run(_locks.changed(self._core, self._key, known, timeout))
+
+
 class Client:
     """A connection to a cluster, from `connect`. Threads can share it."""
 
@@ -133,9 +194,9 @@ class Client:
         """Returns a client for another keyspace that shares this one's connections."""
         return Client(replace(self._core, keyspace=keyspace))
 
-    def get(self, key: Data) -> Entry | None:
-        """Reads a key, linearizably."""
-        return run(self._core.get(key))
+    def get(self, key: Data, *, staleness: float | None = None) -> Entry | None:
+        """Reads a key, linearizably. With `staleness`, the nearest replica serves it, up to so many seconds behind."""
+        return run(self._core.get(key, staleness))
 
     def put(self, key: Data, value: Data, *, only_if: Condition = None, ttl: float | None = None) -> int:
         """Sets a key and returns its version. `ttl` is in seconds; `math.inf` overrides the keyspace's TTL."""
@@ -162,9 +223,13 @@ class Client:
         reverse: bool = False,
         limit: int = 0,
         at: int | None = None,
+        staleness: float | None = None,
     ) -> Generator[Entry, None, None]:
-        """Iterates over one snapshot of a range: the current one, or that of the version `at`. `end` is exclusive."""
-        with closing(self._core.scan(key_range(prefix, start, end), reverse, limit, at)) as scan:
+        """Iterates over one snapshot of a range: the current one, or that of the version `at`. `end` is exclusive.
+
+        With `staleness`, the nearest replicas serve a snapshot that is at most so many seconds old.
+        """
+        with closing(self._core.scan(key_range(prefix, start, end), reverse, limit, at, staleness)) as scan:
             while scan.more:
                 yield from run(scan.page())
 
@@ -180,17 +245,35 @@ class Client:
         """Runs operations in order, as one serializable transaction."""
         return run(self._core.batch(operations))
 
-    def transact(self, body: Callable[[Transaction], T], *, isolation: Isolation = "serializable") -> T:
-        """Runs `body` and commits. It is rerun after a conflict or a lost node; any other exception rolls back."""
+    def transact(
+        self, body: Callable[[Transaction], T], *, isolation: Isolation = "serializable", staleness: float | None = None
+    ) -> T:
+        """Runs `body` and commits. It is rerun after a conflict or a lost node; any other exception rolls back.
+
+        With `staleness`, it is read-only, and reads a snapshot like that of `scan`.
+        """
 
         async def adapted(transaction: OpenTransaction) -> T:
             return _finished(body(Transaction(transaction)))
 
-        return run(self._core.transact(adapted, isolation))
+        return run(self._core.transact(adapted, isolation, staleness))
 
     def outcome(self, transaction_id: str) -> Outcome:
         """Returns the outcome of a transaction or batch."""
         return run(self._core.outcome(transaction_id))
+
+    def lock(self, key: Data, *, ttl: float) -> Lock:
+        """Waits for the lock on a key, or raises `unavailable` at the timeout. Waiters are not served in order."""
+        return Lock(run(_locks.acquire(self._core, key, b"", ttl, self._core.timeout)))
+
+    def try_lock(self, key: Data, *, ttl: float) -> Lock | None:
+        """Takes the lock on a key, or returns None if it is held. It expires `ttl` seconds after its last renewal."""
+        claim = run(_locks.try_acquire(self._core, key, b"", ttl))
+        return Lock(claim) if claim else None
+
+    def election(self, key: Data) -> Election:
+        """Returns the election on a key."""
+        return Election(self._core, key)
 
     def execute(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs and commits one statement, with parameters for $1, $2 and so on."""
@@ -213,9 +296,12 @@ class Client:
 
         return run(self._core.sql_transact(adapted, isolation))
 
-    def session(self) -> Session:
-        """Opens a dedicated session, for settings, temporary tables, cursors and advisory locks."""
-        session = run(self._core.session())
+    def session(self, *, staleness: float | None = None) -> Session:
+        """Opens a dedicated session, for settings, temporary tables, cursors and advisory locks.
+
+        With `staleness`, it is on the first healthy address, and starts with that value of `trandb.staleness`.
+        """
+        session = run(self._core.session(staleness))
         return Session(session, self._core)
 
     def close(self) -> None:

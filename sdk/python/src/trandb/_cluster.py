@@ -70,11 +70,11 @@ class Cluster:
         if self._pid != os.getpid():
             raise Error("invalid", "a client cannot be used after a fork; connect in the child process")
 
-    def pick(self) -> Node:
-        """Returns the next of the healthiest nodes."""
+    def pick(self, near: bool = False) -> Node:
+        """Returns the next of the healthiest nodes. With `near`, it is the first in the order of the addresses."""
         self.check_usable()
         nodes, best, best_rank = self._nodes, 0, UNREACHABLE
-        first = self._next % len(nodes)
+        first = 0 if near else self._next % len(nodes)
         for index in range(first - len(nodes), first):
             rank = nodes[index].rank()
             if rank < best_rank:
@@ -83,7 +83,8 @@ class Cluster:
                     break
         if best_rank == UNREACHABLE:
             raise self._unreachable()
-        self._next = best + 1
+        if not near:
+            self._next = best + 1
         return nodes[best]
 
     async def close(self) -> None:
@@ -129,7 +130,7 @@ class Cluster:
         if all(node.address != address for node in self._nodes):
             node = Node(address, self.runtime.channel(address, self._credentials), configured)
             self._nodes += (node,)
-            self.runtime.spawn(self._monitor(node))
+            self.runtime.spawn(self._monitor(node), "trandb-probe")
 
     def _discover(self, topology: GetTopologyResponse) -> None:
         if not self._settings.discovery or self._closed:

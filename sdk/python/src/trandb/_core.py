@@ -35,9 +35,10 @@ class Core:
     keyspace: str
     timeout: float
 
-    async def get(self, key: Data) -> Entry | None:
-        request = pb.GetRequest(keyspace=self.keyspace, key=messages.data(key))
-        return messages.found(await call(self.cluster, GET, request, self.timeout, writes=False))
+    async def get(self, key: Data, staleness: float | None = None) -> Entry | None:
+        staleness_ms, near = messages.staleness_ms(staleness), staleness is not None
+        request = pb.GetRequest(keyspace=self.keyspace, key=messages.data(key), staleness_ms=staleness_ms)
+        return messages.found(await call(self.cluster, GET, request, self.timeout, writes=False, near=near))
 
     async def put(self, key: Data, value: Data, only_if: Condition, ttl: float | None) -> int:
         request = messages.put(self.keyspace, key, value, only_if, ttl)
@@ -61,8 +62,15 @@ class Core:
         request = pb.DeleteRangeRequest(keyspace=self.keyspace, range=keys)
         return (await call(self.cluster, DELETE_RANGE, request, self.timeout, writes=True)).deleted
 
-    def scan(self, keys: pb.Range, reverse: bool, limit: int, at: int | None) -> Scan:
-        request = pb.ScanRequest(keyspace=self.keyspace, range=keys, reverse=reverse, limit=limit, at=at)
+    def scan(self, keys: pb.Range, reverse: bool, limit: int, at: int | None, staleness: float | None) -> Scan:
+        request = pb.ScanRequest(
+            keyspace=self.keyspace,
+            range=keys,
+            reverse=reverse,
+            limit=limit,
+            at=at,
+            staleness_ms=messages.staleness_ms(staleness),
+        )
         return Scan(self.cluster, request, self.timeout)
 
     def watch(self, prefix: Data, table: str, after: int | None, schema_events: bool) -> Feed:
@@ -77,8 +85,17 @@ class Core:
         request = pb.BatchRequest(operations=[messages.operation(self.keyspace, step) for step in operations])
         return await _transactions.batch(self.cluster, request, self.timeout)
 
-    async def transact(self, body: Callable[[_transactions.OpenTransaction], Awaitable[T]], isolation: Isolation) -> T:
-        begin = pb.TransactRequest.Begin(isolation=f"ISOLATION_{isolation.upper()}")
+    async def transact(
+        self,
+        body: Callable[[_transactions.OpenTransaction], Awaitable[T]],
+        isolation: Isolation,
+        staleness: float | None = None,
+    ) -> T:
+        begin = pb.TransactRequest.Begin(
+            isolation=f"ISOLATION_{isolation.upper()}",
+            read_only=staleness is not None,
+            staleness_ms=messages.staleness_ms(staleness),
+        )
         return await _transactions.transact(self.cluster, self.keyspace, begin, body, self.timeout)
 
     async def outcome(self, transaction_id: str) -> Outcome:
@@ -89,9 +106,11 @@ class Core:
         deadline = monotonic() + self.timeout
         return await retry(self.cluster, deadline, lambda: _sql.transact_once(self.pool, body, isolation, deadline))
 
-    async def session(self) -> OpenSession:
-        deadline = monotonic() + self.timeout
-        return await retry(self.cluster, deadline, lambda: open_session(self.cluster, self.database, deadline))
+    async def session(self, staleness: float | None) -> OpenSession:
+        deadline, staleness_ms = monotonic() + self.timeout, messages.staleness_ms(staleness)
+        return await retry(
+            self.cluster, deadline, lambda: open_session(self.cluster, self.database, deadline, staleness_ms)
+        )
 
 
 async def start(addresses: str | Iterable[str], settings: Settings, runtime: Runtime) -> Core:

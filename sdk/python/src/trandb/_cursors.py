@@ -31,7 +31,8 @@ def advance(request: pb.ScanRequest, page: pb.ScanResponse) -> tuple[list[Entry]
 
 
 class Resumable(Generic[R]):
-    def __init__(self, cluster: Cluster, method: Method[R], timeout: float) -> None:
+    def __init__(self, cluster: Cluster, method: Method[R], timeout: float, *, near: bool = False) -> None:
+        self._near = near
         self._cluster = cluster
         self._method = method
         self._timeout = timeout
@@ -41,7 +42,7 @@ class Resumable(Generic[R]):
         deadline = monotonic() + self._timeout
 
         async def attempt() -> T:
-            self._stream = self._stream or Stream(self._cluster, self._method, request)
+            self._stream = self._stream or Stream(self._cluster, self._method, request, near=self._near)
             try:
                 return await read(self._stream, deadline)
             except BaseException:
@@ -58,7 +59,7 @@ class Resumable(Generic[R]):
 
 class Scan(Resumable[pb.ScanResponse]):
     def __init__(self, cluster: Cluster, request: pb.ScanRequest, timeout: float) -> None:
-        super().__init__(cluster, SCAN, timeout)
+        super().__init__(cluster, SCAN, timeout, near=request.HasField("staleness_ms"))
         self._request = request
         self.more = True
 

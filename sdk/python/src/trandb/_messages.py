@@ -34,6 +34,14 @@ def ttl_ms(ttl: float | None) -> int | None:
     return 0 if ttl == math.inf else math.ceil(ttl * 1000)
 
 
+def staleness_ms(staleness: float | None) -> int | None:
+    if staleness is None:
+        return None
+    if not 0 <= staleness * 1000 < 2**64:
+        raise Error("invalid", f"staleness must be finite and not negative: {staleness}")
+    return int(staleness * 1000)
+
+
 def put(keyspace: str, key: Data, value: Data, only_if: Condition, ttl: float | None) -> pb.PutRequest:
     return pb.PutRequest(
         keyspace=keyspace, key=data(key), value=data(value), condition=condition(only_if), ttl_ms=ttl_ms(ttl)

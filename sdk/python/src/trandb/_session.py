@@ -28,8 +28,8 @@ def result(done: Done) -> Result:
 
 
 class OpenSession:
-    def __init__(self, cluster: Cluster) -> None:
-        self.stream = Stream(cluster, SESSION)
+    def __init__(self, cluster: Cluster, near: bool) -> None:
+        self.stream = Stream(cluster, SESSION, near=near)
         self.idle = True
         self.has_state = False
         self.used_at = monotonic()
@@ -75,9 +75,12 @@ class OpenSession:
                 return done.row_count
 
 
-async def open_session(cluster: Cluster, database: str, deadline: float) -> OpenSession:
-    request = pb.SessionRequest(open=pb.SessionRequest.Open(database=database))
-    session = OpenSession(cluster)
+async def open_session(
+    cluster: Cluster, database: str, deadline: float, staleness_ms: int | None = None
+) -> OpenSession:
+    settings = {} if staleness_ms is None else {"trandb.staleness": f"{staleness_ms}ms"}
+    request = pb.SessionRequest(open=pb.SessionRequest.Open(database=database, settings=settings))
+    session = OpenSession(cluster, near=staleness_ms is not None)
     try:
         await session.request(request, deadline, writes=False)
     except BaseException:

@@ -18,19 +18,29 @@ T = TypeVar("T")
 
 
 class OpenTransaction:
-    def __init__(self, cluster: Cluster, keyspace: str, deadline: float) -> None:
+    def __init__(self, cluster: Cluster, keyspace: str, deadline: float, near: bool) -> None:
         self.id = ""
+        self.snapshot = 0
+        self._serializable = False
         self.keyspace = keyspace
         self._cluster = cluster
         self._deadline = deadline
-        self._stream = Stream(cluster, TRANSACT)
+        self._stream = Stream(cluster, TRANSACT, near=near)
 
     async def begin(self, begin: pb.TransactRequest.Begin) -> None:
-        self.id = (await self._request(pb.TransactRequest(begin=begin))).begun.id
+        begun = (await self._request(pb.TransactRequest(begin=begin))).begun
+        self.id, self.snapshot = begun.id, begun.at
+        self._serializable = begin.isolation == pb.ISOLATION_SERIALIZABLE and not begin.HasField("staleness_ms")
 
     async def get(self, key: Data, for_update: bool) -> Entry | None:
         request = pb.GetRequest(keyspace=self.keyspace, key=messages.data(key), for_update=for_update)
         return messages.found((await self._operate(pb.Operation(get=request))).get)
+
+    async def get_serializable(self, keyspace: str, key: bytes) -> Entry | None:
+        """Reads a key of any keyspace, so that the commit fails if the key has changed."""
+        if not self._serializable:
+            raise Error("invalid", "only a serializable transaction without a staleness can check a lock")
+        return messages.found((await self._operate(pb.Operation(get=pb.GetRequest(keyspace=keyspace, key=key)))).get)
 
     async def write(self, step: Put | Delete) -> None:
         await self._operate(messages.operation(self.keyspace, step))
@@ -74,7 +84,7 @@ async def transact(
     deadline = monotonic() + timeout
 
     async def attempt() -> T:
-        with closing(OpenTransaction(cluster, keyspace, deadline)) as transaction:
+        with closing(OpenTransaction(cluster, keyspace, deadline, begin.HasField("staleness_ms"))) as transaction:
             await transaction.begin(begin)
             result = await body(transaction)
             await transaction.commit()

@@ -84,6 +84,13 @@ class BatchResult(NamedTuple):
     results: list[Entry | None]
 
 
+class Leader(NamedTuple):
+    """The leader of an election: the value that it campaigned with, and its fencing token."""
+
+    value: bytes
+    token: int
+
+
 class Column(NamedTuple):
     """A result column, with its type's OID in pg_type."""
 

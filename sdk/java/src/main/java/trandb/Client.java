@@ -4,6 +4,7 @@ import com.google.protobuf.ByteString;
 import io.grpc.MethodDescriptor;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import trandb.v1.BatchRequest;
 import trandb.v1.DeleteRangeRequest;
@@ -63,6 +64,19 @@ public final class Client implements AutoCloseable {
     return get(Values.utf8(key));
   }
 
+  /** Reads a key from the replica nearest to the first healthy address, at most this far behind. */
+  public Optional<Entry> get(byte[] key, Duration staleness) {
+    var request = Op.getRequest(key).setKeyspace(keyspace).setStalenessMs(Staleness.of(staleness).millis()).build();
+    var deadline = new Deadline(timeout);
+    return Entry.found(
+        deadline.retry(() -> cluster.pick(true).call(KvServiceGrpc.getGetMethod(), request, deadline, Effect.NONE)));
+  }
+
+  /** The same, with the key as UTF-8 text. */
+  public Optional<Entry> get(String key, Duration staleness) {
+    return get(Values.utf8(key), staleness);
+  }
+
   /** Sets a key and returns its version. */
   public long put(byte[] key, byte[] value, WriteOption... options) {
     var request = Op.putRequest(key, value, options).setKeyspace(keyspace).build();
@@ -105,7 +119,7 @@ public final class Client implements AutoCloseable {
 
   /** Iterates over one snapshot of a range. The timeout applies to each page. */
   public Cursor<Entry> scan(Scan scan) {
-    var pages = new Resumable<>(cluster, KvServiceGrpc.getScanMethod());
+    var pages = new Resumable<>(cluster, KvServiceGrpc.getScanMethod(), scan.isStale());
     return scan.open(keyspace, request -> {
       var deadline = new Deadline(timeout);
       return deadline.retry(() -> pages.receive(request, deadline));
@@ -141,10 +155,48 @@ public final class Client implements AutoCloseable {
     return deadline.retry(() -> Transaction.runOnce(cluster, keyspace, level, body, deadline));
   }
 
+  /** Runs the body in a read-only transaction, on a snapshot like that of {@link Scan#staleness}. */
+  public <T, E extends Exception> T transactStale(Duration staleness, TransactionBody<Transaction, T, E> body)
+      throws E {
+    var bound = Staleness.of(staleness);
+    var deadline = new Deadline(timeout);
+    return deadline.retry(() -> Transaction.runOnce(cluster, keyspace, Isolation.SNAPSHOT, bound, body, deadline));
+  }
+
   /** Returns the outcome of a transaction or batch. */
   public Outcome outcome(String id) {
     var request = GetOutcomeRequest.newBuilder().setId(id).build();
     return Outcome.of(call(KvServiceGrpc.getGetOutcomeMethod(), request, Effect.NONE));
+  }
+
+  /** Waits for the lock on a key, or fails with unavailable at the timeout. Waiters are not served in order. */
+  public Lock lock(byte[] key, Duration ttl) {
+    return Lock.acquire(new LockKey(cluster, keyspace, key, timeout), new byte[0], ttl, timeout);
+  }
+
+  /** The same, with the key as UTF-8 text. */
+  public Lock lock(String key, Duration ttl) {
+    return lock(Values.utf8(key), ttl);
+  }
+
+  /** Takes the lock on a key, unless it is held. The TTL counts from its last renewal. */
+  public Optional<Lock> tryLock(byte[] key, Duration ttl) {
+    return Lock.tryAcquire(new LockKey(cluster, keyspace, key, timeout), new byte[0], ttl);
+  }
+
+  /** The same, with the key as UTF-8 text. */
+  public Optional<Lock> tryLock(String key, Duration ttl) {
+    return tryLock(Values.utf8(key), ttl);
+  }
+
+  /** Returns the election on a key. */
+  public Election election(byte[] key) {
+    return new Election(new LockKey(cluster, keyspace, key, timeout));
+  }
+
+  /** The same, with the key as UTF-8 text. */
+  public Election election(String key) {
+    return election(Values.utf8(key));
   }
 
   /** Runs and commits one statement, with parameters for $1, $2 and so on. */
@@ -182,6 +234,13 @@ public final class Client implements AutoCloseable {
   public Session session() {
     var deadline = new Deadline(timeout);
     return deadline.retry(() -> new Session(cluster.pick(), pool.database, timeout, deadline));
+  }
+
+  /** The same, on the first healthy address, with an initial value of {@code trandb.staleness}. */
+  public Session session(Duration staleness) {
+    var settings = Map.of("trandb.staleness", Staleness.of(staleness).millis() + "ms");
+    var deadline = new Deadline(timeout);
+    return deadline.retry(() -> new Session(cluster.pick(true), pool.database, settings, timeout, deadline));
   }
 
   /** Closes the connections, and cancels the calls in flight. */

@@ -7,6 +7,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Set;
 import java.util.StringJoiner;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Collectors;
 import trandb.v1.ClusterServiceGrpc;
 import trandb.v1.GetTopologyRequest;
@@ -30,6 +31,7 @@ final class Cluster {
   private final Dialer dialer;
   private final boolean discovery;
   private final List<Node> nodes = new ArrayList<>();
+  private final Set<Runnable> closeListeners = ConcurrentHashMap.newKeySet();
   private int next;
   /** When the latest successful probe of any node was sent. */
   private long answeredAtNanos = System.nanoTime();
@@ -60,14 +62,19 @@ final class Cluster {
   }
 
   /** Returns the next of the healthiest nodes. */
-  synchronized Node pick() {
+  Node pick() {
+    return pick(false);
+  }
+
+  /** With near, returns the first of them in the order of the addresses. */
+  synchronized Node pick(boolean near) {
     if (closed) {
       throw Errors.invalid("the client is closed");
     }
     int best = 0;
     var bestRank = Node.Rank.UNREACHABLE;
     for (int step = 0; step < nodes.size() && bestRank != Node.Rank.HEALTHY; step++) {
-      int index = (next + step) % nodes.size();
+      int index = ((near ? 0 : next) + step) % nodes.size();
       var rank = nodes.get(index).rank();
       if (rank.compareTo(bestRank) < 0) {
         best = index;
@@ -77,13 +84,26 @@ final class Cluster {
     if (bestRank == Node.Rank.UNREACHABLE) {
       throw unreachable();
     }
-    next = best + 1;
+    if (!near) {
+      next = best + 1;
+    }
     return nodes.get(best);
   }
 
   synchronized void close() {
     closed = true;
     nodes.forEach(node -> node.channel.shutdownNow());
+    closeListeners.forEach(Runnable::run);
+  }
+
+  /** Runs the listener once the client is closed, unless the returned action was run. */
+  synchronized Runnable onClose(Runnable listener) {
+    if (closed) {
+      listener.run();
+    } else {
+      closeListeners.add(listener);
+    }
+    return () -> closeListeners.remove(listener);
   }
 
   private synchronized TranDbException unreachable() {

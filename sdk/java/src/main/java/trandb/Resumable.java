@@ -6,12 +6,14 @@ import io.grpc.MethodDescriptor;
 final class Resumable<Q, R> {
   private final Cluster cluster;
   private final MethodDescriptor<Q, R> method;
+  private final boolean near;
   private volatile CallStream<Q, R> stream;
   private boolean closed;
 
-  Resumable(Cluster cluster, MethodDescriptor<Q, R> method) {
+  Resumable(Cluster cluster, MethodDescriptor<Q, R> method, boolean near) {
     this.cluster = cluster;
     this.method = method;
+    this.near = near;
   }
 
   R receive(Q request, Deadline deadline) {
@@ -28,7 +30,7 @@ final class Resumable<Q, R> {
     if (closed) {
       throw Errors.invalid("the cursor is closed");
     }
-    stream = new CallStream<>(cluster.pick(), method);
+    stream = new CallStream<>(cluster.pick(near), method);
     return stream;
   }
 

@@ -1,5 +1,6 @@
 package trandb;
 
+import java.time.Duration;
 import java.util.function.Function;
 import trandb.v1.ScanRequest;
 import trandb.v1.ScanResponse;
@@ -33,6 +34,15 @@ public final class Scan {
   /** Reads the snapshot of a version or of a feed's cursor. Not allowed in a transaction. */
   public Scan at(long version) {
     return new Scan(message.toBuilder().setAt(version));
+  }
+
+  /** Accepts a snapshot that is at most this old, from the nearest replicas. Not allowed in a transaction. */
+  public Scan staleness(Duration staleness) {
+    return new Scan(message.toBuilder().setStalenessMs(Staleness.of(staleness).millis()));
+  }
+
+  boolean isStale() {
+    return message.hasStalenessMs();
   }
 
   Cursor<Entry> open(String keyspace, Function<ScanRequest, ScanResponse> nextPage, Runnable release) {

@@ -3,6 +3,7 @@ package trandb;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import trandb.v1.SessionRequest;
 import trandb.v1.SessionResponse;
 import trandb.v1.SqlServiceGrpc;
@@ -17,7 +18,12 @@ public final class Session implements AutoCloseable {
   private final Duration timeout;
 
   Session(Node node, String database, Duration timeout, Deadline deadline) {
-    var open = SessionRequest.newBuilder().setOpen(SessionRequest.Open.newBuilder().setDatabase(database));
+    this(node, database, Map.of(), timeout, deadline);
+  }
+
+  Session(Node node, String database, Map<String, String> settings, Duration timeout, Deadline deadline) {
+    var open = SessionRequest.newBuilder()
+        .setOpen(SessionRequest.Open.newBuilder().setDatabase(database).putAllSettings(settings));
     this.timeout = timeout;
     stream = new CallStream<>(node, SqlServiceGrpc.getSessionMethod());
     try {

@@ -13,6 +13,8 @@ public final class Transaction {
   private final String keyspace;
   private final Deadline deadline;
   private String id;
+  private long snapshot;
+  private Isolation isolation;
 
   private Transaction(CallStream<TransactRequest, TransactResponse> stream, String keyspace, Deadline deadline) {
     this.stream = stream;
@@ -23,10 +25,23 @@ public final class Transaction {
   static <T, E extends Exception> T runOnce(
       Cluster cluster, String keyspace, Isolation isolation, TransactionBody<Transaction, T, E> body, Deadline deadline)
       throws E {
-    try (var stream = new CallStream<>(cluster.pick(), KvServiceGrpc.getTransactMethod())) {
+    return runOnce(cluster, keyspace, isolation, null, body, deadline);
+  }
+
+  /** With a staleness, which may be null, the transaction is read-only. */
+  static <T, E extends Exception> T runOnce(
+      Cluster cluster, String keyspace, Isolation isolation, Staleness staleness,
+      TransactionBody<Transaction, T, E> body, Deadline deadline) throws E {
+    try (var stream = new CallStream<>(cluster.pick(staleness != null), KvServiceGrpc.getTransactMethod())) {
       var txn = new Transaction(stream, keyspace, deadline);
       var begin = TransactRequest.Begin.newBuilder().setIsolation(isolation.message);
-      txn.id = txn.request(TransactRequest.newBuilder().setBegin(begin)).getBegun().getId();
+      if (staleness != null) {
+        begin.setReadOnly(true).setStalenessMs(staleness.millis());
+      }
+      var begun = txn.request(TransactRequest.newBuilder().setBegin(begin)).getBegun();
+      txn.id = begun.getId();
+      txn.snapshot = begun.getAt();
+      txn.isolation = isolation;
       T result = body.run(txn);
 
       try {
@@ -87,6 +102,18 @@ public final class Transaction {
   /** Iterates over a range. */
   public Cursor<Entry> scan(Scan scan) {
     return scan.open(keyspace, page -> operate(Operation.newBuilder().setScan(page)).getScan(), () -> {});
+  }
+
+  long snapshot() {
+    return snapshot;
+  }
+
+  /** Reads a key of any keyspace, so that the commit fails if the key has changed. */
+  Optional<Entry> getSerializable(String otherKeyspace, byte[] key) {
+    if (isolation != Isolation.SERIALIZABLE) {
+      throw Errors.invalid("only a serializable transaction can check a lock");
+    }
+    return Entry.found(operate(Op.get(key).message(otherKeyspace)).getGet());
   }
 
   private OperationResult operate(Operation.Builder operation) {

@@ -54,7 +54,7 @@ public final class Watch {
     var request = message.getTable().isEmpty()
         ? message.toBuilder().setKeyspace(keyspace)
         : message.toBuilder().setDatabase(database);
-    var feed = new Resumable<>(cluster, KvServiceGrpc.getWatchMethod());
+    var feed = new Resumable<>(cluster, KvServiceGrpc.getWatchMethod(), false);
     return new Cursor<>(feed::close, () -> {
       var deadline = new Deadline(timeout.plus(PROGRESS_INTERVAL));
       TableEvent event = deadline.retry(() -> assemble(feed, request.build(), deadline));
