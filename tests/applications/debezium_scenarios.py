@@ -19,6 +19,7 @@ def debezium(app):
     eventually("the snapshot", lambda: events.read_text() or engine.poll() is not None)
     app.sql("UPDATE items SET price = 2, size = 'large'")
     app.sql("DELETE FROM items")
+    app.sql("INSERT INTO items VALUES (2, 'outbox'); DELETE FROM items")
     app.sql("INSERT INTO notes VALUES ('a')")
     app.sql("ALTER TABLE notes ADD stars int; UPDATE notes SET stars = 5")
     app.sql("TRUNCATE notes")
@@ -30,6 +31,8 @@ def debezium(app):
         "r null {id=1,name=nail,price=0.50,size=small,tags=[a, b]}",
         "u null {id=1,name=nail,price=2.00,size=large,tags=[a, b]}",
         "d {id=1} null",
+        "c null {id=2,name=outbox}",
+        "d {id=2} null",
         "c null {body=a}",
         "u {body=a} {body=a,stars=5}",
         "t null null",
