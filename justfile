@@ -53,6 +53,10 @@ simulate *ARGS:
 doc *ARGS:
     cargo doc --workspace --no-deps --document-private-items {{ARGS}}
 
+# Regenerates the pages in docs/reference from the code
+reference:
+    UPDATE_REFERENCE=1 cargo test --workspace --test processes cli::reference
+
 # Line coverage, opened in a browser (needs cargo-llvm-cov)
 coverage *ARGS:
     cargo llvm-cov --workspace --open {{ARGS}}
@@ -69,6 +73,15 @@ profile WORKLOAD *ARGS:
 compare BASELINE CANDIDATE *ARGS:
     bench/compare.py {{BASELINE}} {{CANDIDATE}} {{ARGS}}
 
+# Measures one commit, and regenerates docs/benchmarks.md and the README's table (--help lists the sections and options)
+benchmarks *ARGS:
+    bench/report/run {{ARGS}}
+
+# An hour of mixed load with backups, a rolling restart and kills (--help lists the options)
+endurance *ARGS:
+    cargo build --release --bin trandb-node --bin trandb
+    bench/endurance.py target/release {{ARGS}}
+
 # TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (bench/race has the options)
 race *ARGS:
     bench/race {{ARGS}}
@@ -80,6 +93,10 @@ sql-race *ARGS:
 # Bulk jobs of applications and migrations at two sizes, on a running TranDB and a running PostgreSQL
 sql-bulk *ARGS:
     bench/sql/bulk.py {{ARGS}}
+
+# Migrations of real applications on TranDB and PostgreSQL
+sql-migrations *ARGS:
+    tests/applications/time_migrations.py {{ARGS}}
 
 # Data larger than memory, and sustained overwrites (--help lists the workloads)
 storage *ARGS:

@@ -92,7 +92,7 @@ class Node:
 
 
 @contextlib.contextmanager
-def cluster(program: Path, options: argparse.Namespace) -> Iterator[list[Node]]:
+def cluster(program: Path, options: argparse.Namespace, *flags: str) -> Iterator[list[Node]]:
     ports = [options.port + NEXT_NODE * nth for nth in range(options.nodes)]
     seeds = ["--seeds", ",".join(f"127.0.0.1:{port + PEER}" for port in ports)] if len(ports) > 1 else []
 
@@ -100,7 +100,7 @@ def cluster(program: Path, options: argparse.Namespace) -> Iterator[list[Node]]:
         nodes = []
         for port in ports:
             log = Path(home, f"{port}.log")
-            command = [str(program), "--data-dir", f"{home}/{port}", "--port-base", str(port), "--end-with-parent", *seeds]
+            command = [str(program), "--data-dir", f"{home}/{port}", "--port-base", str(port), "--end-with-parent", *seeds, *flags]
             with log.with_suffix(".out").open("wb") as out, log.open("wb") as errors:
                 process = stack.enter_context(subprocess.Popen(command, stdout=out, stderr=errors))
             stack.callback(process.kill)

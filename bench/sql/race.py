@@ -53,6 +53,7 @@ class Statement(NamedTuple):
 
 
 class Timing(NamedTuple):
+    name: str
     trandb: float
     postgres: float
     is_same: bool
@@ -74,7 +75,7 @@ def measure(pair: Pair, statement: Statement) -> Timing:
     trandb, postgres = (statistics.median(times) for times in zip(*rounds, strict=True))
     note = "" if ours == theirs else "RESULTS DIFFER: "
     print(f"{trandb * 1e3:9.2f} ms {postgres * 1e3:9.2f} ms {trandb / postgres:6.2f}  {note}{statement.name}", flush=True)
-    return Timing(trandb, postgres, ours == theirs)
+    return Timing(statement.name, trandb, postgres, ours == theirs)
 
 
 def everyday_statements() -> list[Statement]:
@@ -157,10 +158,11 @@ def main() -> int:
     parser.add_argument("--scale", type=float, default=0.1, help="TPC-H scale factor")
     parser.add_argument("--articles", type=int, default=1_000_000, help="rows for search")
     parser.add_argument("--warehouses", type=int, default=2, help="TPC-C scale factor")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="receives the seconds of each statement, by workload")
     arguments = parser.parse_args()
     chosen, scratch = arguments.only or WORKLOADS, functools.partial(scratch_pair, arguments)
     summary: list[str] = []
-    timings: list[Timing] = []
+    timings: dict[str, list[Timing]] = {}
 
     print("   TranDB   PostgreSQL  ratio")
     if "everyday" in chosen:
@@ -168,7 +170,7 @@ def main() -> int:
             found = helpdesk(pair, arguments.tickets, everyday_statements())
         ratios = [timing.trandb / timing.postgres for timing in found]
         summary.append(f"everyday, time: geometric mean {statistics.geometric_mean(ratios):.2f}, worst {max(ratios):.2f}")
-        timings += found
+        timings["everyday"] = found
     if "growth" in chosen:
         indexed = [statement for statement in everyday_statements() if statement.is_indexed]
         with scratch() as few, scratch() as many:
@@ -177,13 +179,13 @@ def main() -> int:
         summary.append(
             f"growth, TranDB against itself: geometric mean {statistics.geometric_mean(ratios):.2f}, worst {max(ratios):.2f}"
         )
-        timings += small + large
+        timings["growth"] = small + large
     if "tpch" in chosen:
         with scratch() as pair:
             found = tpch(pair, arguments.scale)
         ours, theirs = sum(timing.trandb for timing in found), sum(timing.postgres for timing in found)
         summary.append(f"tpch, total time: {ours / theirs:.2f} ({ours:.2f} s against {theirs:.2f} s)")
-        timings += found
+        timings["tpch"] = found
     if "pgbench" in chosen:
         with scratch() as pair:
             for database in pair:
@@ -199,16 +201,21 @@ def main() -> int:
             found = search(pair, arguments.articles)
         ratios = [timing.trandb / timing.postgres for timing in found]
         summary.append(f"search, time: geometric mean {statistics.geometric_mean(ratios):.2f}, worst {max(ratios):.2f}")
-        timings += found
+        timings["search"] = found
     if "tpcc" in chosen:
         with scratch() as pair:
             tpcc.load(pair, arguments.warehouses)
             analyze(pair)
             ours, theirs = (tpcc.run(database, arguments.warehouses) for database in pair)
+            for database in pair:
+                tpcc.check(database)
         summary.append(f"tpcc, throughput: {ours / theirs:.2f} ({ours:.0f} against {theirs:.0f} new orders per minute)")
 
-    differing = sum(not timing.is_same for timing in timings)
-    print("", "Ratios of TranDB to PostgreSQL:", *summary, f"{differing} of {len(timings)} results differ", sep="\n")
+    if arguments.json:
+        arguments.json.write_text(json.dumps({name: [timing._asdict() for timing in found] for name, found in timings.items()}))
+    compared = [timing for found in timings.values() for timing in found]
+    differing = sum(not timing.is_same for timing in compared)
+    print("", "Ratios of TranDB to PostgreSQL:", *summary, f"{differing} of {len(compared)} results differ", sep="\n")
     return int(differing > 0)
 
 

@@ -41,9 +41,15 @@ def load(pair: Pair, warehouses: int) -> None:
             pair.execute(f"CALL load_district({warehouse}, {district})")
 
 
-def run(database: Database, warehouses: int) -> float:
-    """Returns the new orders per minute. Exits if the data is inconsistent afterwards."""
-    command = ["pgbench", "-n", "-r", "-M", "prepared", "-c", str(CLIENTS), "-T", str(SECONDS), "--max-tries", "10"]
+def count_orders(database: Database) -> int:
+    """Counts the orders that were not loaded."""
+    return database.connection.execute("SELECT FROM orders WHERE o > 3000").rowcount
+
+
+def run(database: Database, warehouses: int, seconds: int = SECONDS) -> float:
+    """Returns the new orders per minute."""
+    orders = count_orders(database)
+    command = ["pgbench", "-n", "-r", "-M", "prepared", "-c", str(CLIENTS), "-T", str(seconds), "--max-tries", "10"]
     with tempfile.TemporaryDirectory() as directory:
         for name, weight in MIX.items():
             script = Path(directory, name)
@@ -53,8 +59,11 @@ def run(database: Database, warehouses: int) -> float:
         report = subprocess.run([*command, database.conninfo], stdout=subprocess.PIPE, text=True, check=True).stdout
         minutes = (time.monotonic() - began) / 60
     print(*(line for line in report.splitlines() if "SELECT" in line), sep="\n")
+    return (count_orders(database) - orders) / minutes
 
+
+def check(database: Database) -> None:
+    """Exits if the data is inconsistent."""
     for name, query in CONDITIONS.items():
         if count := database.connection.execute(query.encode()).rowcount:
             sys.exit(f"tpcc: {count} rows violate the condition that {name}")
-    return database.connection.execute("SELECT FROM orders WHERE o > 3000").rowcount / minutes

@@ -1,0 +1,90 @@
+"""Decides whether memory is level.
+
+The measure is a node's anonymous resident memory, which excludes the program's code. Two comparisons must each stay within `allowance`:
+
+- The mean of all nodes in the last quarter of the run, against the second quarter. This finds growth that survives a restart.
+- The second half of a process's life against the first, after its warm-up, as the median of all processes. This finds leaks that the kills would hide.
+
+History need not fill `storage.history_ms` first: it leaves memory at each checkpoint.
+"""
+
+import contextlib
+import re
+import statistics
+import threading
+import time
+from collections import defaultdict
+from pathlib import Path
+from typing import NamedTuple
+
+from .nodes import Cluster
+
+SAMPLE_SECONDS = 5
+WARM_UP_SECONDS = 120
+# Shorter runs and processes are not judged, because their caches are still filling.
+RUN_SECONDS_MIN = 1200
+PROCESS_SECONDS_MIN = 480
+
+
+class Sample(NamedTuple):
+    time: float
+    pid: int
+    anonymous_mib: float
+    resident_mib: float
+
+
+class Growth(NamedTuple):
+    before_mib: float
+    after_mib: float
+
+    def excess(self) -> float:
+        return self.after_mib - self.before_mib - allowance(self.before_mib)
+
+
+def allowance(mib: float) -> float:
+    return 0.1 * mib + 4
+
+
+def sample(cluster: Cluster, samples: list[Sample], stop: threading.Event) -> None:
+    while not stop.wait(SAMPLE_SECONDS):
+        for node in cluster.nodes:
+            # A node that is down has no status, or none with these fields.
+            with contextlib.suppress(OSError, KeyError):
+                kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path(f"/proc/{node.process.pid}/status").read_text()))
+                samples.append(Sample(time.monotonic(), node.process.pid, int(kib["RssAnon"]) / 1024, int(kib["VmRSS"]) / 1024))
+
+
+def mean_between(samples: list[Sample], start: float, end: float) -> float:
+    return statistics.fmean(sample.anonymous_mib for sample in samples if start <= sample.time <= end)
+
+
+def growth_of_run(samples: list[Sample], start: float, end: float) -> Growth:
+    quarter = (end - start) / 4
+    return Growth(mean_between(samples, start + quarter, start + 2 * quarter), mean_between(samples, end - quarter, end))
+
+
+def growth_of_median_process(samples: list[Sample]) -> Growth | None:
+    processes = defaultdict(list)
+    for sample in samples:
+        processes[sample.pid].append(sample)
+
+    growths = []
+    for life in processes.values():
+        if life[-1].time - life[0].time >= PROCESS_SECONDS_MIN:
+            warm, end = life[0].time + WARM_UP_SECONDS, life[-1].time
+            growths.append(Growth(mean_between(life, warm, (warm + end) / 2), mean_between(life, (warm + end) / 2, end)))
+    return sorted(growths, key=Growth.excess)[len(growths) // 2] if growths else None
+
+
+def figures(samples: list[Sample], start: float, end: float) -> dict[str, float | bool | None]:
+    """`memory_is_level` is None if the run is too short to tell."""
+    run, process = growth_of_run(samples, start, end), growth_of_median_process(samples)
+    level = run.excess() <= 0 and (process is None or process.excess() <= 0)
+    return {
+        "memory_is_level": level if round(end - start) >= RUN_SECONDS_MIN else None,
+        "node_anonymous_mib_second_quarter": round(run.before_mib, 1),
+        "node_anonymous_mib_last_quarter": round(run.after_mib, 1),
+        "median_process_anonymous_mib_first_half": round(process.before_mib, 1) if process else None,
+        "median_process_anonymous_mib_second_half": round(process.after_mib, 1) if process else None,
+        "node_resident_mib_max": round(max(sample.resident_mib for sample in samples), 1),
+    }
