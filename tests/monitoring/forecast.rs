@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, Node, eventually, trandb};
 use serde_json::Value;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use trandb_runtime::monitoring::{History, save_history};
 
 const HOUR: u64 = 3600;
@@ -14,7 +14,13 @@ pub(crate) fn node_with_one_thread() -> Cluster {
 /// Restarts a single node with five weeks of history. Its CPU use has a daily peak that grows by 0.01 cores a day, and reaches 0.8
 /// cores in 30 days. With one thread, that is its capacity.
 pub(crate) fn plant_history(node: &mut Node) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("is after 1970").as_secs() / HOUR;
+    // At the end of an hour, the node would add its real use to the planted history.
+    let seconds = || SystemTime::now().duration_since(UNIX_EPOCH).expect("is after 1970").as_secs();
+    while !(1..HOUR - 60).contains(&(seconds() % HOUR)) {
+        std::thread::sleep(Duration::from_secs(1));
+    }
+
+    let now = seconds() / HOUR;
     let hours = || now - 800..=now;
     let cores = |hour: u64| {
         let daily = 0.75 + 0.25 * (hour as f32 % 24.0 / 24.0 * std::f32::consts::TAU).sin();
@@ -89,7 +95,7 @@ fn the_history_survives_a_kill() {
     let times = |node: &Node| {
         node.http("GET", "/admin/history?since=1h", &[], b"").json()["nodes"][0]["times"].take()
     };
-    std::thread::sleep(std::time::Duration::from_secs(60));
+    std::thread::sleep(Duration::from_secs(60));
     eventually("the file", || node.data_dir().join("METRIC_HISTORY").metadata());
     let before = times(node)[5].clone();
     assert!(before.is_u64());
