@@ -129,7 +129,7 @@ impl Dispatch {
                 self.refresh_if_old();
                 // The cluster may have been chosen before the first seed answered.
                 if task.target == Target::FirstSeed
-                    && let Some(seed) = self.routes().seeds().first()
+                    && let Some(seed) = self.routes().seeds().first().filter(|seed| seed.is_greeting())
                 {
                     Box::pin(seed.wait_for_greeting(task.deadline)).await;
                 }

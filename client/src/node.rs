@@ -174,10 +174,15 @@ impl Node {
         }
     }
 
+    /// Whether a greeting has no answer yet.
+    pub(crate) fn is_greeting(&self) -> bool {
+        self.greetings.load(Ordering::Relaxed) > 0
+    }
+
     /// Waits briefly for an outstanding greeting, and leaves half of the time to another node.
     pub(crate) async fn wait_for_greeting(&self, deadline: Instant) {
         let ended = self.greeting_ended.notified();
-        if self.greetings.load(Ordering::Relaxed) > 0 {
+        if self.is_greeting() {
             let patience = SLOW_DIAL.min(deadline.saturating_duration_since(Instant::now()) / 2);
             // After a timeout the node is not healthy, so the caller picks another.
             let _ = tokio::time::timeout(patience, ended).await;
