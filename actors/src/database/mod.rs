@@ -52,6 +52,7 @@ mod switchover;
 mod system_change;
 mod table_feed;
 mod timelines;
+mod timestamps;
 mod txn;
 mod upgrade;
 mod verify;
@@ -73,7 +74,7 @@ pub(crate) use sessions::serve_sessions;
 pub(crate) use txn::ended;
 
 use crate::context::{NodeContext, Routes};
-use crate::mailboxes::{Answer, Execute, LocalPartition, OracleMessage, PartitionMessage};
+use crate::mailboxes::{Answer, Execute, LocalPartition, PartitionMessage};
 use crate::partition::deliver;
 use futures_util::future::join_all;
 use ractor::rpc::CallResult;
@@ -89,7 +90,7 @@ use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::{KeyOp, KeyResult, Message, Versioned};
-use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
+use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId};
 use trandb_replica::keyspace_dropped;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::{Reply, RpcError};
@@ -551,47 +552,6 @@ impl Database {
             // A partition that dies drops only what it has not proposed; a proposal answers for itself.
             Ok(Err(_)) => Err(RpcError::Unreachable),
             Err(_) => Err(RpcError::Timeout),
-        }
-    }
-
-    /// A timestamp from now on: above every version that anyone was told of before this call.
-    pub(crate) async fn timestamp(&self, context: &RequestContext) -> Result<Timestamp, Error> {
-        self.timestamps(1, context).await
-    }
-
-    /// The same, if this node has the oracle and need not wait.
-    pub(crate) fn timestamp_now(&self) -> Option<Timestamp> {
-        self.context
-            .timestamps_now(1)
-            .inspect(|now| self.context.granted.note(*now, self.context.uptime_ms()))
-    }
-
-    /// The first of `count` timestamps in a row, which nobody else gets, each as of [`Self::timestamp`].
-    pub(crate) async fn timestamps(&self, count: u64, context: &RequestContext) -> Result<Timestamp, Error> {
-        let first = match self.context.timestamps_now(count) {
-            Some(first) => first,
-            None => self.wait_for_timestamps(count, context).await?,
-        };
-        self.context.granted.note(first, self.context.uptime_ms());
-        Ok(first)
-    }
-
-    async fn wait_for_timestamps(&self, count: u64, context: &RequestContext) -> Result<Timestamp, Error> {
-        let (sender, receiver) = oneshot::channel();
-        self.context.oracle(OracleMessage::want(
-            count,
-            Box::new(move |grant| {
-                // Whoever asked has stopped waiting.
-                let _ = sender.send(grant);
-            }),
-        ))?;
-        let measured = RoundTrips::begin();
-        let grant = tokio::time::timeout_at(context.deadline, receiver).await;
-        self.count_timestamp(measured);
-        match grant {
-            Ok(Ok(grant)) => grant,
-            Ok(Err(_)) => Err(Error::unavailable("the node's oracle has stopped")),
-            Err(_) => Err(Error::unavailable("no timestamp within the deadline")),
         }
     }
 }

@@ -17,9 +17,9 @@ mod service;
 pub mod session;
 
 pub use engine::SqlEngine;
+pub use kv::errors::translated;
 pub use kv::external::from_sql;
 pub use kv::sessions::Sessions;
-pub use kv::store::translated;
 pub use options::SqlOptions;
 pub use service::sql_service;
 pub use trandb_sql::STACK_BYTES;

@@ -1,7 +1,8 @@
 //! Decides where the statements of a client's session run, and sends them there.
 
 use super::{Envelope, Identity, Response, decode, encode};
-use crate::kv::store::{User, translated};
+use crate::kv::errors::translated;
+use crate::kv::store::User;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

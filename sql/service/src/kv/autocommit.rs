@@ -1,6 +1,7 @@
 //! A query that is all of its transaction: it reads at one moment, and needs no coordinator for that.
 
-use super::store::{REQUEST_MAX, Source, translated};
+use super::errors::translated;
+use super::store::{REQUEST_MAX, Source};
 use super::transaction::{page_of, reverse_page_of, scan_of};
 use super::{batch_scan, pushdown};
 use bytes::Bytes;

@@ -2,7 +2,8 @@
 //!
 //! The request travels as a plan fragment with a [`MARKER`]. If a node does not answer, its ranges are read by ordinary scans.
 
-use super::store::{REQUEST_MAX, Source, translated};
+use super::errors::translated;
+use super::store::{REQUEST_MAX, Source};
 use super::transaction::{page_of, scan_of};
 use bytes::Bytes;
 use futures_util::future::try_join_all;

@@ -1,6 +1,7 @@
 //! Bulk ingest for SQL: sorted batches and plain writes for keyspaces that only one transaction knows, and the list for dropping orphans.
 
-use super::store::{REQUEST_MAX, Source, translated, unexpected};
+use super::errors::{translated, unexpected};
+use super::store::{REQUEST_MAX, Source};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;

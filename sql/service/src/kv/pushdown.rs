@@ -4,7 +4,8 @@
 //! rows come here.
 
 use super::batch_scan;
-use super::store::{REQUEST_MAX, Source, translated};
+use super::errors::translated;
+use super::store::{REQUEST_MAX, Source};
 use super::transaction::{page_of, scan_of};
 use super::watch::Limits;
 use bytes::Bytes;

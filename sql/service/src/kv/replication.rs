@@ -1,7 +1,8 @@
 //! Replication slots, and the reads of logical decoding.
 
+use super::errors::translated;
 use super::slot_lease::{LeasedSlot, START_OVER, slot_named};
-use super::store::{REQUEST_MAX, Source, TO_2000, translated};
+use super::store::{REQUEST_MAX, Source, TO_2000};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::ops::Range;

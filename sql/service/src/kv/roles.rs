@@ -1,6 +1,7 @@
 //! Users, roles and privileges, translated between the cluster and SQL.
 
-use super::store::{REQUEST_MAX, Source, translated};
+use super::errors::translated;
+use super::store::{REQUEST_MAX, Source};
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_backend::Backend;
 use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Proof, Rules, SignedIn, UserId};

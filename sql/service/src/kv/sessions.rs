@@ -2,7 +2,8 @@
 //!
 //! A session's process ID holds its node's number above a counter, so it is unique in the cluster and tells which node to ask.
 
-use super::store::{Source, translated};
+use super::errors::translated;
+use super::store::Source;
 use crate::activity;
 use crate::connection::{SessionMessage, SqlControl};
 use bytes::Bytes;

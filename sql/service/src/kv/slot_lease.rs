@@ -1,6 +1,7 @@
 //! A session's ownership of a replication slot. A task renews the lease, so that a slow client or a long transaction cannot let it expire.
 
-use super::store::{REQUEST_MAX, Source, translated};
+use super::errors::translated;
+use super::store::{REQUEST_MAX, Source};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

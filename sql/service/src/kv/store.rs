@@ -1,6 +1,7 @@
 //! The database as SQL asks for it: transactions over keyspaces.
 
 use super::autocommit::Autocommit;
+use super::errors::{translated, unexpected};
 use super::forwarded::{ForwardedCommit, Worker};
 use super::roles::AuthorityCache;
 use super::scratch::OnDisk;
@@ -8,21 +9,20 @@ use super::transaction::Transaction;
 use crate::options::SqlOptions;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::fmt::Debug;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{Backend, COPY_AGE_MS_MAX, NODE_USES, RequestContext};
-use trandb_cluster::access::{READ_ONLY, SignedIn};
+use trandb_backend::{Backend, COPY_AGE_MS_MAX, RequestContext};
+use trandb_cluster::access::SignedIn;
 use trandb_cluster::change::Change;
 use trandb_cluster::colocation::TableHome;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
 use trandb_cluster::regions::Policy;
-use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
+use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
@@ -93,41 +93,6 @@ pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
     error.code == ErrorCode::Unavailable
         && left > PAUSE
         && (left + FAILOVER > REQUEST_MAX || check_cancelled().is_ok())
-}
-
-/// The error of a statement for which the node has no room.
-pub(super) fn out_of_memory(why: Error) -> SqlError {
-    SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-        .detail(why.message)
-        .hint("Run fewer large statements at once, or raise memory.limit.")
-}
-
-/// An error of the database in PostgreSQL's words.
-pub fn translated(error: Error) -> SqlError {
-    if (error.is_behind_staged_commit() || error.code == ErrorCode::Unavailable)
-        && let Err(cancelled) = check_cancelled()
-    {
-        return cancelled;
-    }
-    if error.out_of_memory && error.message.starts_with(NODE_USES) {
-        return out_of_memory(error);
-    }
-    let state = match error.code {
-        ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
-        // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
-        ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
-        // See `Write::unless_locked`.
-        ErrorCode::ConditionFailed => state::SERIALIZATION_FAILURE,
-        ErrorCode::Unknown => state::STATEMENT_COMPLETION_UNKNOWN,
-        ErrorCode::Unavailable => state::CANNOT_CONNECT_NOW,
-        ErrorCode::Overloaded => state::OUT_OF_MEMORY,
-        ErrorCode::TooLarge | ErrorCode::Invalid => state::PROGRAM_LIMIT_EXCEEDED,
-        ErrorCode::Denied if error.message.starts_with(READ_ONLY) => state::READ_ONLY_SQL_TRANSACTION,
-        ErrorCode::Denied => state::INSUFFICIENT_PRIVILEGE,
-        ErrorCode::Unauthenticated => state::INVALID_AUTHORIZATION,
-        _ => state::INTERNAL_ERROR,
-    };
-    SqlError::new(state, error.message)
 }
 
 fn invalid_policy(why: String) -> SqlError {
@@ -613,8 +578,4 @@ impl Runtime for Source {
     fn compares_footprints(&self) -> bool {
         !is_planted(Planted::SchemaConflictsIgnored)
     }
-}
-
-pub(crate) fn unexpected(answer: impl Debug) -> SqlError {
-    SqlError::internal(format!("unexpected response to a write: {answer:?}"))
 }

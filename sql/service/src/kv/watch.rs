@@ -1,6 +1,6 @@
 //! Decides whether heavy work for a statement may go on. See `trandb_sql::budget`.
 
-use super::store::out_of_memory;
+use super::errors::out_of_memory;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;

@@ -2,8 +2,9 @@
 
 use super::client::End;
 use crate::engine::SqlEngine;
+use crate::kv::errors::translated;
 use crate::kv::roles::DEFAULT_USER;
-use crate::kv::store::{User, translated};
+use crate::kv::store::User;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;

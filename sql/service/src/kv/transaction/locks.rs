@@ -1,7 +1,7 @@
 //! Translates the lock requests of SQL.
 
 use super::{Transaction, values};
-use crate::kv::store::translated;
+use crate::kv::errors::translated;
 use bytes::Bytes;
 use std::convert::Infallible;
 use std::slice::from_ref;

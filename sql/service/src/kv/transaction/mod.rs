@@ -5,9 +5,10 @@ mod ranges;
 mod store;
 
 use super::autocommit::Autocommit;
+use super::errors::translated;
 use super::forwarded::ForwardedCommit;
 use super::snapshots::{Past, Snapshots, StatementSnapshot};
-use super::store::{PAUSE, REQUEST_MAX, Source, may_retry, timestamp_of, translated};
+use super::store::{PAUSE, REQUEST_MAX, Source, may_retry, timestamp_of};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;

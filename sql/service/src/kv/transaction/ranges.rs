@@ -5,7 +5,7 @@
 
 use super::{Transaction, page_of, scan_of};
 use crate::kv::batch_scan::{self, NODE_BYTES_MAX, bytes_of};
-use crate::kv::store::translated;
+use crate::kv::errors::translated;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,9 +2,10 @@
 
 use super::locks::key_mode;
 use super::{Transaction, catalog_lease, condition, lease_end, named, reverse_page_of, scan_of, values};
+use crate::kv::errors::{translated, unexpected};
 use crate::kv::forwarded::logged_result;
 use crate::kv::pushdown;
-use crate::kv::store::{PAUSE, REQUEST_MAX, translated, unexpected};
+use crate::kv::store::{PAUSE, REQUEST_MAX};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::sync::{Arc, OnceLock};

@@ -1,0 +1,48 @@
+//! Converts the errors of the key-value layer to SQL errors.
+
+use std::fmt::Debug;
+use trandb_backend::NODE_USES;
+use trandb_cluster::access::READ_ONLY;
+use trandb_cluster::txn::DEADLOCK;
+use trandb_cluster::{Error, ErrorCode};
+use trandb_sql::budget::check_cancelled;
+use trandb_sql::{SqlError, state};
+
+/// The error of a statement for which the node has no room.
+pub(super) fn out_of_memory(why: Error) -> SqlError {
+    SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+        .detail(why.message)
+        .hint("Run fewer large statements at once, or raise memory.limit.")
+}
+
+/// The same error with a SQLSTATE.
+pub fn translated(error: Error) -> SqlError {
+    if (error.is_behind_staged_commit() || error.code == ErrorCode::Unavailable)
+        && let Err(cancelled) = check_cancelled()
+    {
+        return cancelled;
+    }
+    if error.out_of_memory && error.message.starts_with(NODE_USES) {
+        return out_of_memory(error);
+    }
+    let state = match error.code {
+        ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
+        // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
+        ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
+        // See `Write::unless_locked`.
+        ErrorCode::ConditionFailed => state::SERIALIZATION_FAILURE,
+        ErrorCode::Unknown => state::STATEMENT_COMPLETION_UNKNOWN,
+        ErrorCode::Unavailable => state::CANNOT_CONNECT_NOW,
+        ErrorCode::Overloaded => state::OUT_OF_MEMORY,
+        ErrorCode::TooLarge | ErrorCode::Invalid => state::PROGRAM_LIMIT_EXCEEDED,
+        ErrorCode::Denied if error.message.starts_with(READ_ONLY) => state::READ_ONLY_SQL_TRANSACTION,
+        ErrorCode::Denied => state::INSUFFICIENT_PRIVILEGE,
+        ErrorCode::Unauthenticated => state::INVALID_AUTHORIZATION,
+        _ => state::INTERNAL_ERROR,
+    };
+    SqlError::new(state, error.message)
+}
+
+pub(crate) fn unexpected(answer: impl Debug) -> SqlError {
+    SqlError::internal(format!("unexpected response to a write: {answer:?}"))
+}
