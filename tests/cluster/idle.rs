@@ -7,17 +7,15 @@ use std::time::{Duration, Instant};
 /// Between two heartbeats of a leader, by default.
 const HEARTBEAT: Duration = Duration::from_millis(250);
 
-/// Between two signs of life on a link.
-const BEAT: Duration = Duration::from_millis(100);
-
 /// How long frames are counted.
 const COUNTED: Duration = Duration::from_secs(4);
 
 const SLEEP_AFTER: &str = "TRANDB_RAFT__SLEEP_AFTER_MS";
 
-/// Frames that a node has sent to its peers.
-fn frames(node: &Node) -> u64 {
-    node.metric("trandb_peer_frames_total", &[]) as u64
+/// The messages that all nodes have sent to their peers, and the frames that carried them.
+fn traffic(cluster: &Cluster) -> [u64; 2] {
+    ["trandb_peer_messages_total", "trandb_peer_frames_total"]
+        .map(|name| cluster.nodes.iter().map(|node| node.metric(name, &[]) as u64).sum())
 }
 
 /// Each group's term and leader.
@@ -28,24 +26,24 @@ fn leads(node: &Node) -> Vec<(u64, Option<trandb_client::NodeId>)> {
 #[test]
 #[ignore = "ci"]
 fn the_groups_of_a_node_share_their_heartbeats() {
-    let cluster = Cluster::start_with(3, &["--partitions", "16"], vec![(SLEEP_AFTER, "0".to_owned())]);
+    const PARTITIONS: u64 = 32;
+    // A second thread would flush a link while the first still adds heartbeats, so the number of frames would depend on the scheduler.
+    let environment = vec![(SLEEP_AFTER, "0".to_owned()), ("TRANDB_NODE__THREADS", "1".to_owned())];
+    let cluster = Cluster::start_with(3, &["--partitions", &PARTITIONS.to_string()], environment);
     // Leaders first find their places.
     eventually("few frames, and the same leaders before and after", || {
-        let before = leads(&cluster.nodes[0]);
-        let since = Instant::now();
-        let first: Vec<u64> = cluster.nodes.iter().map(frames).collect();
+        let (leaders, since, before) = (leads(&cluster.nodes[0]), Instant::now(), traffic(&cluster));
         std::thread::sleep(COUNTED);
-        let counted: Vec<u64> =
-            cluster.nodes.iter().zip(first).map(|(node, first)| frames(node) - first).collect();
-        let within = |pause: Duration| (since.elapsed().as_millis() / pause.as_millis()) as u64 + 1;
-        // To each of two peers: signs of life, heartbeats as a leader and answers as a follower, and half as much again for whatever
-        // else there is to say. Alone, the five or six groups that each node leads would send as many times more heartbeats.
-        let (least, most) = (2 * within(HEARTBEAT), 2 * (within(BEAT) + 2 * within(HEARTBEAT)) * 3 / 2);
-        let steady = leads(&cluster.nodes[0]) == before;
-        if steady && counted.iter().all(|frames| (least..=most).contains(frames)) {
+        let after = traffic(&cluster);
+        let [messages, frames] = [0, 1].map(|at| after[at] - before[at]);
+
+        // Each group sends a heartbeat to two followers, and gets two responses.
+        let heartbeats = 4 * PARTITIONS * (since.elapsed().as_millis() / HEARTBEAT.as_millis()) as u64;
+        let steady = leads(&cluster.nodes[0]) == leaders;
+        if steady && messages > heartbeats * 3 / 4 && frames < heartbeats / 2 {
             Ok(())
         } else {
-            Err(format!("{counted:?} frames, {least} to {most} are right; steady: {steady}"))
+            Err(format!("{heartbeats} heartbeats, {messages} messages, {frames} frames; steady: {steady}"))
         }
     });
 }
