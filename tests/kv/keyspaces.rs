@@ -204,7 +204,11 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
         let put = |number| client.put(format!("k{number}"), value.to_owned()).err();
         (0..30_000).find_map(put).expect("there is a limit")
     };
-    let error = fill(&small, "v");
+    // Just after a leadership transfer, both nodes may count the partition, so a put can be refused early.
+    let error = eventually("a full keyspace", || match (fill(&small, "v"), all(&small, "").len()) {
+        (error, 100..) => Ok(error),
+        (_, keys) => Err(keys),
+    });
     assert!(
         error.out_of_memory && error.message.contains("the keyspace small would exceed its quota"),
         "{error}"
