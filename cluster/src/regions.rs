@@ -15,7 +15,7 @@ const REGIONS_MAX: usize = 32;
 /// The database of a colocation group that holds key-value keyspaces.
 pub const NO_DATABASE: u32 = u32::MAX;
 
-/// Where partitions have their replicas and their leader. What it leaves open is taken from the cluster's policy.
+/// The placement of partitions' replicas and leaders. Unset fields are inherited from the cluster's policy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Policy {

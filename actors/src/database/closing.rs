@@ -26,7 +26,7 @@ const APPLY_MARGIN: Duration = Duration::from_millis(100);
 /// How often a node with stale reads asks the others to close timestamps, in a cluster with one region.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
 
-/// The timestamps of the last rounds that a node remembers. One that takes longer to close is of no use.
+/// The number of rounds whose timestamps a node remembers. A timestamp that takes longer to close is not published.
 const ATTEMPTS_MAX: usize = 64;
 
 /// Replicas that are visited before the task yields.
@@ -108,7 +108,7 @@ impl Database {
                 if attempts.len() > ATTEMPTS_MAX {
                     attempts.pop_first();
                 }
-                // What was slow in the last round has ended by now, and must not hold up this one.
+                // Finish the previous round's slow attempts first, so that they do not delay this round.
                 self.publish_closed(&led, &attempts).await;
                 self.begin_closing(&led, at).await;
                 sleep(round / 2).await;

@@ -23,7 +23,7 @@ impl Schema<'_> {
         }
     }
 
-    /// Checks the tables of a database that inherit another policy than in `before`. One that could not be met before is no reason to refuse.
+    /// Checks the tables whose inherited policy differs from that in `before`. A policy that could not be met before causes no error.
     pub(super) fn check_inherited_policies(&self, before: &Catalog) -> Result<()> {
         let (after, mut checked) = (self.catalog.of_database(before.database.clone()), BTreeSet::new());
         let can_be_met =
