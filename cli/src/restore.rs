@@ -24,7 +24,7 @@ pub(crate) struct Args {
     /// The name that the keyspace or database gets; defaults to its own.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
-    /// Also replace the cluster settings with those of the backup. Only for a restore of the whole cluster.
+    /// Also replace the cluster settings with those of the backup, and apply its cluster's placement policy. Only for a restore of the whole cluster.
     #[arg(long)]
     settings: bool,
     #[command(flatten)]

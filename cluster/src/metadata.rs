@@ -3,6 +3,7 @@
 use crate::access::{Access, AccessCommand};
 use crate::ids::KeyspaceId;
 use crate::keyspace::NewKeyspace;
+use crate::regions::Policy;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -16,6 +17,9 @@ pub struct Metadata {
     pub keyspaces: BTreeMap<KeyspaceId, NewKeyspace>,
     /// Users, roles, tokens and privileges.
     pub access: Access,
+    /// The placement policies of key-value keyspaces, and that of the cluster under `None`. From cluster version 11 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub policies: BTreeMap<Option<KeyspaceId>, Policy>,
 }
 
 /// A change that the system group has applied.
@@ -29,6 +33,8 @@ pub enum MetadataChange {
     MergeAccess(Access),
     /// A standby replaced all users with these. Needs cluster version 8.
     SetAccess(Access),
+    /// The placement policy of a key-value keyspace, or that of the cluster, was replaced. Needs cluster version 11.
+    Policy(Option<KeyspaceId>, Policy),
 }
 
 impl Metadata {
@@ -39,7 +45,12 @@ impl Metadata {
     pub fn apply(&mut self, change: &MetadataChange) -> Result<(), String> {
         match change {
             MetadataChange::Keyspace(id, Some(new)) => _ = self.keyspaces.insert(*id, new.clone()),
-            MetadataChange::Keyspace(id, None) => _ = self.keyspaces.remove(id),
+            MetadataChange::Keyspace(id, None) => {
+                self.keyspaces.remove(id);
+                self.policies.remove(&Some(*id));
+            }
+            MetadataChange::Policy(id, policy) if policy.is_empty() => _ = self.policies.remove(id),
+            MetadataChange::Policy(id, policy) => _ = self.policies.insert(*id, policy.clone()),
             MetadataChange::Access(index, command) => self.access.apply(*index, command.clone())?,
             MetadataChange::MergeAccess(access) => self.access.merge(access),
             MetadataChange::SetAccess(access) => self.access = access.clone(),

@@ -8,6 +8,7 @@ use crate::keyspace::check_name;
 use crate::limits::REPLICATION_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// The regions that a policy can name.
 const REGIONS_MAX: usize = 32;
@@ -87,6 +88,19 @@ impl Policy {
     /// Whether a region may have replicas.
     pub fn allows(&self, region: &str) -> bool {
         self.regions.is_empty() || self.regions.contains(region)
+    }
+}
+
+/// As the options of `trandb cluster policy set`.
+impl fmt::Display for Policy {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let regions = Vec::from_iter(self.regions.iter().map(String::as_str)).join(",");
+        let options = [
+            (!regions.is_empty()).then(|| format!("--regions {regions}")),
+            self.replicas.map(|replicas| format!("--replicas {replicas}")),
+            self.leader_region.as_ref().map(|region| format!("--leader-region {region}")),
+        ];
+        formatter.write_str(&Vec::from_iter(options.into_iter().flatten()).join(" "))
     }
 }
 

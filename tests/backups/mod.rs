@@ -12,6 +12,7 @@ mod jobs;
 mod mock_store;
 mod moments;
 mod outages;
+mod policies;
 mod resuming;
 mod schedules;
 mod scopes;

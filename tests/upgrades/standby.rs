@@ -85,6 +85,7 @@ fn a_standby_waits_for_its_own_upgrade_only_at_a_definition_that_it_cannot_hold(
     check_follows(&primary, &standby, "before");
 
     primary.upgrade();
+    cli(&primary.cluster, "cluster policy set --replicas 1");
     check_follows(&primary, &standby, "during");
     run(&mut primary.sql(), "CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql AS 'SELECT 2 * n'");
     run(&mut primary.sql(), "CREATE VIEW doubled AS SELECT twice(n) FROM during");

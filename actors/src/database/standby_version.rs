@@ -53,7 +53,7 @@ fn limit_change(change: &mut MetadataChange) -> Result<(), Error> {
         },
         MetadataChange::MergeAccess(access) => check_logins(access),
         MetadataChange::SetAccess(_) => Err(needs_version_8("a replacement of all users")),
-        MetadataChange::Keyspace(..) => Ok(()),
+        MetadataChange::Keyspace(..) | MetadataChange::Policy(..) => Ok(()),
     }
 }
 
@@ -71,6 +71,14 @@ impl Database {
         context: &RequestContext,
     ) -> Result<(), Error> {
         match response {
+            ReplicationResponse::Metadata(change)
+                if matches!(**change, MetadataChange::Policy(..))
+                    && self.is_ahead_of(standby_version, ClusterVersion::V11) =>
+            {
+                // Standbys skip this entry, and this one cannot decode it.
+                **change = MetadataChange::Access(0, AccessCommand::ChangeAcls(Vec::new()));
+                Ok(())
+            }
             ReplicationResponse::Metadata(change)
                 if is_rename(change) && self.is_ahead_of(standby_version, ClusterVersion::V11) =>
             {

@@ -182,6 +182,7 @@ impl Database {
         for (peer, relay) in self.context.hub.relayed() {
             details.push(format!("{peer} cannot be reached directly: its link is relayed through {relay}"));
         }
+        details.extend(state.unmet_policy().map(|why| format!("a placement policy is unmet: {why}")));
         details.extend(self.context.clock_warning());
         Health { ready: reasons.is_empty(), reasons, details, partitions }
     }

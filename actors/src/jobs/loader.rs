@@ -17,6 +17,7 @@ use trandb_cluster::history::KeyVersion;
 use trandb_cluster::ingest::{BatchBuilder, SortedBatch};
 use trandb_cluster::jobs::{Following, JobStep, Publication, staged_prefix};
 use trandb_cluster::keyspace::{NewKeyspace, STAGED_TABLE_SUFFIX};
+use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::Settings;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::version::ClusterVersion;
@@ -51,6 +52,8 @@ pub(super) struct Loader<'a> {
     confirmed: Option<AtomicU64>,
     /// The cluster settings that are published with the keyspaces.
     pub(super) settings: Option<Settings>,
+    /// The placement policies that are published with them.
+    policies: BTreeMap<Option<KeyspaceId>, Policy>,
 }
 
 impl<'a> Loader<'a> {
@@ -89,6 +92,7 @@ impl<'a> Loader<'a> {
             unsettled: AtomicU64::new(0),
             confirmed: None,
             settings: None,
+            policies: BTreeMap::new(),
         };
         let keyspaces: Vec<_> = keyspaces.into_iter().collect();
         for chunk in keyspaces.chunks(STAGED_AT_ONCE) {
@@ -122,6 +126,15 @@ impl<'a> Loader<'a> {
     /// Whether a keyspace of the source is loaded.
     pub(super) fn wants(&self, source: &KeyspaceId) -> bool {
         self.targets.contains_key(source)
+    }
+
+    /// Takes the source's placement policies for the loaded keyspaces. That of its cluster counts as one of [`Self::settings`].
+    pub(super) fn adopt_policies(&mut self, policies: &BTreeMap<Option<KeyspaceId>, Policy>) {
+        let adopted = policies.iter().filter_map(|(source, policy)| match source {
+            Some(source) => Some((Some(*self.targets.get(source)?), policy.clone())),
+            None => self.settings.is_some().then(|| (None, policy.clone())),
+        });
+        self.policies = adopted.collect();
     }
 
     /// Writes versions of distinct keys, with new timestamps and their original expiry. Those of other keyspaces are skipped.
@@ -265,6 +278,7 @@ impl<'a> Loader<'a> {
                 access,
                 following,
                 settings: self.settings,
+                policies: self.policies,
             })))
             .await?;
         self.run.database.until_heard(state.epoch, &request()).await;

@@ -10,7 +10,7 @@ use trandb_backend::CATALOG_VERSION;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Destination, RestorePoint, RestoreScope};
 use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG, is_hidden};
-use trandb_cluster::{EncodedKey, Error, settings};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, settings};
 use trandb_runtime::calendar::format_time;
 use trandb_runtime::maintenance::NOTATION;
 
@@ -74,14 +74,40 @@ fn omitted_settings(run: &Run, source: &Source) -> String {
     }
 }
 
+/// A note on the backup's placement policies that are not in effect. A target is the cluster, or a keyspace of the backup with its new name.
+fn omitted_policies<'a>(
+    run: &Run,
+    source: &Source,
+    targets: impl IntoIterator<Item = Option<(KeyspaceId, &'a str)>>,
+) -> String {
+    let state = run.context.system();
+    let in_effect = state.policies();
+    let omitted = targets.into_iter().filter_map(|target| {
+        let policy = source.metadata.policies.get(&target.map(|(id, _)| id))?;
+        let (restored, name) = match target {
+            Some((_, name)) => (Some(*state.keyspaces.get(name)?), format!("keyspace {name}")),
+            None => (None, "cluster".to_owned()),
+        };
+        (in_effect.get(&restored) != Some(policy)).then(|| format!("{name} ({policy})"))
+    });
+    match Vec::from_iter(omitted).join(", ") {
+        omitted if omitted.is_empty() => omitted,
+        omitted => format!(
+            "; placement policies were left out, and `trandb cluster policy set` applies them: {omitted:.1000}"
+        ),
+    }
+}
+
 async fn keyspace(run: &Run, source: &Source, name: &str, new_name: &str) -> Result<String, Error> {
     let (id, definition) = source.keyspace(name)?;
-    let loader = source
+    let mut loader = source
         .stage(run, BTreeMap::from([(id, NewKeyspace { name: new_name.to_owned(), ..definition.clone() })]))
         .await?;
+    loader.adopt_policies(&source.metadata.policies);
     source.load(run, &loader).await?;
     loader.publish(None, None).await?;
-    Ok(missing_groups(run, std::iter::once(definition)))
+    Ok(omitted_policies(run, source, [Some((id, new_name))])
+        + &missing_groups(run, std::iter::once(definition)))
 }
 
 /// The cluster refuses the writes of clients while this job is active.
@@ -102,13 +128,18 @@ async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
     keyspaces.retain(|_, keyspace| !is_hidden(&keyspace.name));
     let mut loader = source.stage(run, keyspaces).await?;
     loader.settings = settings;
+    loader.adopt_policies(&source.metadata.policies);
     source.load(run, &loader).await?;
     outdate_caches(run, source, &loader).await?;
 
     check_empty().await?;
     loader.publish(Some(source.metadata.access.clone()), None).await?;
     run.database.expire_catalogs(false).await;
-    Ok(omitted_settings(run, source) + &missing_groups(run, source.metadata.keyspaces.values()))
+
+    let restored = source.metadata.keyspaces.iter().map(|(id, keyspace)| Some((*id, keyspace.name.as_str())));
+    Ok(omitted_settings(run, source)
+        + &omitted_policies(run, source, std::iter::once(None).chain(restored))
+        + &missing_groups(run, source.metadata.keyspaces.values()))
 }
 
 /// If this cluster has had SQL objects, its nodes may cache a catalog and sequence values with the same numbers as the restored ones.

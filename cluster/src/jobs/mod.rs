@@ -26,6 +26,7 @@ use crate::access::Access;
 use crate::ids::{ClusterId, KeyspaceId, NodeId};
 use crate::keyspace::NewKeyspace;
 use crate::metadata::{Journal, MetadataChange};
+use crate::regions::Policy;
 use crate::settings::{SettingChanges, Settings};
 use crate::switchover::{FENCED, RoleCommand, Roles};
 use crate::timestamp::Timestamp;
@@ -311,4 +312,7 @@ pub struct Publication {
     /// Replaces the cluster settings. Needs cluster version 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
+    /// The placement policies of staged keyspaces, and that of the cluster under `None`. Needs cluster version 11.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub policies: BTreeMap<Option<KeyspaceId>, Policy>,
 }

@@ -191,7 +191,7 @@ impl SystemState {
     }
 
     fn publish(&mut self, epoch: Epoch, id: u64, publication: Publication) -> Result<(), Refusal> {
-        let Publication { names, access, following, settings } = publication;
+        let Publication { names, access, following, settings, policies } = publication;
         let is_staged = |(staged, _): &(String, String)| self.keyspaces.contains_key(staged);
         if self.jobs.jobs.get(&id).is_some_and(|job| job.is_published) && !names.iter().any(is_staged) {
             return Ok(());
@@ -234,6 +234,10 @@ impl SystemState {
                 self.set_setting(setting.name.to_owned(), settings.0.get(setting.name).copied());
             }
         }
+        for (keyspace, policy) in policies {
+            // A restore must succeed without the backup's regions. The job reports the policies that were refused.
+            _ = self.set_policy(keyspace, policy);
+        }
         self.epoch = epoch;
         let job = self.active_job(id)?;
         job.checkpoints.clear();
@@ -269,6 +273,8 @@ impl SystemState {
             MetadataChange::Access(..) | MetadataChange::MergeAccess(_) | MetadataChange::SetAccess(_) => {
                 self.replay_access(epoch, id, change)?;
             }
+            // A standby has its own regions, and its own policies for them.
+            MetadataChange::Policy(..) => {}
         }
         following.journal_next += 1;
         self.active_job(id)?.following = Some(following);

@@ -33,10 +33,10 @@ const LOST_HOLDS_MAX: usize = 256;
 const HOLDS_MAX: usize = 256;
 
 impl SystemState {
-    /// The keyspaces and users.
+    /// The keyspaces, users and placement policies.
     pub fn metadata(&self) -> Metadata {
         let keyspaces = self.keyspaces.iter().map(|(name, &id)| (id, self.definition(name, id)));
-        Metadata { keyspaces: keyspaces.collect(), access: (*self.access).clone() }
+        Metadata { keyspaces: keyspaces.collect(), access: (*self.access).clone(), policies: self.policies() }
     }
 
     fn definition(&self, name: &str, id: KeyspaceId) -> NewKeyspace {

@@ -27,6 +27,7 @@ use crate::jobs::{JobCommand, Jobs};
 use crate::keyspace::{KeyspaceNames, KeyspaceSettings, NewKeyspace};
 use crate::layout::{Layout, LayoutCommand};
 use crate::partition_map::Territory;
+use crate::regions::RegionCommand;
 use crate::timeline::{NewTimeline, Side, Timelines};
 use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
@@ -310,7 +311,7 @@ impl SystemCommand {
                 | Self::AlterKeyspace { .. }
                 | Self::DropKeyspace { .. }
                 | Self::Access(_)
-                | Self::Layout(LayoutCommand::Set(..))
+                | Self::Layout(LayoutCommand::Set(..) | LayoutCommand::Regions(RegionCommand::SetPolicy(..)))
                 | Self::Job(_)
         )
     }

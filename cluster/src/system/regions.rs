@@ -5,6 +5,7 @@ use super::{PartitionInfo, SystemState};
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::keyspace::KeyspaceSettings;
 use crate::layout::Departure;
+use crate::metadata::MetadataChange;
 use crate::regions::{NO_DATABASE, Policy, RegionCommand};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,13 +69,7 @@ impl SystemState {
                 drop(self.layout.regions.nodes.remove(&node))
             }
             RegionCommand::SetRegion(node, region) => drop(self.layout.regions.nodes.insert(node, region)),
-            RegionCommand::SetPolicy(None, policy) => self.set_cluster_policy(policy)?,
-            RegionCommand::SetPolicy(Some(keyspace), policy) => {
-                if !policy.is_empty() {
-                    self.check_keyspace_policy(keyspace, &self.settings_of(keyspace), &policy)?;
-                }
-                set(&mut self.layout.regions.keyspaces, keyspace, policy);
-            }
+            RegionCommand::SetPolicy(keyspace, policy) => self.set_policy(keyspace, policy)?,
             RegionCommand::SetRingPolicy(planned, ..) if planned != self.epoch => {
                 return Err("the partition map has changed".to_owned());
             }
@@ -84,6 +79,44 @@ impl SystemState {
             }
         }
         Ok(())
+    }
+
+    /// Replaces the policy of a key-value keyspace, or that of the cluster.
+    pub(super) fn set_policy(&mut self, keyspace: Option<KeyspaceId>, policy: Policy) -> Result<(), Refusal> {
+        match keyspace {
+            None => self.set_cluster_policy(policy.clone())?,
+            Some(keyspace) => {
+                if !policy.is_empty() {
+                    self.check_keyspace_policy(keyspace, &self.settings_of(keyspace), &policy)?;
+                }
+                set(&mut self.layout.regions.keyspaces, keyspace, policy.clone());
+            }
+        }
+        self.record(MetadataChange::Policy(keyspace, policy));
+        Ok(())
+    }
+
+    /// The policies of key-value keyspaces, and that of the cluster under `None`.
+    pub fn policies(&self) -> BTreeMap<Option<KeyspaceId>, Policy> {
+        let regions = &self.layout.regions;
+        let live = regions.keyspaces.iter().filter(|(id, _)| self.keyspaces.contains_value(**id));
+        let cluster = (!regions.cluster.is_empty()).then(|| (None, regions.cluster.clone()));
+        live.map(|(id, policy)| (Some(*id), policy.clone())).chain(cluster).collect()
+    }
+
+    /// The distinct policies that apply to live data.
+    fn policies_in_use(&self) -> BTreeSet<&Policy> {
+        let regions = &self.layout.regions;
+        let is_live = |ring: &KeyspaceId| {
+            !self.dropped_keyspaces.contains(ring) && !self.is_dropped_policy_group(*ring)
+        };
+        let of_rings = regions.rings.iter().filter(|(ring, _)| is_live(ring)).map(|(_, policy)| policy);
+        of_rings.chain([&regions.cluster]).filter(|policy| !policy.is_empty()).collect()
+    }
+
+    /// The reason why the members cannot meet one of the policies in use, even if all are up.
+    pub fn unmet_policy(&self) -> Option<String> {
+        self.policies_in_use().into_iter().find_map(|policy| self.check_policy(policy).err())
     }
 
     /// Checks that a keyspace's policy and settings agree, and that the members can meet them.
@@ -151,17 +184,8 @@ impl SystemState {
         let (regions, leaving) = (&self.layout.regions, &self.layout.leaving);
         let Some(region) = regions.nodes.get(&node) else { return Ok(()) };
         let stays = |other: &NodeId| *other != node && leaving.get(other) != Some(&Departure::Decommission);
-        let in_use = |ring: &KeyspaceId| {
-            !self.dropped_keyspaces.contains(ring) && !self.is_dropped_policy_group(*ring)
-        };
-        let mut policies = regions
-            .rings
-            .iter()
-            .filter(|(ring, _)| in_use(ring))
-            .map(|(_, policy)| policy)
-            .chain([&regions.cluster]);
         if regions.nodes.iter().any(|(other, its)| its == region && stays(other))
-            || !policies.any(|policy| {
+            || !self.policies_in_use().into_iter().any(|policy| {
                 policy.regions.contains(region) || policy.leader_region.as_ref() == Some(region)
             })
         {
