@@ -15,7 +15,7 @@ use trandb_cluster::layout::{FollowerRead, LayoutReport, LayoutRequest};
 use trandb_cluster::regions::{PolicyReport, PolicyRequest};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::wire::{self, Page, Response, ScanRequest, Versioned};
-use trandb_cluster::{Error, ErrorCode, NodeId};
+use trandb_cluster::{Error, ErrorCode, NodeId, Timestamp};
 
 /// The size of a response that arrives in parts. A larger one is `too_large`.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
@@ -155,6 +155,11 @@ impl Client {
     /// All pages of a [`scan_nearby`](Self::scan_nearby), fetched one by one. The request's `limit` is the page size.
     pub fn pages_nearby(&self, scan: ScanRequest, staleness: Duration) -> Pages {
         Pages::new(Source::Nearby(self.clone(), staleness), scan)
+    }
+
+    /// A snapshot that the nearest replicas can serve, if one is recent enough.
+    pub(crate) async fn stale_snapshot(&self, staleness: Duration) -> Result<Option<Timestamp>, Error> {
+        wire::decode(&self.frame_to(Extension::StaleSnapshot(millis(staleness)), Target::FirstSeed).await?)
     }
 
     /// For standby clusters; not a stable interface.

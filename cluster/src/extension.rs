@@ -41,6 +41,8 @@ pub enum Extension {
     Policies(PolicyRequest),
     /// A scan whose snapshot may be so many milliseconds old, so that the nearest replicas can serve it. Returns a [`Page`](crate::wire::Page).
     StaleScan(ScanRequest, u64),
+    /// Returns a closed [`Timestamp`] that is at most so many milliseconds old, if there is one.
+    StaleSnapshot(u64),
 }
 
 /// Puts that their partitions apply as [sorted batches](crate::ingest). The error is `invalid` if the keyspace cannot take those.
@@ -97,6 +99,7 @@ impl Extension {
             | Self::Node(..)
             | Self::Policies(_)
             | Self::StaleScan(..)
+            | Self::StaleSnapshot(_)
             | Self::Import(_) => None,
         }
     }

@@ -101,6 +101,13 @@ fn scans_and_read_only_transactions_read_one_earlier_snapshot() {
             client.pages_nearby(trandb_client::ScanRequest { limit: 2, ..Default::default() }, STALENESS);
         pages.flat_map(|page| page.expect("scans").entries).map(|entry| entry.version.0).collect()
     });
+    assert_stale_and_consistent(&cluster, "the Rust client's transaction", || {
+        let txn = client.begin_nearby(STALENESS).expect("begins");
+        KEYS.iter().filter_map(|key| txn.get(key).expect("is read")).map(|found| found.version.0).collect()
+    });
+    let written = client.begin_nearby(STALENESS).expect("begins").put("k0", "v");
+    assert_eq!(written.expect_err("is read-only").code, ErrorCode::Invalid);
+
     let snapshots = |node: &Node| node.metric("trandb_stale_snapshots_total", &[]);
     let before = snapshots(node);
     for _ in 0..3 {

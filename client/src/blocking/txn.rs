@@ -130,6 +130,14 @@ impl Client {
         Ok(self.hold(wait(&self.runtime, self.client.begin_with(options))?))
     }
 
+    /// See [`Client::begin_nearby`](crate::Client::begin_nearby).
+    ///
+    /// # Errors
+    /// As there.
+    pub fn begin_nearby(&self, staleness: Duration) -> Result<Txn, Error> {
+        Ok(self.hold(wait(&self.runtime, self.client.begin_nearby(staleness))?))
+    }
+
     /// See [`Client::transact`](crate::Client::transact).
     ///
     /// # Errors

@@ -131,7 +131,21 @@ impl Client {
     /// # Errors
     /// `invalid` for contradictory options; otherwise as [`begin`](Self::begin).
     pub async fn begin_with(&self, options: TxnOptions) -> Result<Txn, Error> {
-        self.open(options, 0, Pace::PerCall(self.timeout)).await
+        self.open(options, 0, Pace::PerCall(self.timeout), Target::Any).await
+    }
+
+    /// Begins a read-only transaction through the same node as [`get_nearby`](Self::get_nearby). Its snapshot is at most `staleness`
+    /// old, so that the nearest replicas can serve it.
+    ///
+    /// # Errors
+    /// `invalid` from a node of an earlier release; otherwise as [`begin`](Self::begin).
+    pub async fn begin_nearby(&self, staleness: Duration) -> Result<Txn, Error> {
+        let options = TxnOptions {
+            read_only: true,
+            at: self.stale_snapshot(staleness).await?,
+            ..TxnOptions::default()
+        };
+        self.open(options, 0, Pace::PerCall(self.timeout), Target::FirstSeed).await
     }
 
     /// Returns the outcome of any client's transaction, for up to 24 hours. A transaction without a record can never commit afterwards.
@@ -153,9 +167,9 @@ impl Client {
         ending::outcome(ask(&self.dispatch, asked, Target::Node(txn.node), deadline, self.trace).await?)
     }
 
-    async fn open(&self, options: TxnOptions, run: u32, pace: Pace) -> Result<Txn, Error> {
+    async fn open(&self, options: TxnOptions, run: u32, pace: Pace, target: Target) -> Result<Txn, Error> {
         let deadline = pace.end();
-        match ask(&self.dispatch, options.begin(run), Target::Any, deadline, self.trace).await? {
+        match ask(&self.dispatch, options.begin(run), target, deadline, self.trace).await? {
             TxnResponse::Begun { txn, read_at } => {
                 let inner = Inner {
                     id: txn,

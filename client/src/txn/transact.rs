@@ -3,6 +3,7 @@
 use super::abort::Aborting;
 use super::{Pace, Txn, TxnOptions};
 use crate::client::Client;
+use crate::routing::Target;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::{Error, ErrorCode};
@@ -135,7 +136,7 @@ impl Runs {
         let run = self.runs;
         self.runs += 1;
         let attempt = self.client.dispatch.options.attempt_timeout;
-        self.client.open(self.options, run, Pace::Until(self.deadline, attempt)).await
+        self.client.open(self.options, run, Pace::Until(self.deadline, attempt), Target::Any).await
     }
 
     /// Waits until the last run has released its locks.

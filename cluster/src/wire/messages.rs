@@ -9,10 +9,11 @@ use crate::jobs::{JobResponse, JobSpec};
 use crate::layout::LayoutReport;
 use crate::replication::ReplicationResponse;
 use crate::system::SystemCommand;
+use crate::timestamp::Timestamp;
 use crate::upgrade::{UpgradeFrame, UpgradeStatus};
 use crate::{backup, messages};
 
-messages!((), bool, u8, u16, u32, u64, String);
+messages!((), bool, u8, u16, u32, u64, String, Option<Timestamp>);
 
 // Frames of the native protocol.
 messages!(Hello, RequestFrame, ExtensionFrame, SqlFrame, UpgradeFrame, ServerFrame, Response);

@@ -92,7 +92,7 @@ impl Call {
                 | Extension::Policies(_) => Kind::Cluster,
                 Extension::StaleScan(..) => Kind::Scan,
                 Extension::Read(_) => Kind::Get,
-                Extension::ImportClock => Kind::TxnNames,
+                Extension::ImportClock | Extension::StaleSnapshot(_) => Kind::TxnNames,
                 Extension::Import(_) => Kind::Batch,
                 Extension::Replication(_) | Extension::Part(_) => Kind::Replication,
             },

@@ -151,6 +151,10 @@ impl Administration for Database {
                     }
                     encode(&Box::pin(database.scan_allowed(scan, &context)).await?)
                 }
+                Extension::StaleSnapshot(staleness_ms) => {
+                    database.allow(&context, &Need::SignedIn)?;
+                    encode(&database.request_stale_snapshot(Duration::from_millis(staleness_ms)))
+                }
                 Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),
                 Extension::ImportClock => encode(&Box::pin(database.import_clock(&context)).await?.0),
                 Extension::Import(import) => encode(&Box::pin(database.import(import, &context)).await?),
