@@ -42,6 +42,56 @@ def outbox_rows_are_sent(lab):
     pair.both("SELECT pg_drop_replication_slot('outbox')")
 
 
+def partial_publications_send_every_change(lab):
+    partial = {"i": "insert", "u": "update", "d": "delete", "iu": "insert, update", "id": "insert, delete", "ud": "update, delete"}
+    schema = """
+        CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE, state text, during int4range, EXCLUDE USING gist (during WITH &&));
+        CREATE TABLE tree (id int PRIMARY KEY, note text) PARTITION BY RANGE (id);
+        CREATE TABLE low PARTITION OF tree FOR VALUES FROM (0) TO (10);
+        CREATE TABLE high PARTITION OF tree DEFAULT;
+        CREATE PUBLICATION whole FOR ALL TABLES;
+        CREATE PUBLICATION fresh FOR TABLE t WHERE (state = 'new') WITH (publish = 'insert, truncate');"""
+    for name, operations in partial.items():
+        schema += f"CREATE PUBLICATION {name} FOR ALL TABLES WITH (publish = '{operations}, truncate', publish_via_partition_root);"
+    pair = Pair(lab, "operations", schema)
+
+    def life(key, note="'x'"):
+        row = f"WHERE id = {key};"
+        return f"INSERT INTO tree VALUES ({key}); UPDATE tree SET note = {note} {row} DELETE FROM tree {row}"
+
+    pair.both(
+        create_slot("operations"),
+        "INSERT INTO t VALUES (1, 1, 'new', '[1,2)'); UPDATE t SET state = 'done'; INSERT INTO t VALUES (2, 2, 'old', '[10,11)')",
+        "UPDATE t SET during = '[1,3)' WHERE id = 1; UPDATE t SET during = '[10,12)' WHERE id = 2",
+        "UPDATE t SET n = 0 WHERE id = 1; UPDATE t SET n = 1 WHERE id = 2; UPDATE t SET n = 2 WHERE id = 1",
+        "UPDATE t SET state = 'closed' WHERE id = 2; DELETE FROM t WHERE id = 2",
+        "INSERT INTO t VALUES (3); UPDATE t SET id = 4 WHERE id = 3; DELETE FROM t WHERE id = 4",
+        "INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING; INSERT INTO t VALUES (1), (5) ON CONFLICT (id) DO UPDATE SET n = 7",
+        "INSERT INTO tree VALUES (11); UPDATE tree SET id = 1; UPDATE tree SET id = 12",
+        f"BEGIN; SAVEPOINT s; {life(2)} ROLLBACK TO s; {life(3)} COMMIT",
+        "ALTER TABLE t ADD m int DEFAULT 1; UPDATE t SET m = 2 WHERE id = 1; DELETE FROM t WHERE id = 1",
+        f"TRUNCATE tree; INSERT INTO tree SELECT generate_series(100, 1300); {life(20)}",
+        life(4, LARGE) + life(14, LARGE),
+    )
+    for publications in *partial, "fresh", "i, u", "iu, d":
+        compare(pair, publications)
+
+    pair.both("SELECT pg_replication_slot_advance('operations', pg_current_wal_lsn())", "INSERT INTO t VALUES (9); DELETE FROM t WHERE id = 9")
+    compare(pair, "whole")
+    pair.both("SELECT pg_drop_replication_slot('operations')")
+
+
+def a_publication_that_becomes_partial_loses_no_open_write(lab):
+    database = lab.cluster.create_database("narrowed")
+    database.sql("CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("narrowed"))
+    with database.through(-1).connect() as writer:
+        writer.execute("BEGIN; INSERT INTO t VALUES (1); SAVEPOINT s")
+        database.sql("ALTER PUBLICATION p SET (publish = 'insert')")
+        writer.execute("INSERT INTO t VALUES (2); ROLLBACK TO s; INSERT INTO t VALUES (3); COMMIT")
+    assert kinds(database.sql(changes("narrowed"))) == "BRIIC"
+    database.sql("SELECT pg_drop_replication_slot('narrowed')")
+
+
 def transient_rows_violate_no_constraint_of_a_subscriber(lab):
     pair = Pair(lab, "transient", "CREATE TABLE t (id int PRIMARY KEY, rank int UNIQUE, pad text)")
     transient = "INSERT INTO t VALUES (0, 1); DELETE FROM t WHERE id = 0;"
@@ -174,6 +224,8 @@ if __name__ == "__main__":
     main(
         [
             outbox_rows_are_sent,
+            partial_publications_send_every_change,
+            a_publication_that_becomes_partial_loses_no_open_write,
             transient_rows_violate_no_constraint_of_a_subscriber,
             records_outlast_their_lifetime_for_a_slot,
             rows_before_attach_partition_are_not_sent,

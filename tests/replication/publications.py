@@ -247,7 +247,6 @@ def unpublished_operations_are_never_sent(lab):
         create_slot("partial"),
     )
     for missing, transaction in [
-        ("deletes", "UPDATE t SET n = -n; UPDATE t SET n = 3 + n"),
         ("deletes", "ALTER TABLE t ALTER id TYPE text; UPDATE t SET n = 7 WHERE n = 1"),
         ("truncates", "ALTER TABLE bag ALTER n TYPE int USING n + 5; UPDATE bag SET id = 0"),
     ]:

@@ -12,17 +12,23 @@ pub const RECORDS: &[u8] = &[u8::MAX, 0];
 /// The first key after them.
 pub const RECORDS_END: &[u8] = &[u8::MAX, 1];
 
+/// The key of an empty record that precedes all others. It says that its transaction has not logged all changes of the table.
+pub const INCOMPLETE_LOG: &[u8] = b"\xff\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
+
+/// The header of a logged change that no late publication sends. Zero is that of a transient row.
+const WITHOUT_LATE_PUBLICATIONS: u32 = u32::MAX;
+
 /// How long a record counts as live data.
 pub const RECORD_LIFETIME: Duration = Duration::from_secs(10);
 
 /// A row's key, and the stored row with its large values inline.
 pub type RecordedRow = (Bytes, Bytes);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct ChangeRecord {
-    /// The number of the table's [late publications](crate::catalog::publications::LatePublications) that send it.
-    /// Zero for a transient row: the transaction has inserted `old`, and deleted it.
-    pub late_publications: u32,
+    /// For a logged change, the number of the table's [late publications](crate::catalog::publications::LatePublications) that
+    /// send it. None for a transient row: the transaction has inserted `old`, and deleted it.
+    pub late_publications: Option<u32>,
     pub old: Option<RecordedRow>,
     pub new: Option<RecordedRow>,
 }
@@ -31,7 +37,11 @@ impl ChangeRecord {
     /// The number, and each key and row after its length. An absent row has an empty key.
     pub fn encode(self) -> Bytes {
         let mut out = Vec::new();
-        out.put_u32(self.late_publications);
+        out.put_u32(match self.late_publications {
+            None => 0,
+            Some(0) => WITHOUT_LATE_PUBLICATIONS,
+            Some(count) => count,
+        });
         for (key, row) in [self.old, self.new].map(Option::unwrap_or_default) {
             for part in [key, row] {
                 out.put_u32(part.len() as u32);
@@ -42,13 +52,17 @@ impl ChangeRecord {
     }
 
     pub fn decode(mut bytes: Bytes) -> Result<Self> {
-        let late_publications = take(&mut bytes, size_of::<u32>())?.get_u32();
+        let late_publications = match take(&mut bytes, size_of::<u32>())?.get_u32() {
+            0 => None,
+            WITHOUT_LATE_PUBLICATIONS => Some(0),
+            count => Some(count),
+        };
         Ok(Self { late_publications, old: take_row(&mut bytes)?, new: take_row(&mut bytes)? })
     }
 
     /// The row, if it is a transient one.
     pub fn transient_row(self) -> Option<RecordedRow> {
-        self.old.filter(|_| self.late_publications == 0)
+        self.old.filter(|_| self.late_publications.is_none())
     }
 }
 

@@ -45,6 +45,14 @@ pub struct Publication {
     pub revision: u64,
 }
 
+impl Publication {
+    /// Whether it sends some, but not all, of inserts, updates and deletes. Net changes would then hide a published operation
+    /// behind an unpublished one.
+    pub fn is_partial(&self) -> bool {
+        matches!(self.operations.range(..Operation::Truncate).count(), 1 | 2)
+    }
+}
+
 /// A table's membership in a publication.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Membership {
@@ -186,6 +194,14 @@ impl Catalog {
         let as_table = if publication.via_root { topmost } else { table };
         let membership = as_table.membership(publication.id).filter(|_| !is_implied(as_table));
         Some(Publishing { publication, as_table, membership })
+    }
+
+    /// Whether a [partial](Publication::is_partial) publication includes a table, so that writers log all its changes.
+    #[inline]
+    pub fn logs_changes(&self, table: ObjectId) -> bool {
+        let includes = |known| self.table(table).is_some_and(|table| self.publishing(known, table).is_some());
+        self.access.publications != 0
+            && self.publications().iter().filter(|known| known.is_partial()).any(includes)
     }
 
     /// The tables under whose names a publication sends changes.

@@ -1,12 +1,12 @@
 //! Reads committed transactions in order, each by the catalog of its own time.
 
 use super::command::PluginOption;
-use super::history::{Writes, read_catalog};
+use super::history::{Scan, Writes, read_catalog};
 use super::options::Options;
 use super::order::{Changes, TransientKeys};
 use super::output::{Described, Output, Sink};
 use super::published::{PublishedTable, PublishedTables};
-use super::records::send_recorded;
+use super::records::Logs;
 use super::schema_change::Transaction;
 use super::sources::{Source, SourceReader, read_change};
 use crate::Session;
@@ -131,8 +131,9 @@ impl Decoder {
 
         let tables = self.adopt(after, at, session).await?;
         let transaction =
-            Transaction::of_schema_change(&before, [&tables, &self.tables], at, history).await?;
-        self.send_scanned(&transaction, at, history, sink).await
+            Transaction::of_schema_change([&before, &self.catalog], [&tables, &self.tables], at, history)
+                .await?;
+        self.send_scanned(transaction, at, history, sink).await
     }
 
     /// Sends the first transactions up to a position, before which the catalog does not change.
@@ -143,15 +144,16 @@ impl Decoder {
         while let Some(at) = writes.peek().map(|next| next.at) {
             let changes =
                 if end.is_some() { self.take_transaction(&mut writes, at, history).await? } else { None };
-            if let Some(changes) = changes {
+            if let Some((changes, logs)) = changes {
                 let mut output = Output::new(sink, &mut self.described, at, history.time_of(at));
                 send_ordered(changes, &mut output).await?;
+                logs.send(history, &mut output).await?;
                 output.commit().await?;
                 self.position = at;
             } else {
                 writes.skip_transaction(at);
-                let transaction = Transaction::of_writes(&self.tables);
-                self.send_scanned(&transaction, at, history, sink).await?;
+                let transaction = Transaction::of_writes(&self.tables, at, history).await?;
+                self.send_scanned(transaction, at, history, sink).await?;
             }
             if sink.is_full() {
                 return Ok(());
@@ -167,36 +169,42 @@ impl Decoder {
         writes: &mut Writes,
         at: u64,
         history: &dyn Replication,
-    ) -> Result<Option<Changes>> {
-        let mut changes = Changes::default();
+    ) -> Result<Option<(Changes, Logs)>> {
+        let (mut changes, mut logs) = (Changes::default(), Logs::default());
+        for (keyspace, records) in writes.records(at) {
+            logs.add_complete(&self.tables[&keyspace], Scan::of_versions(keyspace, at, records), history)
+                .await?;
+        }
+
         while let Some(table) =
             writes.peek().filter(|next| next.at == at).map(|next| &self.tables[&next.keyspace])
-            && let Some(pair) = writes.next(history).await?
         {
-            if !changes.add(read_change([table, table], pair, at, history).await?) {
+            if logs.contains(table.keyspace) {
+                writes.skip();
+            } else if let Some(pair) = writes.next(history).await?
+                && !changes.add(read_change([table, table], pair, at, history).await?)
+            {
                 return Ok(None);
             }
         }
-        Ok(Some(changes))
+        Ok(Some((changes, logs)))
     }
 
     /// Sends a transaction of any size.
     async fn send_scanned(
         &mut self,
-        transaction: &Transaction,
+        transaction: Transaction,
         at: u64,
         history: &dyn Replication,
         sink: &mut dyn Sink,
     ) -> Result<()> {
         let mut output = Output::new(sink, &mut self.described, at, history.time_of(at));
         output.truncate(&transaction.truncated).await?;
-        match collect(transaction, at, history).await? {
+        match collect(&transaction, at, history).await? {
             Some(changes) => send_ordered(changes, &mut output).await?,
-            None => send_in_two_passes(transaction, at, history, &mut output).await?,
+            None => send_in_two_passes(&transaction, at, history, &mut output).await?,
         }
-        for table in &transaction.recorded {
-            send_recorded(table, at, history, &mut output).await?;
-        }
+        transaction.logs.send(history, &mut output).await?;
         output.commit().await?;
         self.position = at;
         Ok(())

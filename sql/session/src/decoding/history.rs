@@ -1,7 +1,7 @@
 //! Reads the history that a slot holds, page by page.
 
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId};
 use trandb_sql_catalog::change_record::{ChangeRecord, RECORDS, RECORDS_END};
@@ -37,6 +37,12 @@ impl Scan {
     pub(super) fn of_records(keyspace: u32, at: u64) -> Self {
         let rest = Some(Bytes::from_static(RECORDS)..Bytes::from_static(RECORDS_END));
         Self { rest, ..Self::of_rows(keyspace, at, false) }
+    }
+
+    /// Versions that have been read already.
+    pub(super) fn of_versions(keyspace: u32, at: u64, mut versions: Vec<Version>) -> Self {
+        versions.sort_unstable_by(|(one, _), (other, _)| one.key.cmp(&other.key));
+        Self { keyspace, rest: None, at, is_snapshot: false, page: versions.into() }
     }
 
     /// The unread versions of the current page. Empty only at the end.
@@ -88,10 +94,24 @@ impl Writes {
         self.versions.front().map(|(key, _)| key)
     }
 
+    /// The change records of the next transaction, which has this position, by keyspace.
+    pub(super) fn records(&self, at: u64) -> BTreeMap<u32, Vec<Version>> {
+        let mut records: BTreeMap<u32, Vec<Version>> = BTreeMap::new();
+        let own = self.versions.iter().take_while(|(written, _)| written.at == at);
+        for version in own.filter(|(written, _)| written.key.starts_with(RECORDS)) {
+            records.entry(version.0.keyspace).or_default().push(version.clone());
+        }
+        records
+    }
+
+    pub(super) fn skip(&mut self) {
+        self.versions.pop_front();
+        self.previous.pop_front();
+    }
+
     pub(super) fn skip_transaction(&mut self, at: u64) {
         while self.peek().is_some_and(|next| next.at == at) {
-            self.versions.pop_front();
-            self.previous.pop_front();
+            self.skip();
         }
     }
 

@@ -37,6 +37,8 @@ pub(super) struct PublishedTable {
     pub(super) places: Vec<usize>,
     /// If all its publications are among the table's late ones, the position of the first.
     pub(super) first_late_publication: Option<usize>,
+    /// One of its publications is partial, so its writers log their changes.
+    pub(super) is_logged: bool,
     /// The operations and the row filter of each publication.
     filters: Vec<(BTreeSet<Operation>, Option<Expr>)>,
     /// The numbers of the columns that filters, unique indexes and exclusion constraints read.
@@ -177,6 +179,7 @@ impl PublishedTable {
             types: columns.iter().filter_map(|column| announce_type(column, catalog)).collect(),
             places: columns.iter().filter_map(|column| as_table.place(column.id)).map(own_place).collect(),
             first_late_publication: all.iter().map(late_position).min().flatten(),
+            is_logged: all.iter().any(|one| one.publication.is_partial()),
             filters,
             examined,
             environment: environment.clone(),
@@ -210,7 +213,9 @@ impl PublishedTable {
             missing.name()
         );
         Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message)
-            .detail("It exchanges keys, changes many keys, or changes rows of a table that it rewrites.")
+            .detail(
+                "It changes rows of a table that it rewrites, or whose publications have changed meanwhile.",
+            )
             .hint("Create the slot again, and copy the tables again."))
     }
 

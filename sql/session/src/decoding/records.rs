@@ -4,6 +4,7 @@ use super::history::{RowPair, Scan};
 use super::order::Change;
 use super::output::Output;
 use super::published::{Image, PublishedTable};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::change_record::{ChangeRecord, RecordedRow};
 use trandb_sql_catalog::encoding::without_values;
@@ -33,21 +34,72 @@ pub(super) fn read_transient(table: &Arc<PublishedTable>, pair: RowPair) -> Resu
     Ok(Change { old: Some(table.image(&row, false)?), new: Some(new) })
 }
 
-/// Sends the changes that the transaction at a position has made after publishing a table, in their own order.
-pub(super) async fn send_recorded(
-    table: &Arc<PublishedTable>,
-    at: u64,
-    history: &dyn Replication,
-    output: &mut Output<'_>,
-) -> Result<()> {
-    let mut records = Scan::of_records(table.keyspace, at);
-    while let Some((_, record)) = records.next(history).await? {
-        let Some(record) = record.map(ChangeRecord::decode).transpose()? else { continue };
-        if table.first_late_publication.is_some_and(|first| first < record.late_publications as usize) {
-            let change =
-                Change { old: image(table, record.old, false)?, new: image(table, record.new, true)? };
-            output.change(change.filtered()?).await?;
+/// The changes that a transaction has logged for one table.
+struct Log {
+    table: Arc<PublishedTable>,
+    records: Scan,
+    /// A change is sent if it was made with at least so many late publications.
+    late_publications_min: usize,
+}
+
+/// The tables of which a transaction's logged changes are sent instead of its net changes, by keyspace.
+#[derive(Default)]
+pub(super) struct Logs(BTreeMap<u32, Log>);
+
+impl Logs {
+    pub(super) fn contains(&self, keyspace: u32) -> bool {
+        self.0.contains_key(&keyspace)
+    }
+
+    /// Adds the changes that were made after the transaction added a table to the late publication at position `first`.
+    pub(super) fn add_late(&mut self, table: &Arc<PublishedTable>, first: usize, at: u64) {
+        let records = Scan::of_records(table.keyspace, at);
+        self.0
+            .insert(table.keyspace, Log { table: table.clone(), records, late_publications_min: first + 1 });
+    }
+
+    /// Adds a table of a partial publication, if these records have all its changes. Returns whether they do.
+    pub(super) async fn add_complete(
+        &mut self,
+        table: &Arc<PublishedTable>,
+        mut records: Scan,
+        history: &dyn Replication,
+    ) -> Result<bool> {
+        if !table.is_logged {
+            return Ok(false);
+        }
+        let first = records.page(history).await?.iter().find_map(|(_, record)| record.clone());
+        let is_complete = first
+            .map(ChangeRecord::decode)
+            .transpose()?
+            .is_some_and(|first| first.late_publications.is_some());
+        if is_complete {
+            self.0.insert(table.keyspace, Log { table: table.clone(), records, late_publications_min: 0 });
+        }
+        Ok(is_complete)
+    }
+
+    /// Sends the changes in the order in which they were made, because a row can move between partitions.
+    pub(super) async fn send(self, history: &dyn Replication, output: &mut Output<'_>) -> Result<()> {
+        let (mut advancing, mut heads) = (Vec::from_iter(self.0.into_values()), BTreeMap::new());
+        loop {
+            while let Some(mut log) = advancing.pop() {
+                if let Some((written, record)) = log.records.next(history).await? {
+                    heads.insert((written.key, written.keyspace), (record, log));
+                }
+            }
+            let Some((_, (record, log))) = heads.pop_first() else { return Ok(()) };
+
+            if let Some(record) = record.map(ChangeRecord::decode).transpose()?
+                && record.late_publications.is_some_and(|count| count as usize >= log.late_publications_min)
+            {
+                let change = Change {
+                    old: image(&log.table, record.old, false)?,
+                    new: image(&log.table, record.new, true)?,
+                };
+                output.change(change.filtered()?).await?;
+            }
+            advancing.push(log);
         }
     }
-    Ok(())
 }

@@ -5,6 +5,7 @@
 
 use super::history::Scan;
 use super::published::{PublishedTable, PublishedTables};
+use super::records::Logs;
 use super::sources::{Source, VersionReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
@@ -21,24 +22,29 @@ pub(super) struct Transaction {
     pub(super) truncated: Vec<Arc<PublishedTable>>,
     pub(super) sources: Vec<Source>,
     pub(super) transient: Vec<Source>,
-    /// The tables that it has published after writing to them. Only their change records are sent.
-    pub(super) recorded: Vec<Arc<PublishedTable>>,
+    pub(super) logs: Logs,
 }
 
 impl Transaction {
     /// A transaction that has not changed the catalog.
-    pub(super) fn of_writes(tables: &PublishedTables) -> Self {
-        let transient = |table| Source::Transient { table, is_new_keyspace: false };
-        Self {
-            sources: tables.values().cloned().map(Source::Written).collect(),
-            transient: tables.values().cloned().map(transient).collect(),
-            ..Self::default()
+    pub(super) async fn of_writes(
+        tables: &PublishedTables,
+        at: u64,
+        history: &dyn Replication,
+    ) -> Result<Self> {
+        let mut found = Self::default();
+        for table in tables.values() {
+            if !found.logs.add_complete(table, Scan::of_records(table.keyspace, at), history).await? {
+                found.sources.push(Source::Written(table.clone()));
+                found.transient.push(Source::Transient { table: table.clone(), is_new_keyspace: false });
+            }
         }
+        Ok(found)
     }
 
     /// `catalog` and `before` precede the transaction.
     pub(super) async fn of_schema_change(
-        catalog: &Catalog,
+        [catalog, later]: [&Catalog; 2],
         [before, after]: [&PublishedTables; 2],
         at: u64,
         history: &dyn Replication,
@@ -53,14 +59,31 @@ impl Transaction {
         for new in after.values() {
             let old = earlier.get(&new.table.id).copied();
             let previous = catalog.table(new.table.id);
-            if new.first_late_publication.is_some()
+            if let Some(first) = new.first_late_publication
                 && previous.and_then(|table| table.late_publications()) != new.table.late_publications()
             {
-                found.recorded.push(new.clone());
+                found.logs.add_late(new, first, at);
                 continue;
             }
 
+            let is_truncated = previous.is_some_and(|table| {
+                table.rows.keyspace != new.table.rows.keyspace
+                    && table.storage_origin.truncations != new.table.storage_origin.truncations
+            });
+            // As in PostgreSQL, truncating a partition that is published through its root sends nothing.
+            if is_truncated && new.publishes(Operation::Truncate) && new.relation.oid == new.table.id {
+                found.truncated.push(new.clone());
+            }
+
             let may_be_written = end.is_none() || written.contains(&new.keyspace);
+            if let Some(old) = old.filter(|old| may_be_written && keeps_log(old, &new.table, is_truncated))
+                && catalog.publications() == later.publications()
+            {
+                let [_, new] = with_common_identity([old, new]);
+                if found.logs.add_complete(&new, Scan::of_records(new.keyspace, at), history).await? {
+                    continue;
+                }
+            }
             if may_be_written {
                 let is_new_keyspace =
                     previous.is_none_or(|table| table.rows.keyspace != new.table.rows.keyspace);
@@ -74,13 +97,7 @@ impl Transaction {
                         found.sources.push(Source::Written(new));
                     }
                 }
-                Some(table) if table.storage_origin.truncations != new.table.storage_origin.truncations => {
-                    // As in PostgreSQL, truncating a partition that is published through its root sends nothing.
-                    if new.publishes(Operation::Truncate) && new.relation.oid == table.id {
-                        found.truncated.push(new.clone());
-                    }
-                    found.sources.push(Source::Loaded(new.clone(), None));
-                }
+                Some(_) if is_truncated => found.sources.push(Source::Loaded(new.clone(), None)),
                 Some(_) => match (old, new.table.storage_origin.rewritten_by) {
                     (Some(old), _) => found.add_rewrite(old, new, at, history).await?,
                     // A table that becomes published, as by `ATTACH PARTITION`, does not send its earlier rows.
@@ -134,6 +151,14 @@ impl Transaction {
         }
         Ok(())
     }
+}
+
+/// Whether a transaction has logged a table from its start, and no rewrite has discarded the records.
+fn keeps_log(old: &PublishedTable, new: &Table, is_truncated: bool) -> bool {
+    let [before, after] = [&old.table.storage_origin, &new.storage_origin];
+    old.is_logged
+        && (before.rewritten_by, &before.late_publications) == (after.rewritten_by, &after.late_publications)
+        && (is_truncated || old.table.rows.keyspace == new.rows.keyspace)
 }
 
 /// A new replica identity need not identify the old rows, so the transaction that sets it sends them whole.

@@ -5,7 +5,7 @@
 use super::pack::{Group, OpenGroups, write_batches};
 use super::plain::RowCursor;
 use super::unpack::unpack;
-use crate::exec::dml::{concurrent_update, write};
+use crate::exec::dml::{change_records, concurrent_update, write};
 use crate::exec::{Exec, continuous};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -218,6 +218,9 @@ impl Task {
             let (size, row) = (key.len() + value.len(), read_row(table, key, value)?);
             write::delete(table, &row, exec).await?;
             rows.push((row, size));
+        }
+        if !rows.is_empty() && exec.environment.catalog.logs_changes(table.id) {
+            change_records::mark_incomplete(table, exec).await?;
         }
         // An enclosing statement may have locked one of them.
         exec.environment.deferred.count_rewrite();

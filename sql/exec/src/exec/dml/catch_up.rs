@@ -2,7 +2,7 @@
 
 use super::references::{ParentChange, Reference, note_child, referencing_tables};
 use super::statement::run_queues;
-use super::{automatic, unique, write};
+use super::{automatic, change_records, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS};
 use crate::kv::KvTransaction;
 use crate::kv::large::{load, salt};
@@ -41,6 +41,9 @@ pub fn catch_up<'f>(
         }
         if exec.environment.catalog.has_new_triggers(table, then) {
             return Err(changed_concurrently(table));
+        }
+        if then.logs_changes(table.id) != exec.environment.catalog.logs_changes(table.id) {
+            change_records::mark_incomplete(table, exec).await?;
         }
         let known = then.table(table.id).map(|old| Reference::all_to(old, then)).unwrap_or_default();
         let mut references = Reference::all_to(table, &exec.environment.catalog);

@@ -5,7 +5,7 @@ use super::write::own_version;
 use crate::exec::Exec;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
-use trandb_sql_catalog::change_record::{ChangeRecord, RECORDS, RecordedRow};
+use trandb_sql_catalog::change_record::{ChangeRecord, INCOMPLETE_LOG, RECORDS, RecordedRow};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
 use trandb_sql_types::error::Result;
@@ -21,7 +21,14 @@ fn late_publications(table: &Table, exec: &Exec<'_>) -> u32 {
 /// Whether every change of the table needs a record.
 #[inline]
 pub(super) fn records_all(table: &Table, exec: &Exec<'_>) -> bool {
-    late_publications(table, exec) > 0
+    late_publications(table, exec) > 0 || exec.environment.catalog.logs_changes(table.id)
+}
+
+/// Has slots send this transaction's net changes of the table, because some of its changes have no record.
+pub(in crate::exec) async fn mark_incomplete(table: &Table, exec: &mut Exec<'_>) -> Result<()> {
+    exec.store
+        .put(&table.rows.keyspace, INCOMPLETE_LOG.into(), Some(ChangeRecord::default().encode()), None)
+        .await
 }
 
 /// Whether this transaction has inserted a published row under its present key, so that deleting it would leave no trace.
@@ -47,7 +54,7 @@ async fn write(table: &Table, record: ChangeRecord, exec: &mut Exec<'_>) -> Resu
 
 pub(super) async fn insert(table: &Table, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
     let new = recorded(table, row, own_version(exec))?;
-    let record = ChangeRecord { late_publications: late_publications(table, exec), old: None, new };
+    let record = ChangeRecord { late_publications: Some(late_publications(table, exec)), old: None, new };
     write(table, record, exec).await
 }
 
@@ -60,7 +67,7 @@ pub(super) async fn update(
 ) -> Result<()> {
     large::complete(table, (&mut *old, Some(&mut *new)), |_| true, exec).await?;
     let record = ChangeRecord {
-        late_publications: late_publications(table, exec),
+        late_publications: Some(late_publications(table, exec)),
         old: recorded(table, &old.values, old.version)?,
         new: recorded(table, new, old.version.updated_by(own_version(exec), &old.key))?,
     };
@@ -71,10 +78,16 @@ pub(super) async fn update(
 pub(super) async fn delete(table: &Arc<Table>, row: &mut StoredRow, exec: &mut Exec<'_>) -> Result<()> {
     large::complete(table, (&mut *row, None), |_| true, exec).await?;
     let old = recorded(table, &row.values, row.version)?;
-    let record = ChangeRecord { late_publications: late_publications(table, exec), old, new: None };
-    if record.late_publications > 0 && is_transient(table, row, exec) {
-        // For the table's other publications.
-        write(table, ChangeRecord { late_publications: 0, ..record.clone() }, exec).await?;
+    if records_all(table, exec) {
+        let record = ChangeRecord {
+            late_publications: Some(late_publications(table, exec)),
+            old: old.clone(),
+            new: None,
+        };
+        write(table, record, exec).await?;
     }
-    write(table, record, exec).await
+    if is_transient(table, row, exec) {
+        write(table, ChangeRecord { late_publications: None, old, new: None }, exec).await?;
+    }
+    Ok(())
 }

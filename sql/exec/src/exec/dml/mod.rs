@@ -18,7 +18,7 @@ mod actions;
 mod append;
 mod automatic;
 mod catch_up;
-mod change_records;
+pub(super) mod change_records;
 mod child_reader;
 mod children;
 mod conflicts;
