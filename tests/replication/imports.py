@@ -3,10 +3,12 @@
 
 import contextlib
 import json
+import os
 import re
 import subprocess
 import threading
 import time
+from unittest.mock import patch
 
 import psycopg
 from harness import PASSWORD, POSTGRES_BIN, Database, eventually, main
@@ -88,6 +90,78 @@ def follows_until_a_cutover(lab):
     assert_clean(lab, source)
 
 
+def keeps_the_settings_of_the_server(lab):
+    settings = {
+        "timezone": "Europe/Berlin", "datestyle": "ISO, DMY", "search_path": '"a B", public',
+        "default_text_search_config": "pg_catalog.german", "default_transaction_isolation": "serializable",
+    }
+    postgres = lab.new_postgres(idle_session_timeout="1s", **settings)
+    source, target = postgres.create_database("berlin"), Database(lab.cluster, "berlin")
+    source.sql(
+        "CREATE TABLE t (at timestamptz PRIMARY KEY); INSERT INTO t VALUES ('2020-03-02 00:30')",
+        "CREATE MATERIALIZED VIEW days AS SELECT at::date FROM t",
+    )
+    for action, *options in ("import", "--follow", "--detach"), ("cutover",):
+        run(lab, action, source, *options)
+        for query in "TABLE days", "SELECT to_tsvector('Häuser'), '01/02/2020'::date", *(f"SHOW {name}" for name in settings):
+            assert target.sql(query) == source.sql(query), (action, query)
+    postgres.kill()
+
+
+def keeps_amounts_of_money_or_refuses_them(lab):
+    for locale, refusal in ("ja_JP", "column price of public.t"), ("de_DE", None):
+        subprocess.run(["localedef", "-i", locale, "-f", "UTF-8", lab.folder / f"{locale}.UTF-8"], check=True)
+        with patch.dict(os.environ, LOCPATH=str(lab.folder)):
+            postgres = lab.new_postgres(lc_monetary=f"{locale}.UTF-8")
+        source = postgres.create_database("prices")
+        source.sql("CREATE TABLE t (price money DEFAULT '1500'); INSERT INTO t DEFAULT VALUES")
+        assert "lc_monetary is not imported" in run(lab, "import", source, fails=refusal).stderr
+        postgres.kill()
+    assert Database(lab.cluster, "prices").sql("INSERT INTO t DEFAULT VALUES", "SELECT price::numeric FROM t") == [(1500,), (1500,)]
+
+
+def a_cutover_copies_a_recreated_table_and_remembers_a_difference(lab):
+    source, target = owned_database(lab, "mistakes"), Database(lab.cluster, "mistakes")
+    source.sql(*(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)" for table in "ab"))
+    run(lab, "import", source, "--follow", "--detach")
+    target.sql("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY)", "DELETE FROM b")
+    run(lab, "cutover", source, fails="checksums differ")
+    assert target.sql("TABLE a") == [(1,)]
+    run(lab, "cutover", source, fails="found different checksums")
+
+
+def a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb(lab):
+    source = owned_database(lab, "converted")
+    source.sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
+    run(lab, "import", source, "--follow", "--detach")
+    source.sql("VACUUM FULL t")
+    with source.connect() as writer, writer.transaction(force_rollback=True):
+        writer.execute("SELECT lo_create(0)")
+        cutover = subprocess.Popen(command(lab.cluster, "cutover", source), stderr=subprocess.PIPE, text=True)
+        source.wait_for("SELECT count(*) > 0 FROM pg_trigger")
+        lab.cluster.kill()
+    report = cutover.communicate(timeout=120)[1]
+    lab.cluster.start()
+    assert "no cutover took place" in report, report
+
+    source.sql("INSERT INTO t VALUES (2, 2)", "ALTER TABLE t ALTER n TYPE int USING n * 100")
+    run(lab, "cutover", source, fails="since the import:\n  columns of public.t")
+    run(lab, "abort", source)
+
+
+def refuses_a_privileged_namesake_and_a_generated_key(lab):
+    source = owned_database(lab, "boss")
+    source.sql("CREATE TABLE t (n int, id int GENERATED ALWAYS AS (n + 1) STORED PRIMARY KEY)")
+    lab.cluster.admin.sql("CREATE ROLE boss BYPASSRLS")
+    problems = json.loads(run(lab, "import", source, "--check", "--follow", "--output", "json", fails="more privileged").stdout)
+    assert [problem["object"] for problem in problems] == ["public.t", 'role "boss"'], problems
+
+    lab.cluster.admin.sql("ALTER ROLE boss RENAME TO chief")
+    lab.postgres.admin.sql("ALTER ROLE boss CONNECTION LIMIT 20")
+    run(lab, "import", source)
+    assert lab.cluster.admin.value("SELECT rolconnlimit FROM pg_roles WHERE rolname = 'boss'") == 20
+
+
 def lists_problems_before_it_changes_anything(lab):
     source, target = owned_database(lab, "rules"), Database(lab.cluster, "rules")
     source.sql("CREATE TABLE t (n int, r regclass DEFAULT 'pg_class', a regtype[] DEFAULT array[23]::oid[])")
@@ -141,7 +215,7 @@ def a_failed_cutover_leaves_postgres_writable(lab):
     source.sql("ALTER DATABASE busy RESET timezone")
 
     source.sql("CREATE TABLE c (n int); INSERT INTO c VALUES (3)")
-    run(lab, "cutover", source, fails="since the import:\n  ALTER TABLE public.c OWNER TO busy\n  CREATE TABLE public.c\ntrandb:")
+    run(lab, "cutover", source, fails="since the import:\n  ALTER TABLE public.c OWNER TO busy\n  CREATE TABLE public.c\n  columns of public.c\ntrandb:")
     run(lab, "cutover", source, "--allow-schema-changes", fails="public.c is not imported")
     target.sql("CREATE TABLE c (n int); INSERT INTO a VALUES (2)")
     run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", fails="differ\ntrandb: no cutover took place")
@@ -238,4 +312,6 @@ def moves_in_and_out_under_load_and_kills(lab):
 
 if __name__ == "__main__":
     main([follows_until_a_cutover, lists_problems_before_it_changes_anything, a_failed_cutover_leaves_postgres_writable,
+          keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_copies_a_recreated_table_and_remembers_a_difference,
+          a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb, refuses_a_privileged_namesake_and_a_generated_key,
           refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

@@ -4,6 +4,7 @@ use super::connection::{Connection, Result};
 use super::dump::{Dump, summary};
 use super::migration::{Migration, NAME_PREFIX};
 use super::roles::Roles;
+use super::settings;
 use super::tables::RELATIONS;
 use crate::args::Format;
 use crate::failure::{Failure, UNAVAILABLE};
@@ -73,6 +74,16 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
                 "it would fire in TranDB for the replicated changes: until the cutover, enable it without ALWAYS or REPLICA",
                 false,
             ),
+            (
+                relations(
+                    "relkind = 'r' AND relpersistence = 'p' AND EXISTS (
+                        SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey[:indnkeyatts - 1])
+                        WHERE indrelid = c.oid AND attgenerated <> ''
+                        AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)",
+                ),
+                "its replica identity has a generated column, which PostgreSQL does not send: choose another one",
+                false,
+            ),
             // Publishing such a table would make the application's updates and deletes fail.
             (
                 relations(
@@ -85,6 +96,20 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
             ),
         ]);
     }
+    // Both servers store an amount as a number of its smallest units, which are hundredths in TranDB.
+    if settings::holds_for_currency("scale(1::money::numeric) <> 2", source)? {
+        checks.push((
+            "SELECT format('column %I of %s', attname, attrelid::regclass) FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+             WHERE atttypid IN ('money'::regtype, 'money[]'::regtype) AND relkind NOT IN ('i', 'I')
+             UNION SELECT format('type %s', t.oid::regtype) FROM pg_type t LEFT JOIN pg_range ON rngtypid = t.oid
+             WHERE coalesce(rngsubtype, typbasetype) IN ('money'::regtype, 'money[]'::regtype) ORDER BY 1"
+                .to_owned(),
+            "its amounts would change, because the currency of lc_monetary does not have two decimals: use numeric",
+            false,
+        ));
+    }
+    settings::warn_of_locales(source)?;
+
     let configuration =
         "SELECT format('SELECT %L FROM (SELECT FROM %s %s) t LIMIT 1', id::regclass, id::regclass, condition)
         FROM pg_extension, unnest(extconfig, extcondition) AS t(id, condition)";
@@ -110,6 +135,9 @@ pub(super) fn of_target(
     let exists = "one of these names exists in TranDB: if it is the same role, grant the membership yourself";
     let mut problems: Vec<Problem> =
         roles.withheld.iter().map(|grant| Problem::new(grant, exists, true)).collect();
+    let elevated =
+        "its objects would belong to a more privileged role of this name in TranDB: rename one of the two";
+    problems.extend(roles.elevated.iter().map(|role| Problem::new(role, elevated, false)));
 
     let mut cluster = migration.cluster()?;
     if follows && cluster.value("SHOW is_superuser")? != "on" {

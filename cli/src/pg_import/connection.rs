@@ -10,7 +10,8 @@ const SETTINGS: &str = "SET search_path = ''; SET standard_conforming_strings = 
     SET DateStyle = 'ISO, MDY'; SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C';
     SET statement_timeout = 0; SET lock_timeout = '60s'; SET idle_in_transaction_session_timeout = 0; SET check_function_bodies = off;
     SET client_min_messages = warning; SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed';
-    SET trandb.staleness = 0";
+    SET trandb.staleness = 0;
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
 /// A step fails after this many attempts, whose pauses add up to 45 s.
 const ATTEMPTS_MAX: u64 = 10;

@@ -7,6 +7,7 @@ use super::checksums::Comparison;
 use super::connection::{Connection, Result, literal, retry};
 use super::dump::Dump;
 use super::migration::{Endpoints, Migration};
+use super::settings::RESET_STYLES;
 use super::tables::{self, Table};
 use super::{copy, fence, fingerprint, follow, import, large_objects, late_writes};
 use crate::args::Global;
@@ -60,16 +61,25 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     let mut cutover = Cutover::prepare(args, &migration)?;
     cutover.catch_up()?;
 
+    eprintln!(
+        "trandb: stopping writes in PostgreSQL; if this command is interrupted, repeat it or run `trandb postgres abort`"
+    );
     let paused = Instant::now();
     let drained =
         cutover.drain().and_then(|()| if args.verify_first { cutover.verify(global) } else { Ok(()) });
     if let Err(failure) = drained {
-        // Another cutover may have committed if the lock's session was lost.
+        // This needs no answer from TranDB. Only if the lock's session was lost can another cutover have committed.
+        let lifted = cutover
+            .source
+            .execute("ROLLBACK")
+            .and_then(|()| fence::lift(&migration.name, &mut cutover.source));
         drop(cutover);
-        let lifted = retry(|| {
-            let mut source = migration.lock()?;
-            require_following(&migration)?;
-            fence::lift(&migration.name, &mut source)
+        let lifted = lifted.or_else(|_| {
+            retry(|| {
+                let mut source = migration.lock()?;
+                require_following(&migration)?;
+                fence::lift(&migration.name, &mut source)
+            })
         });
         return Err(match lifted {
             Ok(()) => {
@@ -140,11 +150,14 @@ impl<'a> Cutover<'a> {
             return Err(explain(Failure::new(FAILED, message), advice));
         }
 
-        // A table that was created later is not replicated either, and is copied like an unlogged one.
+        // A table that was created later on either server is not replicated, and is copied like an unlogged one.
         let mut tables = tables::imported('r', &mut source, &mut target)?;
         for table in &mut tables {
             table.is_replicated = source.exists(&format!(
                 "pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '{name}' AND prrelid = {}::regclass",
+                literal(&table.name)
+            ))? && target.exists(&format!(
+                "pg_subscription_rel JOIN pg_subscription s ON s.oid = srsubid WHERE subname = '{name}' AND srrelid = {}::regclass",
                 literal(&table.name)
             ))?;
         }
@@ -227,19 +240,22 @@ impl<'a> Cutover<'a> {
         let comparison = self.verified.take().map_or_else(|| self.compare(), Ok)?;
         self.target.execute("COMMIT")?;
 
-        // The dump has the materialized views in the order of their dependencies.
         for view in self
             .dump
-            .after_rows
+            .refreshes
             .iter()
             .filter_map(|statement| statement.strip_prefix("REFRESH MATERIALIZED VIEW "))
         {
             if self.target.exists(&format!("pg_class WHERE oid = to_regclass({})", literal(view)))? {
-                retry(|| migration.target()?.execute(&format!("REFRESH MATERIALIZED VIEW {view}")))?;
+                retry(|| {
+                    migration.target()?.execute(&format!("{RESET_STYLES}; REFRESH MATERIALIZED VIEW {view}"))
+                })?;
             }
         }
-        // Without this record, a repeated command reports the cutover as interrupted.
-        late_writes::record(self.name, &self.sequence_values, &self.dump, &mut self.source)?;
+        // Without this record, a repeated command reports the cutover as unverified.
+        if comparison.agrees() {
+            late_writes::record(self.name, &self.sequence_values, &self.dump, &mut self.source)?;
+        }
         comparison.report(migration.global.output)?;
         late_writes::check(migration, &mut self.source)
     }

@@ -1,9 +1,10 @@
 //! The schema of the source, as statements of `pg_dump` for the staging database.
 
 use super::connection::{Connection, Result};
-use super::fingerprint;
 use super::migration::{Migration, names_import_object};
 use super::source::finish;
+use super::tables::RELATIONS;
+use super::{fingerprint, settings};
 use crate::failure::{FAILED, Failure};
 use crate::sql::script::Script;
 
@@ -17,8 +18,12 @@ pub(super) struct Dump {
     /// Includes the primary keys, because adding one later rewrites its table.
     pub(super) before_rows: Vec<String>,
     pub(super) after_rows: Vec<String>,
-    /// The database's owner, privileges and settings. These come last, so that they do not affect the import's sessions.
+    /// The database's owner, privileges and settings. These follow the rows, so that they do not affect the import's sessions.
     pub(super) properties: Vec<String>,
+    /// The materialized views, in the order of their dependencies. They are refreshed under the database's settings.
+    pub(super) refreshes: Vec<String>,
+    /// Each table with the versions of its columns. `ALTER … TYPE … USING` can change all rows, and no statement of the dump.
+    column_versions: Vec<[String; 2]>,
 }
 
 impl Dump {
@@ -35,14 +40,25 @@ impl Dump {
             "--lock-wait-timeout=60000",
         ];
 
-        let mut dump = Self { has_owners, ..Self::default() };
+        let prints_dollars = settings::holds_for_currency("(-1000)::money::text = '-$1,000.00'", source)?;
+        let server = if prints_dollars {
+            migration.source.clone()
+        } else {
+            migration.source.with_setting("lc_monetary=C")
+        };
+
+        let properties = settings::of_server(&migration.source, &migration.name)?;
+        let column_versions = source.rows(&format!(
+            "SELECT 'columns of ' || c.oid::regclass,
+                ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)
+             FROM {RELATIONS} AND relkind = 'r'"
+        ))?;
+        let mut dump = Self { has_owners, properties, column_versions, ..Self::default() };
         for (section, is_early) in
             [(&["--section=pre-data", "--create"][..], true), (&["--section=post-data"][..], false)]
         {
-            let text = finish(
-                migration.source.spawn("pg_dump", "", &[&common[..], section, options].concat())?,
-                source,
-            )?;
+            let text =
+                finish(server.spawn("pg_dump", "", &[&common[..], section, options].concat())?, source)?;
             let mut script = Script::new(&text[..]);
             while let Some(statement) = script.next()? {
                 let (words, text) = (statement.words.join(" "), statement.text);
@@ -63,6 +79,8 @@ impl Dump {
                         text.replacen(&original, &staging, 1).replacen(&encoding, "ENCODING = 'UTF8'", 1);
                 } else if is_on_database && text.contains(&original) {
                     dump.properties.push(text.replacen(&original, &staging, 1));
+                } else if text.starts_with("REFRESH ") {
+                    dump.refreshes.push(text);
                 } else if is_early || words.starts_with("ALTER TABLE ") && words.contains(" PRIMARY KEY") {
                     dump.before_rows.push(text);
                 } else {
@@ -78,11 +96,11 @@ impl Dump {
 
     /// The statements that follow `CREATE DATABASE`.
     pub(super) fn statements(&self) -> impl Iterator<Item = &String> {
-        self.before_rows.iter().chain(&self.after_rows).chain(&self.properties)
+        self.before_rows.iter().chain(&self.after_rows).chain(&self.properties).chain(&self.refreshes)
     }
 
     pub(super) fn remove(&mut self, statement: &str) {
-        for list in [&mut self.before_rows, &mut self.after_rows, &mut self.properties] {
+        for list in [&mut self.before_rows, &mut self.after_rows, &mut self.properties, &mut self.refreshes] {
             list.retain(|own| own != statement);
         }
     }
@@ -95,7 +113,8 @@ impl Dump {
             // Even a hash would let a weak password be guessed.
             fingerprint::line(name, if text.starts_with("CREATE USER MAPPING ") { name } else { text })
         };
-        let lines: String = self.statements().map(line).collect();
+        let columns = self.column_versions.iter().map(|[name, versions]| fingerprint::line(name, versions));
+        let lines: String = self.statements().map(line).chain(columns).collect();
         let suffix = if self.has_owners { "" } else { WITHOUT_OWNERS };
         lines + suffix
     }

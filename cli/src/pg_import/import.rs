@@ -5,7 +5,7 @@ use super::connection::{Connection, Result, identifier, retry, sleep};
 use super::dump::{Dump, summary};
 use super::migration::{Endpoints, Migration};
 use super::roles::Roles;
-use super::{check, copy, fence, fingerprint, follow, large_objects, tables};
+use super::{check, copy, fence, fingerprint, follow, large_objects, settings, tables};
 use crate::args::{Format, Global};
 use crate::failure::{FAILED, Failure};
 use crate::rows::Meter;
@@ -173,6 +173,11 @@ fn fill(
 
     let comparison = Comparison::of(&tables, source, target)?;
     target.execute(&dump.properties.join(";"))?;
+    if !dump.refreshes.is_empty() {
+        let target = &mut migration.connect(&migration.name)?;
+        target.execute(settings::RESET_STYLES)?;
+        apply(&dump.refreshes, "materialized views", target)?;
+    }
     Ok(comparison)
 }
 

@@ -37,8 +37,8 @@ pub(super) fn check(migration: &Migration<'_>, source: &mut Connection) -> Resul
     if fingerprint::is_empty(&recorded) {
         return Err(Failure::new(
             FAILED,
-            "an interrupted cutover cannot be checked for later changes in PostgreSQL, and may have left \
-             materialized views stale: refresh them, and compare the rows with `trandb postgres verify`",
+            "the cutover was interrupted, or found different checksums. It cannot be checked for later changes in PostgreSQL, \
+             and may have left materialized views stale: refresh them, and compare the rows with `trandb postgres verify`",
         ));
     }
 

@@ -17,6 +17,7 @@ mod large_objects;
 mod late_writes;
 mod migration;
 mod roles;
+mod settings;
 mod source;
 mod tables;
 

@@ -1,6 +1,7 @@
 //! The roles that the source database needs and the cluster lacks. They are created without `LOGIN`, so an import admits no new user.
 
 use super::connection::{Connection, Result, identifier, literal};
+use super::settings::QUOTED_VALUE;
 
 /// The roles that the database refers to, their members, and all roles that any of these belong to.
 /// `pg_shdepend` omits the bootstrap superuser, whose OID is 10.
@@ -22,12 +23,13 @@ const MEMBERSHIPS: &str = "SELECT DISTINCT pg_get_userbyid(roleid), pg_get_userb
         CASE WHEN admin_option THEN ' WITH ADMIN OPTION' END
     FROM pg_auth_members JOIN needed ON id = member WHERE pg_get_userbyid(member) !~ '^pg_' ORDER BY 1, 2";
 
-/// Each element of a search path is a literal of its own.
-const SETTINGS: &str = r#"SELECT rolname, name, CASE WHEN name <> 'search_path' THEN quote_literal(value) ELSE (
-            SELECT coalesce(string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', '), quote_literal(''))
-            FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^",\s]+)', 'g') part) END
-    FROM pg_roles JOIN needed ON id = oid, unnest(rolconfig) setting, split_part(setting, '=', 1) name,
-        substr(setting, length(name) + 2) value"#;
+const SETTINGS: &str =
+    "pg_roles JOIN needed ON id = oid, unnest(rolconfig) setting, split_part(setting, '=', 1) name,
+    substr(setting, length(name) + 2) value";
+
+/// The owners of objects in the database.
+const OWNERS: &str = "SELECT DISTINCT rolname, rolsuper, rolbypassrls, rolcreaterole FROM pg_shdepend JOIN pg_roles r ON r.oid = refobjid
+    JOIN pg_database d ON d.oid = dbid WHERE datname = current_database() AND deptype = 'o' ORDER BY 1";
 
 #[derive(Default)]
 pub(super) struct Roles {
@@ -36,6 +38,8 @@ pub(super) struct Roles {
     pub(super) users: Vec<String>,
     /// Memberships in or of an existing role, which may be an unrelated one of the same name. They are left to the administrator.
     pub(super) withheld: Vec<String>,
+    /// The owners whose name belongs to a more privileged role in the cluster. Their views and functions would gain its rights.
+    pub(super) elevated: Vec<String>,
 }
 
 impl Roles {
@@ -47,6 +51,26 @@ impl Roles {
             if is_new(&name) {
                 roles.statements.push(format!("CREATE ROLE {} {attributes}", identifier(&name)));
                 roles.users.extend((can_log_in == "t").then_some(name));
+            }
+        }
+
+        let limits =
+            "SELECT rolname, rolconnlimit FROM pg_roles JOIN needed ON id = oid WHERE rolconnlimit >= 0";
+        for [role, limit] in source.rows::<2>(&format!("{NEEDED} {limits}"))? {
+            if is_new(&role) {
+                roles.statements.push(format!("ALTER ROLE {} CONNECTION LIMIT {limit}", identifier(&role)));
+            }
+        }
+
+        for [owner, is_superuser, bypasses, creates_roles] in source.rows::<4>(OWNERS)? {
+            let stronger = format!(
+                "pg_roles WHERE rolname = {} AND (rolsuper OR rolbypassrls > {} OR rolcreaterole > {})",
+                literal(&owner),
+                literal(&bypasses),
+                literal(&creates_roles)
+            );
+            if is_superuser != "t" && cluster.exists(&stronger)? {
+                roles.elevated.push(format!("role {}", identifier(&owner)));
             }
         }
 
@@ -64,7 +88,9 @@ impl Roles {
             }
         }
 
-        for [role, name, value] in source.rows::<3>(&format!("{NEEDED} {SETTINGS}"))? {
+        for [role, name, value] in
+            source.rows::<3>(&format!("{NEEDED} SELECT rolname, name, {QUOTED_VALUE} FROM {SETTINGS}"))?
+        {
             if is_new(&role) {
                 roles.statements.push(format!(
                     "ALTER ROLE {} SET {} TO {value}",

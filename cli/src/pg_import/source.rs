@@ -36,6 +36,7 @@ const CLIENT_OPTIONS: [&str; 9] = [
     "connect_timeout",
 ];
 
+#[derive(Clone)]
 pub(super) struct Source {
     pub(super) info: ConnInfo,
     programs: PathBuf,
@@ -62,6 +63,13 @@ impl Source {
             ));
         }
         Ok(Self { info, programs: programs.unwrap_or_default() })
+    }
+
+    /// The same server, whose sessions start with `name=value`.
+    pub(super) fn with_setting(&self, setting: &str) -> Self {
+        let mut source = self.clone();
+        source.info.options.entry("options".to_owned()).or_default().extend([" -c ", setting]);
+        source
     }
 
     pub(super) fn connect(&self) -> Result<Connection> {

@@ -1,0 +1,55 @@
+//! The settings of the PostgreSQL server that change the results of queries. `pg_dump` has only those of the database.
+
+use super::connection::{Connection, Result, identifier};
+use super::source::Source;
+
+/// The `value` of the setting `name`, as `SET` takes it. Each element of a search path is a literal of its own.
+pub(super) const QUOTED_VALUE: &str = r#"CASE WHEN name <> 'search_path' THEN quote_literal(value) ELSE (
+    SELECT coalesce(string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', '), quote_literal(''))
+    FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^",\s]+)', 'g') part) END"#;
+
+/// The settings that become those of the new database, if the server's configuration has them.
+const CARRIED: &str = "'TimeZone', 'DateStyle', 'IntervalStyle', 'extra_float_digits', 'bytea_output', 'search_path',
+    'default_text_search_config', 'default_transaction_isolation', 'standard_conforming_strings', 'transform_null_equals',
+    'array_nulls', 'timezone_abbreviations', 'xmloption', 'xmlbinary'";
+
+/// Gives a session the database's time zone and styles back, on which the rows of a materialized view can depend.
+pub(super) const RESET_STYLES: &str =
+    "RESET TimeZone; RESET DateStyle; RESET IntervalStyle; RESET extra_float_digits; RESET bytea_output";
+
+/// The statements that give a database the server's settings.
+pub(super) fn of_server(source: &Source, database: &str) -> Result<Vec<String>> {
+    let mut session = source.connect()?;
+    // `pg_settings` shows the origin only of a current value. This query runs under the user's search path, so it has no operator.
+    let origins =
+        session.rows::<2>("BEGIN; RESET ALL; SELECT name, source FROM pg_catalog.pg_settings; ROLLBACK")?;
+    let is_of_server = |name: &String| {
+        let origin = origins.iter().find(|[known, _]| known == name).map(|[_, origin]| origin.as_str());
+        matches!(origin, Some("configuration file" | "command line" | "environment variable" | "global"))
+    };
+
+    let values = session.rows::<2>(&format!(
+        "SELECT name, {QUOTED_VALUE} FROM (SELECT name, reset_val AS value FROM pg_settings) s WHERE name IN ({CARRIED}) ORDER BY 1"
+    ))?;
+    let carried = values.iter().filter(|[name, _]| is_of_server(name));
+    Ok(carried
+        .map(|[name, value]| format!("ALTER DATABASE {database} SET {} TO {value}", identifier(name)))
+        .collect())
+}
+
+/// Evaluates a condition under the source's own `lc_monetary`.
+pub(super) fn holds_for_currency(condition: &str, source: &mut Connection) -> Result<bool> {
+    Ok(source.value(&format!("RESET lc_monetary; SELECT {condition}; SET lc_monetary = 'C'"))? == "t")
+}
+
+/// Warns of the locales that TranDB replaces with that of C.
+pub(super) fn warn_of_locales(source: &mut Connection) -> Result {
+    let query = "SELECT name FROM pg_settings WHERE name IN ('lc_monetary', 'lc_numeric', 'lc_time')
+        AND reset_val !~ '^(C|POSIX|en_US)([.].*)?$' ORDER BY 1";
+    for name in source.column(query)? {
+        eprintln!(
+            "trandb: warning: {name} is not imported: TranDB reads and formats values as in the C locale"
+        );
+    }
+    Ok(())
+}
