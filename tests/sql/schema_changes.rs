@@ -476,3 +476,24 @@ fn a_new_index_does_not_fail_an_older_snapshot_that_updates_its_column() {
     }
     assert_eq!(ask(&mut changer, "SELECT n FROM t WHERE id = 1"), "12");
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_failing_index_expression_rolls_its_transaction_back() {
+    let (_cluster, [mut session, ..]) = start();
+    run(
+        &mut session,
+        r#"CREATE TABLE docs (n int NOT NULL, doc jsonb); INSERT INTO docs VALUES (0, '{"n": "x"}')"#,
+    );
+    for (definition, state) in [
+        ("((1 / n))", "22012"),
+        ("(n, ((doc->>'n')::int))", "22P02"),
+        ("(n) WHERE 1 / n > 0", "22012"),
+        ("USING gin ((ARRAY[1 / n]))", "22012"),
+    ] {
+        let transaction = format!("INSERT INTO docs VALUES (7); CREATE INDEX ON docs {definition}");
+        assert_eq!(ask(&mut session, &transaction), state, "{definition}");
+        assert_eq!(ask(&mut session, "SELECT n FROM docs"), "0", "{definition}");
+    }
+    run(&mut session, "INSERT INTO docs VALUES (7); CREATE INDEX ON docs ((1 / n)) WHERE n <> 0");
+}

@@ -105,52 +105,67 @@ fn removed_during_build() -> SqlError {
         .detail("It was dropped, or a concurrent build of it failed.")
 }
 
-/// A query that answers a row if two rows would have the same entry.
-fn duplicates_query(catalog: &Catalog, table: &Table, index: &Index) -> String {
+/// A query that computes the keys of all rows. For a unique index, it returns a row if two rows would have the same entry.
+fn validation_query(catalog: &Catalog, table: &Table, index: &Index) -> String {
     let text = |id| {
         let column = table.column(id)?;
         let computed = column.generated.as_ref().filter(|_| column.is_computed());
         Some(computed.map_or_else(|| quote_name(&column.name), |text| format!("({text})")))
     };
     let keys: Vec<String> = index.columns.iter().filter_map(|part| text(part.column)).collect();
-    let are_set =
-        keys.iter().filter(|_| !index.options.nulls_not_distinct).map(|key| format!("{key} IS NOT NULL"));
-    let conditions: Vec<String> =
-        index.only_if.and_then(text).into_iter().chain(are_set).chain(["true".to_owned()]).collect();
-    let numbers: Vec<String> = (1..=keys.len()).map(|number| number.to_string()).collect();
-    format!(
-        "SELECT {} FROM ONLY {}.{} WHERE {} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
-        keys.join(", "),
+    let rows = format!(
+        "ONLY {}.{} WHERE {}",
         quote_name(&catalog.schema_name(table.schema)),
         quote_name(&table.name),
-        conditions.join(" AND "),
-        numbers.join(", "),
+        index.only_if.and_then(text).unwrap_or_else(|| "true".to_owned()),
+    );
+    if !index.is_unique {
+        return format!("SELECT count({}) FROM {rows}", keys.join("), count("));
+    }
+
+    let are_set: String = keys
+        .iter()
+        .filter(|_| !index.options.nulls_not_distinct)
+        .map(|key| format!(" AND {key} IS NOT NULL"))
+        .collect();
+    let numbers: Vec<String> = (1..=keys.len()).map(|number| number.to_string()).collect();
+    format!(
+        "SELECT {} FROM {rows}{are_set} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
+        keys.join(", "),
+        numbers.join(", ")
     )
 }
 
+fn has_expressions(table: &Table, index: &Index) -> bool {
+    let columns = index.columns.iter().map(|part| part.column).chain(index.only_if);
+    columns.filter_map(|id| table.column(id)).any(|column| column.is_computed())
+}
+
 impl Session {
-    /// Looks for duplicates in new unique indexes while the transaction can still be rolled back as a whole.
+    /// Looks for duplicates and failing expressions in new indexes while the transaction can still be rolled back as a whole.
     pub(super) async fn check_new_indexes(&mut self) -> Result<()> {
         let Some(open) = &mut self.open else { return Ok(()) };
         let catalog = open.catalog.clone();
         open.unfilled.retain(|&build| find(&catalog, build).is_some());
+        let is_alone = open.store.is_single_statement() && open.changed.len() == 1;
         let mut loaded = Vec::new();
         for build in open.unfilled.clone() {
             let Some((table, index)) = find(&catalog, build) else { continue };
             let is_loaded = is_worth_loading(&*self.shared.database, table).await?;
             loaded.extend(is_loaded.then_some(build));
             let is_unpopulated = table.holds.as_ref().is_some_and(|view| !view.is_there);
+            let can_fail = index.is_unique || !is_alone && has_expressions(table, index);
             // A load finds duplicates by itself.
-            if !index.is_unique || is_unpopulated || is_loaded && self.adds_only(table, index) {
+            if !can_fail || is_unpopulated || is_loaded && self.adds_only(table, index) {
                 continue;
             }
             let environment = self.unrestricted(catalog.clone());
             let text = trandb_sql_planner::bind::Stored::Query
-                .for_statement(&duplicates_query(&catalog, table, index), &environment);
+                .for_statement(&validation_query(&catalog, table, index), &environment);
             let query = Statement::Query(Box::new(trandb_sql_types::parse::stored_query(&text)?));
             let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
             let answer = self.run(&prepared, &query, &[], None).await?;
-            if matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
+            if index.is_unique && matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
                 return Err(duplicate(table, index));
             }
         }
@@ -381,7 +396,7 @@ impl Session {
         let mut reader = Box::new(Self::new(self.shared.clone(), &self.user, self.connection));
         (reader.database, reader.settings) = (self.database.clone(), self.settings.clone());
         reader.is_cancelled = self.is_cancelled.clone();
-        reader.begin(Some(Isolation::ReadCommitted), Some(true), true, None).await?;
+        reader.begin(Some(Isolation::RepeatableRead), Some(true), true, None).await?;
         let next = fill_next(database, table, index, page, environment, Some(&mut *reader)).await;
         reader.roll_back().await;
         next
