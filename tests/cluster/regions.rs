@@ -116,6 +116,14 @@ fn tables_and_keyspaces_move_between_regions_under_load() {
         "22023"
     );
     assert_eq!(met(&cluster, "table trandb.public.orders_us")["nodes"], ids(&[eu]));
+    run(
+        &mut session,
+        "CREATE TABLE samples (at timestamptz NOT NULL) WITH (regions = 'us', replicas = 1);
+         CREATE EXTENSION timescaledb; SELECT create_hypertable('samples', 'at');
+         CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
+             SELECT time_bucket('1 day', at), count(*) FROM samples GROUP BY 1 WITH NO DATA",
+    );
+    assert_eq!(met(&cluster, "table trandb.public.daily")["nodes"], ids(&[us]));
     refused(&cluster, "cluster gather trandb", "different placement policies");
     refused(&cluster, "cluster policy set --regions mars", "no node is in the region mars");
     refused(&cluster, "cluster policy set missing --replicas 1", "missing");

@@ -33,7 +33,8 @@ impl Catalog {
 
     /// The policy of a table of the current database, with what it inherits.
     pub fn table_policy(&self, table: &Table) -> PolicyOptions {
-        let outer = match table.partition_parent().and_then(|id| self.table(id)) {
+        let source = table.continuous.as_ref().map(|aggregate| aggregate.source);
+        let outer = match table.partition_parent().or(source).and_then(|id| self.table(id)) {
             Some(parent) => self.table_policy(parent),
             None => self.database_policy(),
         };
