@@ -17,7 +17,7 @@ fn every_node_reads_what_the_exporter_reads() {
         run(&mut exporter, "SELECT count(*) FROM t");
         run(&mut writer, "UPDATE t SET n = n + 1");
         let snapshot = ask(&mut exporter, "SELECT pg_export_snapshot()");
-        let seen = if level == "READ COMMITTED" { sum + 3 } else { sum };
+        let seen = if level.starts_with("READ COMMITTED") { sum + 3 } else { sum };
         assert_eq!(ask(&mut exporter, "SELECT sum(n) FROM t"), seen.to_string(), "{level}");
         run(&mut writer, "UPDATE t SET n = n + 1; CREATE TABLE later (n int)");
         sum += 6;
@@ -54,5 +54,28 @@ fn an_import_that_cannot_be_honored_is_refused() {
     ] {
         assert_eq!(ask(&mut importer, &statements), state, "{statements}");
         run(&mut importer, "ROLLBACK");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn each_statement_of_a_read_only_transaction_sees_new_commits_at_read_committed() {
+    let (cluster, _, mut writer) = start();
+    let beginnings = [
+        "BEGIN READ ONLY",
+        "BEGIN; SET TRANSACTION READ ONLY",
+        "SET default_transaction_read_only = on; COMMIT; BEGIN",
+    ];
+    for (node, begin) in cluster.nodes.iter().cycle().zip(beginnings) {
+        let mut reader = connect(&node.ports.postgres);
+        run(&mut reader, begin);
+        run(&mut reader, "DECLARE c CURSOR FOR SELECT sum(n) FROM t");
+        let first = ask(&mut reader, "SELECT sum(n) FROM t");
+        for query in ["SELECT sum(n) FROM t", "SELECT n FROM t WHERE id = 1", "SELECT n FROM t ORDER BY id"] {
+            run(&mut writer, "UPDATE t SET n = n + 1");
+            assert_eq!(ask(&mut reader, query), ask(&mut writer, query), "{begin}: {query}");
+        }
+        assert_eq!(ask(&mut reader, "FETCH c"), first, "{begin}");
+        assert_eq!(ask(&mut reader, "DELETE FROM t"), "25006", "{begin}");
     }
 }

@@ -169,12 +169,13 @@ impl Session {
     }
 
     /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.
+    /// A stale read has the current catalog, and its retry gets a later snapshot.
     fn of_chosen_past(&self, error: SqlError) -> SqlError {
         // The coordinator may also have ended the transaction, for example during a long failover.
         let is_transient = error.fields().message.contains(" was aborted: ");
         if !error.is_retryable()
             || is_transient
-            || self.open.as_ref().is_none_or(|open| open.begin.at.is_none())
+            || self.open.as_ref().is_none_or(|open| !open.catalog.is_past())
         {
             return error;
         }

@@ -130,7 +130,7 @@ impl Session {
 
         let mut reader = Self::new(self.shared.clone(), &self.user, self.connection);
         (reader.database, reader.settings) = (self.database.clone(), self.settings.clone());
-        reader.begin(Some(Isolation::ReadCommitted), Some(true), true, None).await?;
+        reader.begin(Some(Isolation::RepeatableRead), Some(true), true, None).await?;
         let mut schema = reader.schema(&self.shared, &environment, Catalog::clone(catalog))?;
         let checked = match stricter {
             Stricter::Table { old, new } => schema.check_new_rules(old, new, Reading::Snapshot).await,

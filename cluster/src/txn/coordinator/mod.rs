@@ -231,7 +231,7 @@ impl Coordinator {
 
     /// Whether all of its plain reads show one point in time.
     pub fn has_one_snapshot(&self) -> bool {
-        self.read_only || !self.lets_others_write()
+        !self.wants_own_snapshots() && !self.wants_statement_snapshots()
     }
 
     /// Counts an operation.

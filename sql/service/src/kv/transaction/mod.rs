@@ -89,7 +89,7 @@ impl Transaction {
 
     async fn begin(&mut self) -> Result<(), Error> {
         let isolation = match self.begin.isolation {
-            _ if self.begin.read_only => Level::Snapshot,
+            _ if self.begin.read_only && self.has_single_snapshot() => Level::Snapshot,
             Isolation::ReadUncommitted | Isolation::ReadCommitted => Level::Statements,
             Isolation::RepeatableRead => Level::Snapshot,
             Isolation::Serializable => Level::Serializable,

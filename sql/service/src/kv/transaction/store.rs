@@ -49,7 +49,8 @@ impl KvTransaction for Transaction {
     }
 
     fn has_single_snapshot(&self) -> bool {
-        self.begin.read_only || self.begin.isolation.has_single_snapshot()
+        let is_fixed = self.begin.at.is_some() || self.begin.once.is_some();
+        self.begin.read_only && is_fixed || self.begin.isolation.has_single_snapshot()
     }
 
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
