@@ -65,6 +65,7 @@ fn each_statement_of_a_read_only_transaction_sees_new_commits_at_read_committed(
         "BEGIN READ ONLY",
         "BEGIN; SET TRANSACTION READ ONLY",
         "SET default_transaction_read_only = on; COMMIT; BEGIN",
+        "SET trandb.staleness = 1; COMMIT; BEGIN READ ONLY; SET LOCAL trandb.staleness = 0",
     ];
     for (node, begin) in cluster.nodes.iter().cycle().zip(beginnings) {
         let mut reader = connect(&node.ports.postgres);
@@ -77,5 +78,17 @@ fn each_statement_of_a_read_only_transaction_sees_new_commits_at_read_committed(
         }
         assert_eq!(ask(&mut reader, "FETCH c"), first, "{begin}");
         assert_eq!(ask(&mut reader, "DELETE FROM t"), "25006", "{begin}");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_staleness_that_no_snapshot_meets_still_gives_one_snapshot() {
+    let (_cluster, mut reader, mut writer) = start();
+    for begin in ["BEGIN READ ONLY; SET trandb.staleness = '1ms'", "BEGIN READ ONLY; SAVEPOINT s"] {
+        run(&mut reader, begin);
+        let first = ask(&mut reader, "SELECT sum(n) FROM t");
+        run(&mut writer, "UPDATE t SET n = n + 1");
+        assert_eq!(ask(&mut reader, "SELECT sum(n) FROM t; COMMIT"), first, "{begin}");
     }
 }

@@ -79,7 +79,8 @@ impl Session {
         {
             at = Box::pin(self.stale_snapshot(&catalog)).await?;
         }
-        let mut store = self.shared.database.begin(Begin { at, ..begin }).await?;
+        let isolation = self.effective_isolation(begin);
+        let mut store = self.shared.database.begin(Begin { at, isolation, ..begin }).await?;
         if has_past_catalog {
             // An index that was made later has no entries of then.
             catalog = Arc::new(

@@ -5,7 +5,8 @@
 use super::Session;
 use std::sync::PoisonError;
 use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_catalog::store::{Begin, Once, ReadAt};
+use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::read_version;
 use trandb_sql_types::error::Result;
 
@@ -34,27 +35,37 @@ impl Session {
         Ok(at)
     }
 
+    /// With a staleness, a read-only transaction has one snapshot even if no stale one is available.
+    pub(super) fn effective_isolation(&self, begin: Begin) -> Isolation {
+        let is_raised = begin.read_only
+            && !begin.isolation.has_single_snapshot()
+            && self.settings.known().staleness.is_some();
+        if is_raised { Isolation::RepeatableRead } else { begin.isolation }
+    }
+
     /// Whether a read-only transaction block is about to run its first query, so that its modes and settings are final.
     pub(super) fn may_become_stale(&self) -> bool {
-        self.settings.known().staleness.is_some()
-            && !self.is_nested()
+        !self.is_nested()
             && self.temporary.is_empty()
             && self.open.as_ref().is_some_and(|open| {
-                let is_unused = !open.has_run && open.savepoints.is_empty() && !open.store.locks.has_tables();
-                is_unused
+                open.begin.read_only
                     && !open.is_implicit
-                    && open.begin.read_only
+                    && !open.has_run
+                    && open.savepoints.is_empty()
+                    && !open.store.locks.has_tables()
                     && open.begin.at.is_none()
                     && !open.has_new_catalog
             })
     }
 
-    /// Moves such a transaction to a stale snapshot, if there is one.
+    /// Moves such a transaction to a stale snapshot, if there is one. It may also have set or reset the staleness since it began.
     pub(super) async fn become_stale(&mut self) -> Result<()> {
         let catalog = self.catalog(false).await?;
-        if let Some(at) = self.stale_snapshot(&catalog).await? {
-            let (begin, now) = (self.transaction().begin, self.transaction().now);
-            self.restart_with(Begin { at: Some(at), ..begin }, Some(catalog)).await?;
+        let at = self.stale_snapshot(&catalog).await?;
+        let (begin, now) = (self.transaction().begin, self.transaction().now);
+        let needs_single_snapshot = self.effective_isolation(begin).has_single_snapshot();
+        if at.is_some() || needs_single_snapshot != self.transaction().store.has_single_snapshot() {
+            self.restart_with(Begin { at, ..begin }, Some(catalog)).await?;
             self.transaction().now = now;
         }
         Ok(())

@@ -154,7 +154,9 @@ impl<'a> Reader<'a> {
             Read::SqlPoint => self.select_row(&expected).await,
             Read::SqlAggregate => self.select_sums(&expected).await.map(drop),
             Read::SqlTransaction => {
-                self.session.execute("BEGIN READ ONLY").await?;
+                // Without a staleness, each statement at READ COMMITTED has its own snapshot.
+                let level = if staleness.is_zero() { "REPEATABLE READ" } else { "READ COMMITTED" };
+                self.session.execute(&format!("BEGIN READ ONLY, ISOLATION LEVEL {level}")).await?;
                 let first = self.select_sums(&expected).await?;
                 let rows = self.session.integers::<2>("SELECT balance, updates FROM accounts").await?;
                 self.session.execute("COMMIT").await?;
