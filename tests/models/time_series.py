@@ -8,6 +8,7 @@ race   Compares ingest with PostgreSQL's into an indexed table, and prints the c
 import collections
 import contextlib
 import functools
+import itertools
 import random
 import subprocess
 import time
@@ -173,11 +174,11 @@ def check_old_snapshots(first, second):
 
 def check_compression_during_upsert(first, second):
     """An upsert that waits for the compression of its snapshot's row does not insert a second one."""
-    for table in "keyed", "indexed":
+    for table, level, action in itertools.product(["keyed", "indexed"], LEVELS[1:], ["NOTHING", "UPDATE SET v = 0"]):
         convert(first, table, "decompress")
-        second.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM keyless_twin")
-        upsert = functools.partial(fails, second, CONFLICTS, f"INSERT INTO {table} VALUES (1, 1, 0) ON CONFLICT DO NOTHING")
-        assert after_waiting(first, functools.partial(convert, first, table), upsert), table
+        second.execute(f"BEGIN ISOLATION LEVEL {level}; SELECT FROM keyless_twin")
+        upsert = functools.partial(fails, second, CONFLICTS, f"INSERT INTO {table} VALUES (1, 1, 0) ON CONFLICT (s, t) DO {action}")
+        assert after_waiting(first, functools.partial(convert, first, table), upsert), (table, level, action)
         second.rollback()
 
 

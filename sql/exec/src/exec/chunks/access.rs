@@ -49,13 +49,14 @@ impl TableAccess for ChunkedTable {
                 if compressed.as_ref().map_or(is_entry_free, |_| !updates) {
                     return Ok(compressed);
                 }
+                // This precedes the lock, after which a serializable transaction would read the entry's newest value.
+                let is_in_snapshot = exec.store.has_single_snapshot()
+                    && find_unique(exec, table, index, new, Reading::Checked).await?.is_some();
                 if let Some(row) = RowTable.find_conflict(table, index, new, updates, exec).await? {
                     return Ok(Some(row));
                 }
                 // The snapshot's row may have moved into a batch that the snapshot does not show.
-                if exec.store.has_single_snapshot()
-                    && find_unique(exec, table, index, new, Reading::Checked).await?.is_some()
-                {
+                if is_in_snapshot {
                     return Err(concurrent_update());
                 }
                 is_entry_free = true;
