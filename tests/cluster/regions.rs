@@ -191,6 +191,21 @@ fn a_plain_owner_sets_policies_and_reads_stale_snapshots() {
     wait_stale(&mut bob, "SELECT * FROM shown");
     assert_eq!(ask(&mut eve, "BEGIN READ ONLY; SELECT count(*) FROM shown; COMMIT"), "1");
     assert_eq!(ask(&mut eve, "SELECT n FROM marks"), "42501");
+
+    // An open transaction keeps its snapshot, and follows later privileges and definitions.
+    let (mut reader, query) = (sign_in(&cluster.nodes[1], "bob", "shop"), "SELECT n FROM marks WHERE n >= 0");
+    run(&mut eve, "BEGIN READ ONLY; TABLE shown");
+    run(&mut reader, "SET trandb.staleness = '1min'; SET enable_seqscan = off");
+    run(&mut reader, "BEGIN READ ONLY");
+    let first = ask(&mut reader, query);
+    run(
+        &mut bob,
+        "UPDATE marks SET n = n + 1; CREATE INDEX ON marks (n); REVOKE SELECT ON shown FROM PUBLIC",
+    );
+    assert_eq!(ask(&mut eve, "TABLE shown"), "42501");
+    assert_eq!(ask(&mut reader, query), first);
+    run(&mut bob, "TRUNCATE marks");
+    assert_eq!(ask(&mut reader, query), "40001");
 }
 
 #[test]

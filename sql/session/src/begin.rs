@@ -112,6 +112,8 @@ impl Session {
         catalog: Arc<Catalog>,
         is_implicit: bool,
     ) {
+        // A stale snapshot has the current catalog, so its transaction follows later changes as at `REPEATABLE READ`.
+        let is_stale = begin.at.is_some() && !catalog.is_past();
         self.open = Some(Open {
             store: self.recorded(store),
             begin,
@@ -121,10 +123,10 @@ impl Session {
             is_implicit,
             has_run: false,
             now: self.shared.database.now(),
-            first_catalog: None,
+            first_catalog: is_stale.then(|| catalog.clone()),
             written_by: catalog.clone(),
             catalog,
-            has_new_catalog: begin.at.is_some(),
+            has_new_catalog: begin.at.is_some() && !is_stale,
             changed: Arc::default(),
             share_locked: BTreeSet::new(),
             oids: None,
