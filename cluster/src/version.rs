@@ -36,11 +36,13 @@ pub enum ClusterVersion {
     V10 = 10,
     /// Collations, exclusion constraints, large objects, further SQL types, logical replication, regions and closed timestamps.
     V11 = 11,
+    /// Locks that commits validate, schema changes that lock and commit atomically, and corrected SQL functions.
+    V12 = 12,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V11;
+    pub const CURRENT: Self = Self::V12;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -75,6 +77,7 @@ impl TryFrom<u32> for ClusterVersion {
             9 => Ok(Self::V9),
             10 => Ok(Self::V10),
             11 => Ok(Self::V11),
+            12 => Ok(Self::V12),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT

@@ -41,7 +41,7 @@ const MAGIC: [u8; 6] = *b"TRANDB";
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 
 /// Counts incompatible changes of what follows a handshake. Two nodes speak the newest version that both know.
-pub const VERSION: u16 = 15;
+pub const VERSION: u16 = 16;
 
 /// The oldest version that this release speaks. Nodes of version 4 use another Raft library.
 pub(super) const VERSION_MIN: u16 = protocol_of(ClusterVersion::V1);
@@ -60,6 +60,7 @@ pub(super) const fn protocol_of(version: ClusterVersion) -> u16 {
         ClusterVersion::V9 => 13,
         ClusterVersion::V10 => 14,
         ClusterVersion::V11 => 15,
+        ClusterVersion::V12 => 16,
     }
 }
 

@@ -72,6 +72,7 @@ pub(crate) struct Memory {
     lacks_data_models: bool,
     lacks_version_8: bool,
     lacks_version_11: bool,
+    lacks_version_12: bool,
 }
 
 impl Default for Memory {
@@ -89,6 +90,7 @@ impl Default for Memory {
             lacks_data_models: false,
             lacks_version_8: false,
             lacks_version_11: false,
+            lacks_version_12: false,
         }
     }
 }
@@ -125,6 +127,12 @@ impl Memory {
     /// The same data in a cluster of version 10.
     pub(crate) fn at_version_10(&self) -> Self {
         Self { lacks_version_11: true, ..self.clone() }
+    }
+
+    /// The same data in a cluster of version 11.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn at_version_11(&self) -> Self {
+        Self { lacks_version_12: true, ..self.clone() }
     }
 
     /// The same data in a cluster of version 5.
@@ -593,6 +601,10 @@ impl VersionGates for Memory {
 
     fn has_version_11(&self) -> bool {
         self.has_version_10() && !self.lacks_version_11
+    }
+
+    fn has_version_12(&self) -> bool {
+        self.has_version_11() && !self.lacks_version_12
     }
 }
 

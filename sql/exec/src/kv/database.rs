@@ -230,6 +230,8 @@ pub trait VersionGates: Send + Sync {
     fn has_version_10(&self) -> bool;
     /// Whether all nodes understand the records, types and functions of cluster version 11.
     fn has_version_11(&self) -> bool;
+    /// Whether all nodes understand the records, messages and functions of cluster version 12.
+    fn has_version_12(&self) -> bool;
 }
 
 /// Privileges, roles and the audit log. No method has a default, so an implementation cannot skip one by omission.

@@ -432,6 +432,10 @@ impl VersionGates for Source {
     fn has_version_11(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V11
     }
+
+    fn has_version_12(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V12
+    }
 }
 
 impl AccessControl for Source {

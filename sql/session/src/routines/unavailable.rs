@@ -108,6 +108,10 @@ impl VersionGates for Unavailable {
         self.has_extended_catalog()
     }
 
+    fn has_version_12(&self) -> bool {
+        self.has_extended_catalog()
+    }
+
     fn has_version_8(&self) -> bool {
         self.has_extended_catalog()
     }
