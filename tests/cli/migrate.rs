@@ -246,23 +246,56 @@ fn a_killed_runner_is_succeeded_by_the_next() {
     run(&mut blocker, "ROLLBACK");
     assert_eq!(project.ok("up", "version"), "1");
 
-    // After its commit, while the server fills the index, which it then removes.
-    project
-        .write("2_index.up.sql", "INSERT INTO log VALUES (2); ALTER TABLE t ADD CONSTRAINT t_n UNIQUE (n);");
+    // While it builds an index online, beside a writer.
+    project.write("2_index.up.sql", "ALTER TABLE t ADD CONSTRAINT t_n UNIQUE (n);");
     run(&mut blocker, "BEGIN; SELECT FROM t FOR UPDATE");
     let runner = project.spawn("up");
-    let is_valid = "SELECT indisvalid FROM pg_index JOIN pg_class ON oid = indexrelid WHERE relname = 't_n'";
-    wait_for_answer(&mut client, is_valid, "f");
+    wait_for_answer(&mut client, "SELECT count(*) FROM pg_stat_progress_create_index", "1");
+    run(&mut client, "INSERT INTO t VALUES (3, 3)");
     kill(runner);
-    wait_for_answer(&mut client, is_valid, "");
-    run(&mut blocker, "INSERT INTO t VALUES (2, 2); COMMIT");
-    assert_eq!(project.ok("status", "state"), "applied incomplete");
-    project.fails("up", 1, "version 2 is committed, but incomplete");
-    run(&mut client, "DELETE FROM t WHERE id = 2");
+    wait_for_answer(&mut client, "SELECT count(*) FROM pg_stat_progress_create_index", "0");
+    run(&mut blocker, "COMMIT");
+    assert_eq!(project.ok("status", "state"), "applied pending");
+    assert_eq!(project.ok("up", "version"), "2");
+    assert_eq!(ask(&mut client, "INSERT INTO t VALUES (2, 2)"), "23505");
+    assert_eq!(ask(&mut client, "SELECT n FROM log"), "1");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_migration_that_an_earlier_release_left_incomplete_is_completed() {
+    let cluster = Cluster::single(&[]);
+    let project = Project::new(&cluster);
+    let mut client = connect(&project.pg);
+    project.write("1_table.up.sql", "CREATE TABLE t (n int); INSERT INTO t VALUES (1), (1);");
+    assert_eq!(project.ok("up", "version"), "1");
+    let missing = "ALTER TABLE public.t ADD CONSTRAINT t_n UNIQUE (n)";
+    run(&mut client, &format!("INSERT INTO trandb_migrations.unconfirmed VALUES (1, 1, '{missing}')"));
+    assert_eq!(project.ok("status", "state"), "incomplete");
+    project.fails("up", 1, "version 1 is committed, but incomplete");
+    run(&mut client, "DELETE FROM t");
     assert_eq!(project.ok("up", "version"), "");
-    assert_eq!(project.ok("status", "state"), "applied applied");
-    assert_eq!(ask(&mut client, is_valid), "t");
-    assert_eq!(ask(&mut client, "SELECT n FROM log ORDER BY n; SELECT n FROM t"), "1 2 2");
+    assert_eq!(project.ok("status", "state"), "applied");
+    assert_eq!(ask(&mut client, "INSERT INTO t VALUES (2), (2)"), "23505");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_retry_locks_the_table_whose_writer_has_failed_the_migration() {
+    let cluster = Cluster::single(&[]);
+    let project = Project::new(&cluster);
+    let mut writer = connect(&project.pg);
+    run(&mut writer, "CREATE TABLE \"Old\" (n int)");
+    project.write(
+        "1_move.up.sql",
+        "CREATE TABLE new AS TABLE \"Old\"; SELECT pg_sleep(0.5); DROP TABLE \"Old\";",
+    );
+    let (runner, mut written) = (project.spawn("up"), 0);
+    while ask(&mut writer, "INSERT INTO \"Old\" VALUES (1)").is_empty() {
+        written += 1;
+    }
+    assert_eq!(succeeded(runner, "version"), "1");
+    assert_eq!(ask(&mut writer, "SELECT count(*) FROM new"), written.to_string());
 }
 
 /// Relays one connection. With `cut`, it hangs up on the client at its `COMMIT`, which reaches the server only if `cut` is true.

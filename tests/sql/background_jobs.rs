@@ -55,7 +55,7 @@ fn the_automatic_analyze_does_not_fail_a_serializable_schema_change() {
 
 #[test]
 #[ignore = "ci"]
-fn index_builds_resume_after_a_crash_without_clients() {
+fn an_index_whose_build_crashed_is_discarded_without_clients() {
     let mut cluster = Cluster::single(&[]);
     run(&mut connect(&cluster.nodes[0].ports.postgres), "CREATE DATABASE shop");
     let [mut builder, mut blocker] = [0; 2].map(|_| sign_in(&cluster.nodes[0], "ada", "shop"));
@@ -70,8 +70,9 @@ fn index_builds_resume_after_a_crash_without_clients() {
 
     wait_for_job(&cluster, "index_build", |job| job["state"] == "succeeded");
     let mut client = sign_in(&cluster.nodes[0], "ada", "shop");
-    assert_eq!(ask(&mut client, "SELECT indisvalid FROM pg_index WHERE indexrelid = 't_n'::regclass"), "t");
-    assert_eq!(ask(&mut client, "INSERT INTO t VALUES (3, 20)"), "23505");
+    assert_eq!(ask(&mut client, "SELECT count(*) FROM pg_class WHERE relname = 't_n'"), "0");
+    run(&mut client, "INSERT INTO t VALUES (3, 20)");
+    assert_eq!(ask(&mut client, "CREATE UNIQUE INDEX t_n ON t (n)"), "23505");
 }
 
 #[test]

@@ -18,7 +18,8 @@ fn unrelated_changes_neither_wait_nor_get_lost() {
         run(&mut a, "SAVEPOINT s; INSERT INTO mine VALUES (0); CREATE VIEW undone AS SELECT 1");
         run(&mut b, "CREATE TABLE theirs (k int)");
         run(&mut a, "ROLLBACK TO s; INSERT INTO mine VALUES (1); INSERT INTO shared VALUES (1, 7)");
-        run(&mut b, "CREATE UNIQUE INDEX shared_n ON shared (n); ANALYZE theirs; CREATE TABLE newest ()");
+        run(&mut b, "CREATE UNIQUE INDEX shared_n ON shared (n)");
+        run(&mut b, "ANALYZE theirs; CREATE TABLE newest ()");
         if level == "READ COMMITTED" {
             assert_eq!(ask(&mut a, "SELECT count(*) FROM newest"), "0");
         }
@@ -89,19 +90,10 @@ fn a_write_during_an_open_truncate_is_not_lost() {
         ("DROP SCHEMA public CASCADE; CREATE SCHEMA public; CREATE TABLE p (id int)", "p"),
     ] {
         run(&mut a, &format!("BEGIN; {discard}"));
-        run(&mut b, &format!("INSERT INTO {table} VALUES (2)"));
-        assert_eq!(ask(&mut a, "COMMIT"), "40001", "{discard}");
-        assert_eq!(ask(&mut a, &format!("DELETE FROM {table} WHERE id = 2 RETURNING id")), "2", "{discard}");
+        let insert = format!("INSERT INTO {table} VALUES (NULL)");
+        assert_eq!(ask_blocked(&mut b, &insert, &mut a, "COMMIT"), ["", ""], "{discard}");
+        assert_eq!(ask(&mut a, &format!("SELECT count(*) FROM {table} WHERE id IS NULL")), "1", "{discard}");
     }
-
-    // Writes before the statement, and beside one that is rolled back, are no conflict.
-    run(&mut a, "BEGIN; SAVEPOINT s; TRUNCATE p; ROLLBACK TO s");
-    run(&mut b, "INSERT INTO child VALUES (2); INSERT INTO p VALUES (2)");
-    assert_eq!(ask(&mut a, "TRUNCATE child; COMMIT; TABLE child; TABLE p"), "2");
-
-    run(&mut a, "BEGIN; LOCK TABLE child; TRUNCATE child");
-    assert_eq!(ask_blocked(&mut b, "INSERT INTO child VALUES (3)", &mut a, "COMMIT"), ["", ""]);
-    assert_eq!(ask(&mut a, "TABLE child"), "3");
 }
 
 #[test]

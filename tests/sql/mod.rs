@@ -15,6 +15,7 @@ mod ingest;
 pub(crate) mod large_schemas;
 mod large_values;
 mod maintenance;
+mod migration_locks;
 mod migrations;
 mod pushdown;
 mod recency;

@@ -1,7 +1,7 @@
 //! Schema changes beside transactions that are open.
 
 use crate::harness::{Cluster, Node, eventually};
-use crate::sql::row_locks::{ask, run};
+use crate::sql::row_locks::{ask, ask_blocked, run};
 use crate::sql::statements::connect;
 use postgres::Client;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,30 +44,29 @@ fn open_transactions_fail_only_if_they_break_a_new_constraint() {
 fn a_migration_fails_rather_than_lose_a_concurrent_write() {
     let (_cluster, [mut changer, mut writer, _]) = start();
     run(&mut changer, "INSERT INTO t SELECT n, n FROM generate_series(100, 10200) n");
-    let copy = "ALTER TABLE t RENAME TO was; CREATE TABLE t (id bigint, n int); INSERT INTO t SELECT * FROM was WHERE id < 9";
-    for (begin, write, end) in [
-        (copy, "INSERT INTO t VALUES (20000, 3)", "DROP TABLE was"),
-        (copy, "DELETE FROM t WHERE id = 2", "SELECT 1"),
-        (
-            "CREATE TABLE u AS SELECT sum(n) FROM t; TRUNCATE t",
-            "UPDATE t SET n = 4 WHERE id = 20000",
-            "SELECT 1",
-        ),
-        (
-            "ALTER TABLE t ADD m int; UPDATE t SET m = n WHERE n < 9",
-            "INSERT INTO t VALUES (5, 5)",
-            "ALTER TABLE t DROP n",
-        ),
+    let mut next_id = 100..;
+    let (scan, by_key) = ("CREATE TABLE u AS SELECT sum(n) FROM t", "SELECT n FROM t WHERE id = 1");
+    for (read, write, discard, expected) in [
+        (scan, "INSERT INTO t VALUES (-#, 3)", "DROP TABLE t", "40001"),
+        (scan, "DELETE FROM t WHERE id = #", "ALTER TABLE t RENAME TO was", "40001"),
+        (scan, "UPDATE t SET n = 4 WHERE id = #", "TRUNCATE t", "40001"),
+        (scan, "INSERT INTO t VALUES (-#, 5)", "ALTER TABLE t DROP n", "40001"),
+        (by_key, "UPDATE t SET n = n + 1 WHERE id = 1", "DROP TABLE t", "40001"),
+        (scan, "INSERT INTO t VALUES (-#, 6)", "ALTER TABLE t ALTER n TYPE text", ""),
+        ("SELECT 1", "INSERT INTO t VALUES (-#, 7)", "TRUNCATE t", ""),
+        ("SELECT n FROM t WHERE id = 1; DELETE FROM t WHERE id = 1", "SELECT 1", "DROP TABLE t", ""),
     ] {
-        run(&mut changer, &format!("BEGIN; {begin}"));
-        run(&mut writer, write);
-        assert_eq!(ask(&mut changer, &format!("{end}; COMMIT")), "40001", "{begin}; {write}");
+        for level in ["READ COMMITTED", "REPEATABLE READ"] {
+            run(&mut changer, &format!("BEGIN ISOLATION LEVEL {level}; {read}"));
+            run(&mut writer, &write.replace('#', &next_id.next().expect("is endless").to_string()));
+            let error = changer.batch_execute(discard).err();
+            let error = error.as_ref().and_then(postgres::Error::as_db_error);
+            assert_eq!(error.map_or("", |error| error.code().code()), expected, "{level}: {read}; {discard}");
+            assert!(error.is_none_or(|error| error.table() == Some("t")
+                && error.hint().is_some_and(|hint| hint.contains("LOCK TABLE"))));
+            run(&mut changer, "ROLLBACK");
+        }
     }
-    assert_eq!(ask(&mut writer, "SELECT n FROM t WHERE n < 100 ORDER BY id"), "10 5 4");
-
-    run(&mut writer, "BEGIN; INSERT INTO t VALUES (6, 6)");
-    run(&mut changer, &format!("BEGIN; {copy}; COMMIT"));
-    assert_eq!(ask(&mut writer, "COMMIT"), "40001", "its row would go to the renamed table");
 }
 
 #[test]
@@ -170,17 +169,19 @@ fn a_build_waits_for_a_running_commit() {
 
 #[test]
 #[ignore = "ci"]
-fn a_waiting_build_ends_with_a_timeout_or_with_its_index() {
+fn a_waiting_build_ends_with_a_timeout_or_a_cancellation() {
     let (_cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut writer, "BEGIN; UPDATE t SET n = 0");
     run(&mut changer, "SET statement_timeout = '1s'");
     assert_eq!(ask(&mut changer, "CREATE INDEX waits ON t (n)"), "57014");
     run(&mut changer, "RESET statement_timeout");
+    let cancel = changer.cancel_token();
     let building = std::thread::spawn(move || ask(&mut changer, "CREATE INDEX waits ON t (n)"));
     wait_for_row(&mut other, "SELECT 1 FROM pg_stat_progress_create_index");
-    run(&mut other, "DROP INDEX waits");
-    assert_eq!(building.join().expect("it ends"), "");
+    cancel.cancel_query(postgres::NoTls).expect("is sent");
+    assert_eq!(building.join().expect("it ends"), "57014");
     run(&mut writer, "COMMIT");
+    run(&mut other, "CREATE INDEX waits ON t (n)");
 }
 
 #[test]
@@ -210,13 +211,18 @@ fn a_renamed_database_keeps_its_tables_and_types() {
 #[ignore = "ci"]
 fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
     let (_cluster, [mut changer, mut writer, _]) = start();
-    for (column, expected) in
-        [("DEFAULT 7", "7"), ("NOT NULL", "23502"), ("GENERATED ALWAYS AS (id) STORED", "40001")]
-    {
+    run(&mut changer, "DELETE FROM t; ALTER TABLE t DROP n");
+    run(&mut writer, "BEGIN; INSERT INTO t VALUES (1)");
+    run(&mut changer, "ALTER TABLE t ADD n int DEFAULT 7");
+    assert_eq!(ask(&mut writer, "COMMIT; SELECT n FROM t"), "7");
+
+    // These need the rows, so they wait.
+    for (column, expected) in [("GENERATED ALWAYS AS (id) STORED", "1"), ("NOT NULL", "23502")] {
         run(&mut changer, "DELETE FROM t; ALTER TABLE t DROP n");
         run(&mut writer, "BEGIN; INSERT INTO t VALUES (1)");
-        run(&mut changer, &format!("ALTER TABLE t ADD n int {column}"));
-        assert_eq!(ask(&mut writer, "COMMIT; SELECT n FROM t"), expected);
+        let [added, _] =
+            ask_blocked(&mut changer, &format!("ALTER TABLE t ADD n int {column}"), &mut writer, "COMMIT");
+        assert_eq!(if added.is_empty() { ask(&mut writer, "SELECT n FROM t") } else { added }, expected);
     }
 }
 
@@ -228,11 +234,14 @@ fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
     // From here on its node has a copy of the old catalog.
     run(&mut late, "SELECT FROM t");
     let building = std::thread::spawn(move || run(&mut changer, "CREATE UNIQUE INDEX by_n ON t (n)"));
-    wait_for_row(&mut early, "SELECT 1 FROM pg_indexes WHERE indexname = 'by_n'");
-    run(&mut early, "INSERT INTO t VALUES (4, 40)");
-    run(&mut late, "DELETE FROM t WHERE id = 4");
+    let mut last = 100;
+    while last == 100 || !building.is_finished() {
+        last += 1;
+        run(&mut early, &format!("INSERT INTO t VALUES ({last}, {last})"));
+        run(&mut late, &format!("DELETE FROM t WHERE id = {last}"));
+    }
     building.join().expect("it is built");
-    run(&mut early, "INSERT INTO t VALUES (5, 40)");
+    run(&mut early, &format!("INSERT INTO t SELECT -n, n FROM generate_series(101, {last}) n"));
 }
 
 #[test]
@@ -273,19 +282,23 @@ fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
 
 #[test]
 #[ignore = "ci"]
-fn a_build_that_waits_for_the_catalog_can_be_cancelled_and_is_finished_later() {
+fn a_migration_waits_for_a_build_of_its_table_and_goes_on_when_that_is_cancelled() {
     let (_cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut writer, "BEGIN; UPDATE t SET n = 0");
     let cancel = changer.cancel_token();
     let building = std::thread::spawn(move || ask(&mut changer, "CREATE INDEX waits ON t (n)"));
     wait_for_row(&mut other, "SELECT 1 FROM pg_stat_progress_create_index");
-    run(&mut other, "BEGIN; ALTER TABLE t ADD holds_the_table int");
+    let migrating = std::thread::spawn(move || {
+        ask(&mut other, "COMMENT ON TABLE t IS 'x'; SELECT to_regclass('waits') IS NULL")
+    });
+    wait_for_row(
+        &mut writer,
+        "SELECT 1 FROM pg_stat_activity WHERE query LIKE 'COMMENT%' AND pg_blocking_pids(pid) <> '{}'",
+    );
     cancel.cancel_query(postgres::NoTls).expect("is sent");
-    eventually("the end of the build", || if building.is_finished() { Ok(()) } else { Err("it waits") });
     assert_eq!(building.join().expect("it ends"), "57014");
+    assert_eq!(migrating.join().expect("it ends"), "t");
     run(&mut writer, "COMMIT");
-    run(&mut other, "ROLLBACK");
-    wait_for_row(&mut other, "SELECT 1 FROM pg_index WHERE indexrelid = 'waits'::regclass AND indisvalid");
 }
 
 #[test]

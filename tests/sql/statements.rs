@@ -559,9 +559,9 @@ fn build_index(rows: i32) {
         });
         // From then on the statement only fills it.
         let mut other = connect(&addr);
-        eventually("the index is known", || {
-            let found = other.query("SELECT 1 FROM pg_indexes WHERE indexname = 'big_g'", &[]);
-            if found.expect("answers").is_empty() { Err("it is not") } else { Ok(()) }
+        eventually("the build has begun", || {
+            let found = other.query("SELECT FROM pg_stat_progress_create_index", &[]).expect("answers");
+            if found.is_empty() && !building.is_finished() { Err("it has not") } else { Ok(()) }
         });
         for node in [1, 2].into_iter().cycle() {
             std::thread::sleep(Duration::from_millis(100));
@@ -609,7 +609,7 @@ fn an_index_of_a_million_rows_is_built_while_clients_write_and_nodes_die() {
 
 #[test]
 #[ignore = "ci"]
-fn another_node_finishes_an_index_whose_builder_died() {
+fn an_index_whose_builder_died_does_not_exist_and_can_be_created_again() {
     let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let [mut builder, mut beside, mut other] =
         [0, 0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
@@ -626,10 +626,8 @@ fn another_node_finishes_an_index_whose_builder_died() {
     eventually("some rows are done", || finds(&mut beside, progress));
     cluster.nodes[0].kill9();
     building.join().expect("no panic").expect_err("its node died");
-    let is_valid = "SELECT FROM pg_index WHERE indexrelid = 'big_g'::regclass AND indisvalid";
-    // A node that stays away is waited for.
-    cluster.nodes[0].restart();
-    eventually("the index is finished", || finds(&mut other, is_valid));
+    assert!(other.query("SELECT FROM pg_class WHERE relname = 'big_g'", &[]).expect("answers").is_empty());
+    other.batch_execute("CREATE UNIQUE INDEX big_g ON big (g)").expect("replaces the hidden index");
     let error = other.batch_execute("INSERT INTO big VALUES (0, -20000)").expect_err("the last row is in it");
     assert_eq!(state(&error), Some(&SqlState::UNIQUE_VIOLATION));
 }

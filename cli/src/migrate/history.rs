@@ -5,6 +5,7 @@ use crate::failure::{FAILED, Failure};
 use postgres::Client;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Only the `trandb migrate` of an earlier release writes to the second table, and it fails without it.
 const CREATE: &str = "
     CREATE SCHEMA IF NOT EXISTS trandb_migrations;
     CREATE TABLE IF NOT EXISTS trandb_migrations.applied (
@@ -38,7 +39,7 @@ pub(super) struct Record {
 pub(super) enum State {
     Pending,
     Applied,
-    /// It was committed, but its indexes and constraints are not confirmed.
+    /// An earlier release has committed it, but not confirmed its indexes and constraints.
     Incomplete,
     Edited,
     Renamed,

@@ -1,7 +1,7 @@
 //! Applies or reverts migrations, each in a session and a transaction of its own.
 //!
 //! ```text
-//! connect ─▶ advisory lock ─▶ read and check the records ─▶ BEGIN ─▶ change the record ─▶ the file ─▶ COMMIT ─▶ confirm
+//! connect ─▶ advisory lock ─▶ read and check the records ─▶ BEGIN ─▶ change the record ─▶ the file ─▶ COMMIT
 //! ```
 //!
 //! The lock only makes runners wait for each other, and can be lost with its node. A migration runs once because its transaction starts by
@@ -11,11 +11,12 @@ use super::directory::{self, Migration, Migrations};
 use super::error::{Error, TEMPORARY, pause};
 use super::history::History;
 use super::statements::Statements;
-use super::unconfirmed::{self, Baseline, search_path, set_search_path};
+use super::unconfirmed;
 use crate::args::Global;
 use crate::failure::{FAILED, Failure};
 use crate::sql::Target;
 use postgres::Client;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -66,7 +67,7 @@ pub(super) struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Completes what an interrupted runner has left.
+    /// Completes what the runner of an earlier release has left.
     pub(super) fn recover(&self) -> Result<(), Failure> {
         with_retries(|| self.session().map(drop))
     }
@@ -74,7 +75,11 @@ impl Runner<'_> {
     /// Returns false if another runner was first.
     pub(super) fn run(&self, migration: &Migration) -> Result<bool, Failure> {
         let (statements, mut may_have_committed) = (self.direction.statements(migration)?, false);
-        let result = with_retries(|| self.attempt(migration, &statements, &mut may_have_committed));
+        let mut tables = BTreeSet::new();
+        let result = with_retries(|| {
+            let attempt = self.attempt(migration, (&statements, &tables), &mut may_have_committed);
+            attempt.inspect_err(|error| tables.extend(error.table_to_lock.clone()))
+        });
         result.map(|()| may_have_committed).map_err(|mut failure| {
             if may_have_committed {
                 failure.message +=
@@ -87,8 +92,7 @@ impl Runner<'_> {
     /// Opens a session that holds the lock, in a database whose earlier migrations are complete.
     fn session(&self) -> Result<(Client, History), Error> {
         // The first connection of the command has succeeded, so a failure here is that of a node.
-        let mut client =
-            self.target.connect(self.global).map_err(|failure| Error { failure, is_transient: true })?.0;
+        let mut client = self.target.connect(self.global).map_err(Error::transient)?.0;
         self.lock(&mut client)?;
         let history = History::read(&mut client)?;
         history.check(self.migrations)?;
@@ -123,10 +127,11 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// `tables` are those whose writers have failed an earlier attempt.
     fn attempt(
         &self,
         migration: &Migration,
-        statements: &Statements,
+        (statements, tables): (&Statements, &BTreeSet<String>),
         may_have_committed: &mut bool,
     ) -> Result<(), Error> {
         let (mut client, history) = self.session()?;
@@ -149,14 +154,13 @@ impl Runner<'_> {
         }
 
         let in_file = |error: postgres::Error| Error::from(error).at(statements.file());
-        let baseline = Baseline::read(&mut client)?;
         statements.begin(&mut client)?;
+        for table in tables {
+            client.batch_execute(&format!("LOCK TABLE {table} IN EXCLUSIVE MODE")).map_err(in_file)?;
+        }
         let change_record = if is_up { History::insert } else { History::delete };
         if !change_record(&mut client, migration).map_err(in_file)? {
-            return Err(Error {
-                failure: Failure::new(TEMPORARY, "another runner was first"),
-                is_transient: true,
-            });
+            return Err(Error::transient(Failure::new(TEMPORARY, "another runner was first")));
         }
         statements.run(&mut client)?;
         restore_session(&mut client).map_err(in_file)?;
@@ -164,32 +168,24 @@ impl Runner<'_> {
             return Err(Error::from(Failure::new(FAILED, "a migration must not change its own record"))
                 .at(statements.file()));
         }
-        let has_additions = baseline.store_additions(version, &mut client).map_err(in_file)?;
 
-        *may_have_committed = true;
         if let Err(error) = client.batch_execute("COMMIT") {
-            let mut error = in_file(error);
-            // Filling an index can fail after the commit. The next attempt then completes the migration, or reports why it cannot.
-            if !error.is_transient {
-                *may_have_committed = History::contains(&mut client, migration)? == is_up;
-                error.is_transient = *may_have_committed;
-            }
-            return Err(error);
+            // The server reports an unknown outcome as such, and any other error means that nothing was committed.
+            let state = error.code().map(|state| state.code());
+            *may_have_committed =
+                state.is_none_or(|state| state == "40003" || state == "57P01" || state.starts_with("08"));
+            return Err(in_file(error));
         }
-        if has_additions {
-            unconfirmed::confirm(version, &mut client)?;
-        }
+        *may_have_committed = true;
         // Otherwise the next session would find the lock taken for a moment.
         Ok(client.batch_execute("SELECT pg_catalog.pg_advisory_unlock_all()")?)
     }
 }
 
-/// Runs the file's deferred triggers under its role and settings, and then resets these. The functions of its indexes need its search path.
+/// Runs the file's deferred triggers under its role and settings, and then resets these.
 fn restore_session(client: &mut Client) -> Result<(), postgres::Error> {
     client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE")?;
-    let path = search_path(client)?;
-    client.batch_execute("RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL; SET trandb.staleness = 0")?;
-    set_search_path(client, &path)
+    client.batch_execute("RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL; SET trandb.staleness = 0")
 }
 
 /// A failed attempt drops its connection, which rolls back its transaction and releases the lock.
@@ -198,7 +194,7 @@ fn with_retries(mut attempt: impl FnMut() -> Result<(), Error>) -> Result<(), Fa
     loop {
         match attempt() {
             Ok(()) => return Ok(()),
-            Err(Error { failure, is_transient: false }) => return Err(failure),
+            Err(Error { failure, is_transient: false, .. }) => return Err(failure),
             Err(Error { failure, .. }) if attempts == ATTEMPTS_MAX => {
                 return Err(Failure::new(TEMPORARY, failure.message));
             }

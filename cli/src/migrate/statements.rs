@@ -63,9 +63,14 @@ impl Statements {
 
     pub(super) fn begin(&self, client: &mut Client) -> Result<(), Error> {
         match &self.begin {
-            Some(begin) => self.execute(begin, None, client),
-            None => Ok(client.batch_execute("BEGIN")?),
+            Some(begin) => self.execute(begin, None, client)?,
+            None => client.batch_execute("BEGIN")?,
         }
+        // A file with one statement runs as that statement would by itself.
+        if self.body.len() == 1 {
+            client.batch_execute("SET LOCAL trandb.online_ddl = on")?;
+        }
+        Ok(())
     }
 
     /// Runs the statements up to the first error. The connection cannot be used after one.
@@ -82,8 +87,7 @@ impl Statements {
         let Some(rows) = rows else { return client.batch_execute(&statement.text).map_err(located) };
         let mut writer = client.copy_in(&statement.text).map_err(located)?;
         writer.write_all(rows).map_err(|error| {
-            Error { failure: io_failure(error), is_transient: true }
-                .at(format_args!("{}:{}", self.file, statement.line))
+            Error::transient(io_failure(error)).at(format_args!("{}:{}", self.file, statement.line))
         })?;
         writer.finish().map(drop).map_err(located)
     }

@@ -114,7 +114,7 @@ impl Schema<'_> {
         before
             .iter()
             .try_for_each(|table| self.environment.deferred.require_no_triggers(table, "ALTER TABLE"))?;
-        self.edit_table(table.id, |table| table.paused_until = None)?;
+        self.edit_table(table.id, |_| {})?;
 
         let (mut pending, mut changes) = (actions.to_vec(), Vec::new());
         for now in

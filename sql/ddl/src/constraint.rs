@@ -6,7 +6,7 @@ use super::errors::{duplicate_constraint, invalid_table, missing_constraint, wro
 use super::inherit::check_mergeable;
 use super::renames::without_qualifier;
 use trandb_sql_catalog::catalog::{Check, Deferral, Object, ObjectId, Table};
-use trandb_sql_catalog::store::{Placement, Reading};
+use trandb_sql_catalog::store::Placement;
 use trandb_sql_planner::bind::{Stored, columns_in, of_row};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Constraint, ConstraintKind};
@@ -166,7 +166,7 @@ impl Schema<'_> {
             let (before, mut table) = (self.table_copy(id)?, self.table_copy(id)?);
             edit_check(&mut table, name, |check| check.is_not_valid = false);
             table.foreign_keys.iter_mut().for_each(|key| key.is_not_valid &= key.name != name);
-            self.check_new_rules(&before, &table, Reading::Snapshot).await?;
+            self.check_enforced_rules(&before, &table).await?;
             self.put_table(table);
         }
         Ok(())

@@ -12,6 +12,7 @@ use trandb_sql_exec::exec::dml::{
 };
 use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::LockMode;
 use trandb_sql_types::value::{Row, Value};
 
 /// The memory of the keys that are validated together, and that of one key besides its bytes.
@@ -28,6 +29,7 @@ const ENTRIES_PER_LOOKUP: usize = 8;
 struct Parents {
     table: Table,
     index: Index,
+    how: Reading,
     /// All entries, if the index is not filled yet.
     unindexed: BTreeSet<Bytes>,
     /// The entries to look up next.
@@ -160,6 +162,7 @@ impl Schema<'_> {
                 )
             })?;
         table.check_collation_version()?;
+        let how = self.prepare_scan(&table, LockMode::ShareRowExclusive, Reading::Checked).await?;
         let (mut unindexed, mut next) = (BTreeSet::new(), index.is_building.then(Bytes::new));
         while let Some(rows) = self.next_rows(&table, &mut next, Reading::Checked).await? {
             for row in rows {
@@ -169,7 +172,7 @@ impl Schema<'_> {
                 )?;
             }
         }
-        Ok(Parents { table, index, unindexed, wanted: Vec::new() })
+        Ok(Parents { table, index, how, unindexed, wanted: Vec::new() })
     }
 
     /// Sorts the wanted keys, and leaves those that have no row. It scans the index as long as enough of its entries are wanted.
@@ -182,10 +185,8 @@ impl Schema<'_> {
         let (keyspace, mut rest, mut is_dense) = (&parents.index.keyspace, &wanted[..], true);
         while is_dense && rest.len() >= KEYS_AT_ONCE {
             let (keyspace, start, end) = (keyspace.clone(), rest[0].clone(), end.clone());
-            let page = self
-                .store
-                .scan(Range { keyspace, start, end, limit: PAGE_ROWS, how: Reading::Checked })
-                .await?;
+            let page =
+                self.store.scan(Range { keyspace, start, end, limit: PAGE_ROWS, how: parents.how }).await?;
             spend(page.entries.len() * STEP)?;
             let covered = page.next.map_or(rest.len(), |next| rest.partition_point(|key| *key < next));
             let mut entries = page.entries.iter().map(|(key, _)| key).peekable();
@@ -199,7 +200,7 @@ impl Schema<'_> {
         }
 
         for keys in rest.chunks(KEYS_AT_ONCE) {
-            let found = self.store.get_all(keyspace, keys.to_vec(), Reading::Checked).await?;
+            let found = self.store.get_all(keyspace, keys.to_vec(), parents.how).await?;
             spend(keys.len() * STEP)?;
             parents.wanted.extend(
                 keys.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(key, _)| key.clone()),

@@ -8,6 +8,7 @@ use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
+use trandb_sql_types::parse::ast::LockMode;
 use trandb_sql_types::value::Value;
 
 /// The services of a session beyond those that the executor needs.
@@ -15,8 +16,12 @@ pub trait SchemaHost: Host {
     /// Returns the environment for the rows of a table, in which functions run as its owner.
     fn environment_for(&self, table: ObjectId, statement: &Environment) -> Environment;
 
-    /// Notes that the rows meet the constraints which `after` adds to `before`, and that the commit fails if they change meanwhile.
-    fn note_validated(&mut self, before: &Table, after: &Table);
+    /// Locks a table against writers until the transaction ends. The statement then sees all that they have committed: at its snapshot if each statement has
+    /// one, and otherwise as `Reading::Current`.
+    fn exclude_writers<'a>(&'a mut self, table: &'a Table, mode: LockMode) -> BoxFuture<'a, Result<()>>;
+
+    /// Waits until all writers enforce the committed constraints, with the same effect on the statement's snapshot.
+    fn await_enforcement(&mut self) -> BoxFuture<'_, Result<()>>;
 
     /// Evaluates an expression that calls sequences or user-defined functions. These may read tables, but not write them.
     fn evaluate<'a>(

@@ -106,8 +106,7 @@ impl Schema<'_> {
         let Some((owner, index)) = self.catalog.index_named(table.schema, name) else {
             return fail(state::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"));
         };
-        let is_unfinished = index.is_building && !self.unfilled.contains(&(table.id, index.id));
-        if owner.id != table.id || index.is_constraint || is_unfinished {
+        if owner.id != table.id || index.is_constraint || index.is_building {
             let message =
                 format!("index \"{name}\" is not valid, or belongs to another table or to a constraint");
             return fail(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message);

@@ -58,6 +58,7 @@ mod truncate;
 mod types;
 mod validation;
 mod view;
+mod writers;
 
 pub use analyze::sample_table;
 pub use dependent_views::{check_field_references, follow_relations};
@@ -72,6 +73,7 @@ pub use renames::follow_renames;
 pub use statement::Fill;
 pub use subscription::SubscriptionChange;
 pub use truncate::truncated_tables;
+pub use writers::Writers;
 
 use trandb_sql_catalog::catalog::{Catalog, Index, Name, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_expr::functions::Environment;
@@ -84,7 +86,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::store::{Amendment, KeyspaceHome, Placement, PolicyOptions, temporary_keyspace};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
-use trandb_sql_types::parse::ast::TypeName;
+use trandb_sql_types::parse::ast::{LockMode, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
 
 /// The key of the number that the next object gets.
@@ -145,8 +147,8 @@ pub struct Schema<'a> {
     pub keyspaces: Keyspaces,
     /// What people are told.
     pub notices: Vec<String>,
-    /// Indexes that the rows of older tables are still to be put into: table and index.
-    pub unfilled: Vec<(ObjectId, ObjectId)>,
+    /// How it gets along with the writers of existing tables.
+    pub writers: Writers,
     /// Tables that this transaction has made: nobody else has rows in them.
     pub own: Vec<ObjectId>,
     /// The objects that were created, changed or dropped.
@@ -284,12 +286,13 @@ impl Schema<'_> {
 
     /// Creates an empty keyspace with the placement of `old`, which is dropped after the commit.
     async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<Arc<str>> {
+        self.exclude_writers(table, LockMode::AccessExclusive).await?;
         let placement = self.placement(table, old)?;
         self.keyspaces.dropped.push(old.to_owned());
 
         let id = self.next_id().await?;
         let keyspace = self.keyspace(table, id, placement).await?;
-        // An index that is being built is filled after the commit.
+        // A job may be filling an unfinished index.
         if !table.indexes.iter().any(|index| *index.keyspace == *old && index.is_building) {
             self.make_private(table, &keyspace).await?;
         }

@@ -179,8 +179,6 @@ impl Schema<'_> {
     pub(super) async fn join_partitioned_table(&mut self, id: ObjectId) -> Result<()> {
         let Some(parent) = self.table_copy(id)?.partition_parent() else { return Ok(()) };
         let parent = self.table_copy(parent)?;
-        self.resume_writers(parent.id)?;
-        self.resume_writers(id)?;
         let default = self.catalog.partitions(&parent)?.default_partition().map(|table| table.id);
         if let Some(default) = default.filter(|default| *default != id) {
             self.enforce_bounds(default).await?;

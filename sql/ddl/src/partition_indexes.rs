@@ -40,7 +40,7 @@ impl Schema<'_> {
         if create.only { Ok(()) } else { self.index_partitions(table.id, index.id).await }
     }
 
-    /// Adds an index. It is filled now if nobody else can write to the table, and else after the commit.
+    /// Adds the index of a constraint or a partition, and checks the rows against it.
     pub(super) async fn add_filled_index(
         &mut self,
         table: &mut Table,
@@ -53,8 +53,11 @@ impl Schema<'_> {
         }
         let before = table.clone();
         self.add_index(table, index, placement).await?;
-        self.fill_own(table, before.indexes.len()).await?;
-        self.check_new_rules(&before, table, Reading::Checked).await
+        if self.defers_scan(table) {
+            Ok(())
+        } else {
+            self.check_new_rules(&before, table, Reading::Checked).await
+        }
     }
 
     /// Generates the name of an index.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{LoadState, Object, ObjectId, Sequence, Table};
+use trandb_sql_catalog::catalog::{LoadState, Object, Sequence, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::large::{Encoded, may_split, split};
 use trandb_sql_catalog::rewritten::RowRewriter;
@@ -94,9 +94,9 @@ impl Schema<'_> {
         for place in 0..table.indexes.len() {
             let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;
             table.indexes[place].keyspace = keyspace;
-            // One that this transaction has begun is filled after it, and one that is being loaded is loaded again.
+            // One that a job is loading is loaded again.
             let index = &table.indexes[place];
-            if !self.unfilled.contains(&(table.id, index.id)) && index.load_state == LoadState::None {
+            if index.load_state == LoadState::None {
                 self.fill_here(table, index).await?;
             }
         }
@@ -188,7 +188,11 @@ impl Schema<'_> {
 
     /// A page of the rows that are rewritten, which must not change before the commit.
     async fn old_rows(&mut self, table: &Table, start: Bytes) -> Result<Page> {
-        let range = Range { how: Reading::Checked, ..rows_from(table, start, BULK_PAGE_ROWS) };
+        // Below cluster version 6 there is no lock.
+        let is_latest =
+            self.store.has_single_snapshot() && !self.is_own(table) && self.database.has_extended_catalog();
+        let how = if is_latest { Reading::Current } else { Reading::Checked };
+        let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
         let page = scan_rows(&mut *self.store, table, range).await?;
         spend(page.entries.len() * STEP)?;
         Ok(page)
@@ -239,9 +243,6 @@ impl Schema<'_> {
 
     /// `REINDEX`. Rows store the values of index expressions, so the tables are rewritten with all their indexes.
     pub(super) async fn reindex(&mut self, kind: ObjectKind, name: &QualifiedName) -> Result<()> {
-        if let (ObjectKind::Table, Ok(table)) = (kind, self.plain_table(name)) {
-            self.resume_writers(table.id)?;
-        }
         let tables = match kind {
             ObjectKind::Database if name.name() != self.catalog.database_name() => {
                 return Err(SqlError::unsupported("REINDEX of another database"));
@@ -280,12 +281,6 @@ impl Schema<'_> {
             self.check_bounds(&member).await?;
         }
         Ok(())
-    }
-
-    /// Ends the pause that earlier attempts of the statement have imposed on a table's writers.
-    pub(super) fn resume_writers(&mut self, id: ObjectId) -> Result<()> {
-        let is_paused = self.catalog.table(id).is_some_and(|table| table.paused_until.is_some());
-        if is_paused { self.edit_table(id, |table| table.paused_until = None) } else { Ok(()) }
     }
 
     /// Moves a table's rows and indexes to new keyspaces.

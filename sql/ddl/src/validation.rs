@@ -14,6 +14,7 @@ use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::LockMode;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
 
@@ -67,7 +68,8 @@ impl Schema<'_> {
         is_wanted: impl Fn(u32) -> bool + Send + Sync,
     ) -> Result<Option<Vec<(Bytes, Bytes)>>> {
         let Some(start) = next.take() else { return Ok(None) };
-        let keyspace = table.rows.keyspace.clone();
+        let (keyspace, how) =
+            (table.rows.keyspace.clone(), self.prepare_scan(table, LockMode::Share, how).await?);
         let page = trandb_sql_exec::kv::rows::scan_columns(
             &mut *self.store,
             table,
@@ -106,16 +108,8 @@ impl Schema<'_> {
     /// Stores a table after checking its rows against the constraints that it has gained.
     pub(super) async fn put_checked(&mut self, table: Table) -> Result<()> {
         let before = self.table_copy(table.id)?;
-        // A statement that adds a column need not conflict with writers: the rows that they add meanwhile are checked after the commit.
-        let adds_column = self
-            .environment
-            .catalog
-            .table(table.id)
-            .is_some_and(|old| old.columns.len() < table.columns.len());
-        self.check_new_rules(&before, &table, if adds_column { Reading::Snapshot } else { Reading::Checked })
-            .await?;
-        if !adds_column && !before.keeps_to_rules_of(&table) {
-            self.store.0.note_validated(&before, &table);
+        if !self.defers_scan(&table) {
+            self.check_new_rules(&before, &table, Reading::Checked).await?;
         }
         self.put_table(table);
         Ok(())

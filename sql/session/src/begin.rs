@@ -40,7 +40,7 @@ impl Session {
 
     /// The same. `catalog` is the current one, if that is known to be also the catalog of the transaction's past snapshot.
     pub(super) async fn restart_with(&mut self, begin: Begin, catalog: Option<Arc<Catalog>>) -> Result<()> {
-        if self.transaction().store.locks.has_tables() {
+        if self.transaction().store.locks.tables.has_grants() {
             return Err(SqlError::new(
                 state::ACTIVE_SQL_TRANSACTION,
                 "the transaction's modes must be set before LOCK TABLE",
@@ -131,8 +131,7 @@ impl Session {
             share_locked: BTreeSet::new(),
             oids: None,
             keyspaces: Keyspaces::default(),
-            unfilled: Vec::new(),
-            validations: Vec::new(),
+            staged: Vec::new(),
             own: Vec::new(),
             savepoints: Vec::new(),
             descriptors: Default::default(),

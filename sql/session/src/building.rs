@@ -1,31 +1,26 @@
-//! Building indexes of tables that others write to.
+//! Builds indexes of tables that others write to.
 //!
 //! ```text
-//! look for duplicates ─▶ commit: all nodes remove entries ─▶ all add entries, too ─▶ fill it, page by page ─▶ queries read it
+//! all nodes remove entries ─▶ all add entries, too ─▶ fill it, page by page
 //! ```
 //!
 //! The index of a large table is [loaded from a snapshot](super::index_load) instead.
 //!
-//! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and the job `index_build` fills
-//! the index from the start. The lock only saves work: two builders write the same entries.
+//! Below cluster version 12 such an index is not hidden. If its builder dies, the job `index_build` fills it from the start and publishes it.
+//! The builder holds a lock for that, which only saves work: two builders write the same entries.
 
-use super::index_load::is_worth_loading;
-use super::rules::Validated;
-use super::{Answer, Prepared, Session};
-use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Mark, Object, ObjectId, Table};
-use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, duplicate, fill_next};
-use trandb_sql_exec::kv::KvTransaction;
-use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_planner::bind::computed;
-use trandb_sql_types::error::{Result, SqlError, state};
-
+use super::Session;
+use super::catalog_changes::concurrent_change;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode};
-use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Mark, ObjectId, Table};
+use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
+use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, fill_next};
+use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::computed;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// A table and one of its indexes.
 pub(super) type Build = (ObjectId, ObjectId);
@@ -37,14 +32,17 @@ pub(super) struct Claim<'a> {
     locks: &'a mut dyn KvTransaction,
     /// The session has created the index.
     pub(super) is_creator: bool,
-    /// Another session has held the lock.
-    has_rival: bool,
 }
 
 /// The number of rows in a builder's next transaction.
 pub(super) struct PageSize {
     pub(super) rows: usize,
     rows_max: usize,
+}
+
+/// Whether a builder repeats a transaction. A deadlock is not, because it can involve only the locks of the builder's statement.
+pub(super) fn is_transient(error: &SqlError) -> bool {
+    error.state() == state::SERIALIZATION_FAILURE || error.is_open()
 }
 
 impl Default for PageSize {
@@ -62,7 +60,7 @@ impl PageSize {
                 return Ok(Some(done));
             }
             // A client has locked one of the rows, or the outcome is unknown.
-            Err(error) if error.is_retryable() || error.is_open() => {}
+            Err(error) if is_transient(&error) => {}
             // The entries of large documents may exceed the size of a transaction.
             Err(error) if error.state() == state::PROGRAM_LIMIT_EXCEEDED && self.rows > 1 => {
                 self.rows_max = self.rows.div_ceil(4)
@@ -79,10 +77,10 @@ pub(super) fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, 
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
 }
 
-/// The indexes of a database that are not yet readable, other than automatic ones.
+/// The indexes of a database that are visible and not yet readable, which only an earlier cluster version leaves behind.
 pub(super) fn unfinished_builds(catalog: &Catalog) -> impl Iterator<Item = Build> {
     catalog.marked_tables(Mark::UnfinishedIndex).flat_map(|table| {
-        let indexes = table.indexes.iter().filter(|index| index.is_building && !index.is_automatic);
+        let indexes = table.all_indexes().filter(|index| index.is_building);
         indexes.map(|index| (table.id, index.id))
     })
 }
@@ -100,108 +98,7 @@ async fn claim(store: &mut dyn KvTransaction, builds: &[Build]) -> Result<bool> 
         .is_some())
 }
 
-fn removed_during_build() -> SqlError {
-    SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, "the index was removed during its build")
-        .detail("It was dropped, or a concurrent build of it failed.")
-}
-
-/// A query that computes the keys of all rows. For a unique index, it returns a row if two rows would have the same entry.
-fn validation_query(catalog: &Catalog, table: &Table, index: &Index) -> String {
-    let text = |id| {
-        let column = table.column(id)?;
-        let computed = column.generated.as_ref().filter(|_| column.is_computed());
-        Some(computed.map_or_else(|| quote_name(&column.name), |text| format!("({text})")))
-    };
-    let keys: Vec<String> = index.columns.iter().filter_map(|part| text(part.column)).collect();
-    let rows = format!(
-        "ONLY {}.{} WHERE {}",
-        quote_name(&catalog.schema_name(table.schema)),
-        quote_name(&table.name),
-        index.only_if.and_then(text).unwrap_or_else(|| "true".to_owned()),
-    );
-    if !index.is_unique {
-        return format!("SELECT count({}) FROM {rows}", keys.join("), count("));
-    }
-
-    let are_set: String = keys
-        .iter()
-        .filter(|_| !index.options.nulls_not_distinct)
-        .map(|key| format!(" AND {key} IS NOT NULL"))
-        .collect();
-    let numbers: Vec<String> = (1..=keys.len()).map(|number| number.to_string()).collect();
-    format!(
-        "SELECT {} FROM {rows}{are_set} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
-        keys.join(", "),
-        numbers.join(", ")
-    )
-}
-
-fn has_expressions(table: &Table, index: &Index) -> bool {
-    let columns = index.columns.iter().map(|part| part.column).chain(index.only_if);
-    columns.filter_map(|id| table.column(id)).any(|column| column.is_computed())
-}
-
 impl Session {
-    /// Looks for duplicates and failing expressions in new indexes while the transaction can still be rolled back as a whole.
-    pub(super) async fn check_new_indexes(&mut self) -> Result<()> {
-        let Some(open) = &mut self.open else { return Ok(()) };
-        let catalog = open.catalog.clone();
-        open.unfilled.retain(|&build| find(&catalog, build).is_some());
-        let is_alone = open.store.is_single_statement() && open.changed.len() == 1;
-        let mut loaded = Vec::new();
-        for build in open.unfilled.clone() {
-            let Some((table, index)) = find(&catalog, build) else { continue };
-            let is_loaded = is_worth_loading(&*self.shared.database, table).await?;
-            loaded.extend(is_loaded.then_some(build));
-            let is_unpopulated = table.holds.as_ref().is_some_and(|view| !view.is_there);
-            let can_fail = index.is_unique || !is_alone && has_expressions(table, index);
-            // A load finds duplicates by itself.
-            if !can_fail || is_unpopulated || is_loaded && self.adds_only(table, index) {
-                continue;
-            }
-            let environment = self.unrestricted(catalog.clone());
-            let text = trandb_sql_planner::bind::Stored::Query
-                .for_statement(&validation_query(&catalog, table, index), &environment);
-            let query = Statement::Query(Box::new(trandb_sql_types::parse::stored_query(&text)?));
-            let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
-            let answer = self.run(&prepared, &query, &[], None).await?;
-            if index.is_unique && matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
-                return Err(duplicate(table, index));
-            }
-        }
-        self.enter_first_state(&loaded).await
-    }
-
-    /// Whether the transaction does nothing but add this index, so that removing the index undoes all of it.
-    fn adds_only(&self, table: &Table, index: &Index) -> bool {
-        let Some(open) = &self.open else { return false };
-        let Some(before) = open.written_by.table(table.id) else { return false };
-        let mut without = Table { dependencies: before.dependencies.clone(), ..table.clone() };
-        without.indexes.retain(|other| other.id != index.id);
-        open.store.is_single_statement() && open.changed.len() == 1 && without == **before
-    }
-
-    /// The transaction has written its own rows to its new indexes. It commits the indexes without entries: see [`Index::only_deletes`].
-    async fn enter_first_state(&mut self, loaded: &[Build]) -> Result<()> {
-        let Some(open) = &mut self.open else { return Ok(()) };
-        for &build in &open.unfilled {
-            let Some((table, index)) = find(&open.catalog, build).filter(|(_, index)| index.is_building)
-            else {
-                continue;
-            };
-            open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
-            let mut table = table.clone();
-            change_index(&mut table, index.id, |index| index.only_deletes = true);
-            if loaded.contains(&build) {
-                change_index(&mut table, index.id, |index| index.load_state = LoadState::Loading);
-            }
-            let table = Object::Table(Arc::new(table));
-
-            Arc::make_mut(&mut open.catalog).put(table);
-        }
-        Ok(())
-    }
-
     /// Has all writers add entries, once all of them remove entries. Returns the indexes that were left out because they must be loaded.
     pub(super) async fn enter_second_state(&self, builds: &[Build]) -> Result<Vec<Build>> {
         self.wait_for_writers().await?;
@@ -229,76 +126,30 @@ impl Session {
         Ok(loaded)
     }
 
-    /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
-    /// An index or a rule that fails is removed again.
-    pub(super) async fn fill_indexes(
-        &mut self,
-        unfilled: Vec<Build>,
-        before: &Catalog,
-        validated: Option<Validated>,
-    ) -> Result<()> {
-        let (mut built, mut waited) = (Ok(()), None);
-        if !unfilled.is_empty() {
-            let mut locks = self.shared.database.begin(Begin::default()).await?;
+    /// Waits until all writers know the indexes that this session has published, and fills them.
+    pub(super) async fn build_indexes(&mut self, builds: &[Build]) -> Result<()> {
+        let mut locks = self.shared.database.begin(Begin::default()).await?;
+        let built = async {
             // The client waits for the outcome, so this session builds with or without the locks.
-            drop(claim(&mut *locks, &unfilled).await);
-            let ready = self.enter_second_state(&unfilled).await;
-            waited = Some(ready.clone().map(drop));
-            for build in unfilled.iter().copied() {
-                let claim = Claim { build, locks: &mut *locks, is_creator: true, has_rival: false };
-                built = built.and(match &ready {
-                    Ok(loaded) => self.build(claim, loaded.contains(&build), |_| true).await,
-                    Err(error) => self.end_build(build, Err(error.clone())).await,
-                });
+            if !builds.is_empty() {
+                drop(claim(&mut *locks, builds).await);
             }
-            locks.abort().await;
+            let loaded = self.enter_second_state(builds).await?;
+            for &build in builds {
+                self.build(Claim { build, locks: &mut *locks, is_creator: true }, loaded.contains(&build))
+                    .await?;
+            }
+            Ok(())
         }
-        let checked = self.check_new_rules(before, waited, validated).await;
-        // An index was published or removed, or a rule was taken back.
-        if !unfilled.is_empty() || checked.is_err() {
-            self.shared.database.wait_for_nodes().await;
-        }
-        built.and(checked).map_err(|error| error.hint("The rest of the transaction is committed."))
+        .await;
+        locks.abort().await;
+        built
     }
 
-    /// Before a `DROP INDEX`: all nodes stop reading its indexes while they still write them. If the drop never comes, the indexes count as
-    /// abandoned builds, and are published again.
-    pub(super) async fn retire_indexes(&mut self, prepared: &Prepared, statement: &Statement) -> Result<()> {
-        // A trial finds the indexes, and the reasons for which they must stay.
-        let (before, notices) = (self.catalog(true).await?, self.notices.len());
-        self.begin(Some(Isolation::ReadCommitted), None, true, None).await?;
-        // The statement itself is repeated after a conflict.
-        if let Err(error) = self.run(prepared, statement, &[], None).await
-            && !error.is_retryable()
-        {
-            return Err(error);
-        }
-        let after = self.catalog(false).await?;
-        self.roll_back().await;
-        self.notices.truncate(notices);
-        let mut has_retired = false;
-        for table in before.changed_tables(&after) {
-            let goes = |index: &&Index| {
-                !index.is_building && !index.is_automatic && find(&after, (table.id, index.id)).is_none()
-            };
-            for index in table.indexes.iter().filter(goes) {
-                let retire =
-                    |table: &mut Table| change_index(table, index.id, |index| index.is_building = true);
-                self.change_table(table.id, retire).await?;
-                has_retired = true;
-            }
-        }
-        if has_retired {
-            self.shared.database.wait_for_nodes().await;
-            self.wait_for_readers(&before).await;
-        }
-        Ok(())
-    }
-
-    /// The job that finishes the indexes whose builder has died.
+    /// The job that cleans up after builders that have died.
     pub(super) async fn resume_builds(&mut self) -> Result<()> {
         let builds: Vec<Build> = unfinished_builds(&self.cached_catalog()).collect();
-        let mut outcome = Ok(());
+        let mut outcome = self.discard_abandoned().await;
         for build in builds {
             self.go_on().await?;
             let mut locks = self.shared.database.begin(Begin::default()).await?;
@@ -313,37 +164,30 @@ impl Session {
             return Ok(());
         }
         let must_load = !self.enter_second_state(&[build]).await?.is_empty();
-        // Only errors about the rows are final. After others, the next run tries again.
-        let is_final =
-            |error: &SqlError| matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0");
-        self.build(Claim { build, locks, is_creator: false, has_rival: false }, must_load, is_final).await
+        match self.build(Claim { build, locks, is_creator: false }, must_load).await {
+            // Only errors about the rows are final. After others, the next run tries again.
+            Err(error) if !matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0") => {
+                Err(error)
+            }
+            filled => self.end_build(build, filled).await,
+        }
     }
 
-    /// Fills an index and publishes it. If that fails with an error that `is_final`, the index is removed.
-    async fn build(
-        &mut self,
-        mut claim: Claim<'_>,
-        must_load: bool,
-        is_final: fn(&SqlError) -> bool,
-    ) -> Result<()> {
+    /// Fills an index.
+    async fn build(&self, mut claim: Claim<'_>, must_load: bool) -> Result<()> {
         let loaded = if must_load { Box::pin(self.load_index(&mut claim)).await } else { Ok(false) };
         let filled = match loaded {
             Ok(false) => self.fill_pages(&mut claim, Backfill::Rows).await,
             other => other.map(drop),
         };
-        let built = match filled {
-            Err(error) if !is_final(&error) => Err(error),
-            filled => self.end_build(claim.build, filled).await,
-        };
         self.shared.of_node.builds.all().remove(&claim.build.1);
-        built
+        filled
     }
 
     /// Between two steps of a build: keeps its lock, and returns the environment for the table's rows.
     pub(super) async fn continue_build(&self, own: &mut Claim<'_>, is_fresh: bool) -> Result<Environment> {
         self.go_on().await?;
-        // A lock ends with its partition's leader, and another builder may take it then.
-        own.has_rival |= !claim(own.locks, &[own.build]).await.unwrap_or(false);
+        own.locks.keep_alive().await;
         let catalog = self.shared.of_database(self.shared.catalog(is_fresh).await?, self.database.as_ref());
         let mut environment = self.environment(catalog);
         environment.authority = environment.authority.for_maintenance(own.build.0, &environment.catalog);
@@ -360,10 +204,7 @@ impl Session {
         let mut size = PageSize::default();
         loop {
             let environment = self.continue_build(claim, done == 0).await?;
-            let Some((table, index)) = find(&environment.catalog, claim.build) else {
-                // Without a rival, only `DROP` can have removed it.
-                return if claim.has_rival { Err(removed_during_build()) } else { Ok(()) };
-            };
+            let (table, index) = find(&environment.catalog, claim.build).ok_or_else(concurrent_change)?;
             if !index.is_building {
                 return Ok(());
             }
@@ -389,7 +230,7 @@ impl Session {
         page: Backfill,
         environment: &Environment,
     ) -> Result<Option<Bytes>> {
-        let database = &*self.shared.database;
+        let database = (&*self.shared.database, self.siblings());
         if !computed(table, environment)?.iter().any(|(_, expr)| expr.needs_database()) {
             return fill_next(database, table, index, page, environment, None).await;
         }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Footprint, Resource, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode};
 use trandb_sql_exec::kv::KvTransaction;
-use trandb_sql_exec::kv::catalog::{bump_version, lock_key, lock_version, write_object};
+use trandb_sql_exec::kv::catalog::{bump_version, key_of, lock_key, lock_version, write_object};
 use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -105,6 +105,12 @@ impl Session {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         if bump_version(&mut *open.store).await? != open.catalog.version {
             return Err(concurrent_change());
+        }
+        // A record may be newer than the snapshot, and only a locked key may then be written.
+        if open.store.has_single_snapshot() {
+            for keys in Vec::from_iter(open.changed.iter().copied().map(key_of)).chunks(LOCKS_AT_ONCE) {
+                open.store.lock(&CATALOG.into(), keys, Lock::Any(LockMode::Exclusive)).await?;
+            }
         }
         for &id in open.changed.iter() {
             let mut object = open.catalog.object(id).cloned();

@@ -1,5 +1,6 @@
 //! `SET CONSTRAINTS`, foreign keys that are looked at before a commit, and keys that somebody else has added first.
 
+use super::table_locks::Wait;
 use super::write_buffer::Key;
 use super::{Answer, Open, Session, Status};
 use trandb_sql_catalog::catalog::{Catalog, Deferral, Object, ObjectId, Table};
@@ -78,19 +79,17 @@ impl Session {
         done
     }
 
-    /// Makes sure before a commit that all foreign keys hold, and that the rows agree with the catalog. Where that is not so, nothing of the
-    /// transaction is left.
-    pub(super) async fn check_constraints(&mut self) -> Result<()> {
-        let checked = self.check_for_commit().await;
-        if checked.is_err() {
-            self.roll_back().await;
-        }
-        checked
-    }
-
-    async fn check_for_commit(&mut self) -> Result<()> {
-        if self.open.as_ref().is_none_or(|open| !open.writes() && open.deferred.is_empty()) {
-            return Ok(());
+    /// Makes sure before a commit that all foreign keys hold, and that the rows agree with the catalog.
+    pub(super) async fn check_for_commit(&mut self) -> Result<()> {
+        let Some(open) = &self.open else { return Ok(()) };
+        if !open.writes() && open.deferred.is_empty() {
+            let held = &open.store.locks.tables;
+            if held.is_empty() {
+                return Ok(());
+            }
+            let is_holder = held.grants().any(|grant| grant.token.is_some());
+            let catalog = self.shared.catalog(is_holder).await?;
+            return self.require_table_locks(&catalog);
         }
         if self.open.as_ref().is_some_and(Open::changes_schema) {
             Box::pin(self.mark_ingested_tables()).await?;
@@ -109,11 +108,12 @@ impl Session {
             checked_by = version;
             self.check_waiting(true).await?;
         }
-        self.lock_written_tables().await?;
-
-        if self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
-            Box::pin(self.check_new_indexes()).await?;
+        let catalog = self.transaction().written_by.clone();
+        if !catalog.access.table_locks.is_empty() {
+            self.lock_written_tables(Wait::AtCommit).await?;
         }
+        self.require_table_locks(&catalog)?;
+
         if self.locks.are_held() {
             Box::pin(self.locks.require_held(&*self.shared.database)).await?;
         }
@@ -121,7 +121,6 @@ impl Session {
         open.store.require_advisory_locks().await?;
         if open.changes_schema() {
             Box::pin(self.write_catalog()).await?;
-            Box::pin(self.guard_migrated_tables()).await?;
         }
         Ok(())
     }

@@ -150,7 +150,14 @@ impl Session {
         let Begin { isolation, read_only, is_deferrable, .. } =
             self.explicit(if commits { "COMMIT AND CHAIN" } else { "ROLLBACK AND CHAIN" })?.begin;
         let answer = self.end_block(commits).await?;
-        self.begin(Some(isolation), Some(read_only), false, None).await?;
+        // The commit has succeeded, so the next statement reports it if the new transaction cannot begin.
+        if let Err(error) = self.begin(Some(isolation), Some(read_only), false, None).await {
+            let begin = Begin { isolation, read_only, ..Begin::default() };
+            let store = self.shared.database.begin(begin).await?;
+            self.adopt(store, begin, self.cached_catalog(), false);
+            self.is_failed = true;
+            self.notices.push(("WARNING", format!("the next transaction could not begin: {error}")));
+        }
         self.set_deferrable(Some(is_deferrable));
         Ok(answer)
     }

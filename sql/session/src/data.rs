@@ -1,6 +1,5 @@
 //! Runs queries and the statements that change rows.
 
-use super::pause::paused;
 use super::planning::{Plans, Summary};
 use super::routines::{Demand, Outcome};
 use super::{Answer, Planned, Prepared, Receiver, Session};
@@ -69,15 +68,7 @@ impl Session {
         if !matches!(statement, Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_)) {
             return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
         }
-        let may_wait = self.may_wait_for_pause()?;
         let mut ready = self.make_ready(prepared, statement, params).await?;
-        if may_wait
-            && ready.plans.summary.may_pause
-            && let Some(table) =
-                paused(&ready.planned, &ready.environment.catalog, ready.environment.statement_time)
-        {
-            return Box::pin(self.run_after_pause(table, prepared, statement, params, receiver)).await;
-        }
         let Executed { rows, count, taken, unfetched } =
             self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
 
@@ -96,7 +87,7 @@ impl Session {
         }
     }
 
-    /// The same for a function's query or change, which needs no command tag and never waits for a paused table.
+    /// The same for a function's query or change, which needs no command tag.
     pub(super) async fn run_in_function(
         &mut self,
         prepared: &Prepared,
@@ -113,16 +104,9 @@ impl Session {
         })
     }
 
-    /// A transaction that blocks schema changes must not wait for one, and one with a single snapshot gains nothing by it.
-    pub(super) fn may_wait_for_pause(&self) -> Result<bool> {
-        let open = self.open.as_ref().ok_or_else(super::without_transaction)?;
-        Ok(!self.is_nested() && !open.has_new_catalog && (!open.has_run || !open.store.has_single_snapshot()))
-    }
-
-    /// Takes a statement's table locks and its snapshot. Returns its catalog, and whether cached plans do not apply to that.
+    /// Begins a statement, whose first read takes its snapshot. Returns its catalog, and whether cached plans do not apply to that.
     pub(super) async fn start_statement(
         &mut self,
-        prepared: &Prepared,
         statement: &Statement,
         params: &[Value],
     ) -> Result<(Arc<Catalog>, bool)> {
@@ -131,11 +115,7 @@ impl Session {
         }
         let open = self.open.as_mut().ok_or_else(super::without_transaction)?;
         open.store.lock_timeout = self.settings.known().lock_timeout;
-        let mut catalog = self.next_catalog().await?;
-        if !catalog.access.lockers.is_empty() {
-            catalog = Box::pin(self.lock_for_statement(prepared, statement, catalog)).await?;
-            self.transaction().catalog = catalog.clone();
-        }
+        let catalog = self.next_catalog().await?;
         self.begin_statement().await?;
         self.locate_cursor_row(statement, params)?;
         Ok(match self.without_later_indexes(&catalog) {
@@ -144,13 +124,35 @@ impl Session {
         })
     }
 
+    /// Before a statement starts again after a wait for a table lock. If it is the first one, the transaction has not read anything.
+    pub(super) fn restart_statement(&mut self, is_first: bool) {
+        self.transaction().first_catalog.take_if(|_| is_first);
+    }
+
+    /// Plans a statement, and takes its table locks.
     async fn make_ready(
         &mut self,
         prepared: &Prepared,
         statement: &Statement,
         params: &[Value],
     ) -> Result<Ready> {
-        let (catalog, is_new) = self.start_statement(prepared, statement, params).await?;
+        let is_first = self.open.as_ref().is_some_and(|open| !open.has_run);
+        loop {
+            let ready = self.plan_statement(prepared, statement, params).await?;
+            if !self.use_planned(&ready.plans, &ready.planned, &ready.environment.catalog).await? {
+                return Ok(ready);
+            }
+            self.restart_statement(is_first);
+        }
+    }
+
+    async fn plan_statement(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<Ready> {
+        let (catalog, is_new) = self.start_statement(statement, params).await?;
         if let Statement::Declare(declared) = statement {
             self.check_declaration(declared)?;
         }
@@ -182,7 +184,6 @@ impl Session {
     ) -> Result<Executed> {
         let (plans, environment) = (&*ready.plans, &ready.environment);
         let summary = &plans.summary;
-        self.note_unlocked_tables(plans, &ready.planned, &environment.catalog);
         let execution = super::advisor::Execution { prepared, plans, params, environment };
         let watched = match plans.watch {
             Some(_) => Some(Box::pin(self.begin_watched(execution, &mut ready.planned)).await?),

@@ -1,18 +1,19 @@
 //! Runs schema changes.
 
 use super::catalog_changes::concurrent_change;
+use super::online::strip_abandoned;
 use super::{Answer, Session, Shared, without_transaction};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
-    Catalog, Footprint, MaterializedView, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
+    Catalog, Footprint, MaterializedView, Object, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
 };
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Amendment, LockMode};
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{
-    Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction,
+    Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction, Writers,
     check_field_references, follow_relations, follow_renames, truncated_tables,
 };
 use trandb_sql_exec::kv::KvTransaction;
@@ -31,6 +32,10 @@ struct Attempt {
     /// The permanent objects that it has changed.
     changed: BTreeSet<ObjectId>,
     notices: Vec<String>,
+    /// The catalog that it ran on, which has no hidden objects.
+    before: Arc<Catalog>,
+    /// It has left indexes to build or constraints to check.
+    has_deferred: bool,
 }
 
 impl Session {
@@ -93,33 +98,47 @@ impl Session {
         }
         // Nodes of cluster version 1 lock only the version, and record no dependencies.
         if !self.shared.database.is_upgraded()
-            && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl))
+            && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl) || self.builds_index_online(ddl))
         {
             self.lock_catalog().await?;
             self.renew_snapshot().await?;
         }
-        let attempt = loop {
-            self.lock_targets(what).await?;
-            let open = self.open.as_ref().ok_or_else(without_transaction)?;
-            let (keyspaces, unfilled) = (open.keyspaces.mark(), open.unfilled.clone());
-            let attempt = Box::pin(self.attempt(what)).await?;
-            match self.lock_footprint(&attempt).await? {
-                None => break attempt,
-                // Its query was bound by an earlier statement.
-                Some(_) if matches!(what, Definition::MaterializedView(..)) => {
-                    return Err(concurrent_change());
-                }
-                Some(committed) => self.undo_attempt((keyspaces, unfilled), &committed).await?,
+        let mut online = None;
+        if let Definition::Statement(ddl) = what
+            && self.may_run_online(ddl)
+        {
+            // Table locks precede the locks on records, so a statement that needs them gives those back first.
+            let savepoint = self.push_savepoint(String::new()).await?;
+            let attempt = self.settled_attempt(what, true).await;
+            if let Ok(Some(_)) = attempt {
+                self.release_savepoint(savepoint).await?;
+            } else if !self.abandon_savepoint(savepoint).await {
+                return attempt.and(Err(concurrent_change()));
             }
-        };
+            online = attempt?;
+            if online.is_none() {
+                Box::pin(self.lock_named_tables(ddl, false)).await?;
+                self.renew_snapshot().await?;
+            }
+        }
+        let is_online = online.is_some();
+        let attempt = if is_online { online } else { self.settled_attempt(what, false).await? };
+        let Attempt { fill, mut catalog, changed, notices, before, has_deferred } =
+            attempt.ok_or_else(concurrent_change)?;
 
-        let Attempt { fill, catalog, changed, notices } = attempt;
         self.refuse_changing_published_writes(&catalog)?;
-        self.watch_discarded_rows(&catalog, &changed).await?;
+        if !is_online {
+            let truncates = matches!(what, Definition::Statement(Ddl::Truncate(_)));
+            self.guard_discarded_tables((&before, &catalog), &changed, truncates).await?;
+            self.count_generations(&mut catalog, &changed);
+        }
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         Arc::make_mut(&mut open.changed).extend(changed);
         (open.catalog, open.has_new_catalog) = (catalog, true);
         Arc::make_mut(&mut open.catalog).version = open.written_by.version + i64::from(open.changes_schema());
+        if is_online {
+            Box::pin(self.finish_online(&before, has_deferred)).await?;
+        }
         self.notices.extend(notices.into_iter().map(|notice| match notice.strip_prefix("WARNING: ") {
             Some(warning) => ("WARNING", warning.to_owned()),
             None => ("NOTICE", notice),
@@ -127,8 +146,57 @@ impl Session {
         Ok(fill)
     }
 
+    fn builds_index_online(&self, ddl: &Ddl) -> bool {
+        matches!(ddl, Ddl::CreateIndex(_)) && self.may_run_online(ddl)
+    }
+
+    /// Runs a statement until it holds the locks on all that it has changed or depends on. None if it cannot run online.
+    async fn settled_attempt(&mut self, what: &Definition<'_>, is_online: bool) -> Result<Option<Attempt>> {
+        // No session can write to a database that is being dropped.
+        let needs_no_locks = matches!(what, Definition::Statistics(_))
+            || matches!(what, Definition::Statement(Ddl::Drop(drop)) if drop.kind == ObjectKind::Database);
+        loop {
+            self.lock_targets(what).await?;
+            let keyspaces = self.transaction().keyspaces.mark();
+            let Some(attempt) = Box::pin(self.attempt(what, is_online)).await? else { return Ok(None) };
+            let Attempt { before, catalog, changed, has_deferred, .. } = &attempt;
+            match is_online {
+                _ if needs_no_locks => {}
+                // At cluster version 1 it holds the catalog's version, which the steps of a build need.
+                true if *has_deferred
+                    && !self.shared.database.is_upgraded()
+                    && !matches!(what, Definition::Statement(Ddl::CreateIndex(_))) =>
+                {
+                    return Ok(None);
+                }
+                true if self.can_stay_online(before, catalog, changed, *has_deferred) => {}
+                true => return Ok(None),
+                false => Box::pin(self.lock_changed_tables(before, catalog, changed)).await?,
+            }
+            match self.lock_footprint(&attempt).await? {
+                None => return Ok(Some(attempt)),
+                // Its query was bound by an earlier statement.
+                Some(_) if matches!(what, Definition::MaterializedView(..)) => {
+                    return Err(concurrent_change());
+                }
+                Some(committed) => self.undo_attempt(keyspaces, &committed).await?,
+            }
+        }
+    }
+
+    /// Raises [`Table::generation`] of the changed tables whose writers the transaction excludes.
+    fn count_generations(&self, catalog: &mut Arc<Catalog>, changed: &BTreeSet<ObjectId>) {
+        let Some(open) = self.open.as_ref().filter(|_| self.shared.database.has_version_12()) else { return };
+        for &id in changed.iter().filter(|id| open.store.locks.tables.excludes_writers(**id)) {
+            if let Some((committed, table)) = open.written_by.table(id).zip(catalog.table(id)) {
+                let table = Table { generation: committed.generation.wrapping_add(1), ..Table::clone(table) };
+                Arc::make_mut(catalog).put(Object::Table(Arc::new(table)));
+            }
+        }
+    }
+
     /// After a wait: the statement must see the rows that go with its new catalog.
-    async fn renew_snapshot(&mut self) -> Result<()> {
+    pub(super) async fn renew_snapshot(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         open.store.begin_statement().await?;
         let catalog = open.catalog.clone();
@@ -173,26 +241,23 @@ impl Session {
     }
 
     /// An attempt writes rows only to the keyspaces that it creates.
-    async fn undo_attempt(
-        &mut self,
-        (keyspaces, unfilled): (KeyspacesMark, Vec<(ObjectId, ObjectId)>),
-        committed: &Arc<Catalog>,
-    ) -> Result<()> {
+    async fn undo_attempt(&mut self, keyspaces: KeyspacesMark, committed: &Arc<Catalog>) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         for keyspace in &open.keyspaces.made[keyspaces.made..] {
             open.store.amend(Amendment::Discard(keyspace.as_str().into())).await?;
         }
         open.keyspaces.back_to(keyspaces);
-        open.unfilled = unfilled;
-        open.validations.clear();
         self.go_on().await?;
         self.rebase(committed).await?;
         self.renew_snapshot().await
     }
 
-    /// Runs a statement on a copy of the transaction's catalog.
-    async fn attempt(&mut self, what: &Definition<'_>) -> Result<Attempt> {
-        let (overloads, catalog) = self.overloads(what)?;
+    /// Runs a statement on a copy of the transaction's catalog. None if it is to run online, and needs the rows of a table.
+    async fn attempt(&mut self, what: &Definition<'_>, is_online: bool) -> Result<Option<Attempt>> {
+        // An automatic `ANALYZE` changes no definition, and may run in another database.
+        let (original, is_analysis) = (self.open_catalog()?, matches!(what, Definition::Statistics(_)));
+        let visible = if is_analysis { original.clone() } else { original.without_hidden() };
+        let (overloads, catalog) = self.overloads(what, visible.clone());
         let mut before = self.environment(catalog);
         if let Definition::Element(_, schema) = *what {
             before.path = [schema.to_owned()].into_iter().chain(before.path.iter().cloned()).collect();
@@ -208,6 +273,9 @@ impl Session {
         };
         let shared = self.shared.clone();
         let mut schema = self.schema(&shared, &before, catalog)?;
+        if is_online {
+            schema.writers = Writers::Running { has_deferred: false, needs_lock: false };
+        }
         let result = what.apply(&mut schema).await.and_then(|fill| {
             schema
                 .check_hypertables()
@@ -215,20 +283,27 @@ impl Session {
                 .and(schema.check_collated_keys())
                 .map(|()| fill)
         });
-        let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
+        let Schema { mut catalog, keyspaces, notices, writers, own, mut changed, .. } = schema;
         // New keyspaces are dropped with the transaction, also after an error.
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         open.keyspaces.append(keyspaces);
-        (open.unfilled, open.own) = (unfilled, own);
+        open.own = own;
+        open.store.amend(Amendment::ReadLatest(false)).await?;
+        if matches!(writers, Writers::Running { needs_lock: true, .. }) {
+            return Ok(None);
+        }
         let fill = result?;
 
-        // An automatic `ANALYZE` changes no definition, and may run in another database.
-        if !matches!(what, Definition::Statistics(_)) {
+        if !is_analysis {
             self.update_dependents(&before.catalog, &mut catalog, &mut changed)?;
             self.refuse_rewriting_newly_published(&before.catalog, &catalog, &changed)?;
             changed.extend(self.mark_late_publications(&before, &mut catalog));
         }
         overloads.finish(&catalog, &mut changed, |catalog| self.unrestricted(catalog))?;
+        if !is_analysis {
+            let abandoned = strip_abandoned(&original, &mut catalog, &mut changed);
+            self.transaction().keyspaces.dropped.extend(abandoned);
+        }
         changed.retain(|&id| {
             catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
         });
@@ -254,7 +329,8 @@ impl Session {
                     .require_version_5(object, later_built_in(object, &self.unrestricted(catalog.clone())))?;
             }
         }
-        Ok(Attempt { fill, catalog, changed, notices })
+        let has_deferred = matches!(writers, Writers::Running { has_deferred: true, .. });
+        Ok(Some(Attempt { fill, catalog, changed, notices, before: visible, has_deferred }))
     }
 
     /// Returns a form of cluster version 8 that a statement adds to an object. Those that release 7e9e899 stored may stay.
@@ -273,12 +349,11 @@ impl Session {
     }
 
     /// Finds the definitions that a statement on a function could affect. Also returns the catalog on which it runs.
-    fn overloads(&self, what: &Definition<'_>) -> Result<(Overloads, Arc<Catalog>)> {
-        let catalog = self.open_catalog()?;
-        let Definition::Statement(ddl) = what else { return Ok((Overloads::default(), catalog)) };
-        Ok(Overloads::of(ddl, catalog, self.shared.database.has_version_8(), |catalog| {
+    fn overloads(&self, what: &Definition<'_>, catalog: Arc<Catalog>) -> (Overloads, Arc<Catalog>) {
+        let Definition::Statement(ddl) = what else { return (Overloads::default(), catalog) };
+        Overloads::of(ddl, catalog, self.shared.database.has_version_8(), |catalog| {
             self.unrestricted(catalog)
-        }))
+        })
     }
 
     pub(super) fn schema<'a>(
@@ -296,7 +371,7 @@ impl Session {
             catalog,
             keyspaces: Keyspaces::default(),
             notices: Vec::new(),
-            unfilled: open.unfilled.clone(),
+            writers: Writers::Excluded,
             own: open.own.clone(),
             changed: BTreeSet::new(),
             store: Transaction(self),

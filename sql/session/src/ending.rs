@@ -1,11 +1,13 @@
 //! How a transaction ends: commit, failure and rollback.
 
-use super::rules::Validated;
+use super::online::Staged;
+use super::table_locks::Wait;
 use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Amendment, is_temporary};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_types::error::{Result, state};
 
 /// Keyspaces that are dropped concurrently, so that their log entries share syncs.
@@ -23,19 +25,26 @@ impl Session {
         }
     }
 
-    /// Makes everything durable.
+    /// Does all that precedes a commit. The commit counts as running from then on, until the result is dropped.
+    async fn prepare_commit(&mut self, running: &mut Option<Box<dyn Send>>) -> Result<()> {
+        // Triggers and lock waits may take long, and may wait for running commits themselves.
+        self.fire_deferred_triggers(true).await?;
+        if self.open.as_ref().is_some_and(Open::writes) {
+            self.lock_written_tables(Wait::Yes).await?;
+            // It counts as running before it looks at the catalog. So it either sees a schema change, or the change waits for it.
+            *running = Some(self.shared.database.begin_commit());
+        }
+        self.check_for_commit().await
+    }
+
+    /// Makes everything durable. Nothing fails after the commit itself, so an error other than an unknown outcome means that it had no effect.
     pub(super) async fn commit(&mut self) -> Result<()> {
-        // Triggers may run for long, and may wait for running commits themselves.
-        if let Err(error) = self.fire_deferred_triggers(true).await {
+        let mut running = None;
+        if let Err(error) = self.prepare_commit(&mut running).await {
+            drop(running);
             self.roll_back().await;
             return Err(error);
         }
-
-        // It counts as running before it looks at the catalog. So it either sees a schema change, or the change waits for it.
-        let writes = self.open.as_ref().is_some_and(Open::writes);
-        let running = writes.then(|| self.shared.database.begin_commit());
-
-        self.check_constraints().await?;
         let Some(open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
         let changes_schema = open.changes_schema();
@@ -46,19 +55,14 @@ impl Session {
             keyspaces,
             has_new_catalog,
             catalog,
-            unfilled,
-            validations,
-            written_by,
+            staged,
             settings,
             kept_settings,
             wanted,
             modified_rows,
             ..
         } = open;
-        let validated = match validations.is_empty() {
-            true => None,
-            false => store.snapshot().await.ok().map(|until| Validated { tables: validations, until }),
-        };
+        let mut tables = std::mem::take(&mut store.locks.tables);
         let settled = store.prepare_commit(&keyspaces.dropped).await;
         // What stood alone runs again after a conflict.
         let new = if is_implicit { Vec::new() } else { store.take_new() };
@@ -70,6 +74,7 @@ impl Session {
             }
         };
         drop(running);
+        tables.end_uses();
         let database = catalog.placement_id();
         if let Err(error) = done {
             self.publish_counts(database, Event::Rollback);
@@ -82,7 +87,11 @@ impl Session {
             // Whether it was done is not known: what was made for it may be in use.
             if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
                 self.drop_keyspaces(keyspaces.made).await;
+            } else if let Some(companion) = tables.companion.take() {
+                // The commit may still take effect. Its locks stay until it is decided, and their next waiter updates the catalog.
+                companion.abort().await;
             }
+            self.clean_up(staged, tables).await;
             return Err(error);
         }
         self.has_new_settings |= self.settings.all() != kept_settings.all();
@@ -91,18 +100,21 @@ impl Session {
         let catalog = if has_new_catalog { self.temporary.keep(catalog) } else { catalog };
         self.temporary.committed();
         if has_new_catalog {
-            self.shared.changed(catalog);
+            self.shared.changed(catalog.clone());
         }
         self.shared.of_node.modified_rows.publish(modified_rows);
         self.publish_counts(database, Event::Commit);
         // At once: a node with an older catalog must not read an index that the others maintain no more.
-        // If there is an index to fill, that expires the catalog copies.
-        if changes_schema && unfilled.is_empty() {
+        if changes_schema {
             let expired = self.shared.database.wait_for_nodes();
             Box::pin(join(expired, self.drop_keyspaces(keyspaces.dropped))).await;
         } else {
             self.drop_keyspaces(keyspaces.dropped).await;
         }
+        if staged.iter().any(|staged| staged.outlives(&catalog)) {
+            Box::pin(self.wait_for_readers(&catalog)).await;
+        }
+        self.clean_up(staged, tables).await;
         if !dropped_databases.is_empty()
             && let Err(error) = Box::pin(self.drop_slots_of(&dropped_databases)).await
         {
@@ -113,10 +125,15 @@ impl Session {
         if let Err(error) = self.get(wanted).await {
             self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
         }
-        if has_new_catalog {
-            Box::pin(self.fill_indexes(unfilled, &written_by, validated)).await?;
-        }
         Ok(())
+    }
+
+    /// Discards the hidden objects of a transaction that has ended, and releases its table locks.
+    async fn clean_up(&mut self, staged: Vec<Staged>, tables: HeldTables) {
+        if !staged.is_empty() {
+            Box::pin(self.discard_staged(staged, true)).await;
+        }
+        self.release_table_locks(tables).await;
     }
 
     /// Something of a statement went wrong outside of it: as if the statement had failed.
@@ -139,10 +156,14 @@ impl Session {
         if !open.savepoints.is_empty() {
             // If this fails, `ROLLBACK TO` tells the client.
             drop(open.store.amend(Amendment::RollBack).await);
+            self.roll_back_table_locks().await;
         } else if let Ok(empty) = self.shared.database.begin(open.begin).await
             && let (empty, Some(open)) = (self.recorded(empty), &mut self.open)
         {
+            let (staged, tables) =
+                (std::mem::take(&mut open.staged), std::mem::take(&mut open.store.locks.tables));
             KvTransaction::abort(std::mem::replace(&mut open.store, empty)).await;
+            self.clean_up(staged, tables).await;
         }
     }
 
@@ -150,8 +171,10 @@ impl Session {
     pub fn roll_back(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.is_failed = false;
-            let Some(open) = self.open.take() else { return };
+            let Some(mut open) = self.open.take() else { return };
+            let tables = std::mem::take(&mut open.store.locks.tables);
             KvTransaction::abort(open.store).await;
+            self.clean_up(open.staged, tables).await;
             self.publish_counts(open.catalog.placement_id(), Event::Rollback);
             self.end_cursors(false);
             self.has_new_settings |= self.settings.all() != open.settings.all();

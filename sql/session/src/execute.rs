@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::Once;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
+use trandb_sql_types::parse::ast::{Statement, Transaction};
 use trandb_sql_types::value::Value;
 
 /// How often a statement that stands alone is run again when it meets others.
@@ -99,10 +99,6 @@ impl Session {
         mut receiver: Option<&mut dyn Receiver>,
     ) -> Result<Answer> {
         let may_repeat = is_alone && self.open.is_none();
-        if may_repeat && matches!(statement.as_ddl(), Some(Ddl::Drop(drop)) if drop.kind == ObjectKind::Index)
-        {
-            Box::pin(self.retire_indexes(prepared, statement)).await?;
-        }
         if !self.is_nested() {
             (self.nesting.may_commit, self.routines.has_committed) = (may_repeat, false);
         }
@@ -151,14 +147,12 @@ impl Session {
                 {
                     self.roll_back().await;
                     self.notices.truncate(notices);
-                    Box::pin(self.pause_writers(statement, run)).await?;
                     if run > 1 {
                         // A table may have been written to another place.
                         self.shared.catalog(true).await?;
                     }
                 }
                 Err(error) if may_repeat => {
-                    Box::pin(self.end_pause(statement, run)).await;
                     let would_repeat = error.is_retryable() && self.is_cancelled.load(Ordering::Relaxed);
                     return Err(if would_repeat { SqlError::canceled() } else { error });
                 }
@@ -192,9 +186,7 @@ impl Session {
         let catalog = self.catalog(false).await?;
         let plans = self.planned(prepared, &catalog, false)?;
         Ok(match &*plans.generic {
-            planned @ Planned::Query(query) if !self.needs_table_locks(planned, &catalog) => {
-                *plans.once.get_or_init(|| query.plan.once())
-            }
+            Planned::Query(query) => *plans.once.get_or_init(|| query.plan.once()),
             _ => None,
         })
     }

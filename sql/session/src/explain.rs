@@ -1,7 +1,6 @@
 //! `EXPLAIN`: how a statement is done, and what that took.
 
 use super::advisor::Execution;
-use super::pause::paused;
 use super::{Answer, Planned, Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -36,7 +35,6 @@ impl Session {
         statement: &Statement,
         params: &[Value],
         environment: &Environment,
-        may_wait: bool,
     ) -> Result<Answer> {
         let Statement::Explain { statement: shown, options } = statement else {
             return Err(SqlError::internal("there is no statement to explain"));
@@ -68,9 +66,6 @@ impl Session {
             self.begin_watched(execution, &mut planned).await?;
         }
         if is_run {
-            if may_wait && let Some(table) = paused(&planned, catalog, environment.statement_time) {
-                return self.run_after_pause(table, prepared, statement, params, None).await;
-            }
             let began = self.shared.database.now();
             let changes_rows = match &*planned {
                 Planned::Query(query) => !query.plan.changes().is_empty(),

@@ -9,7 +9,7 @@
 //! Only the builder knows the snapshot, so a keyspace is loaded once, by its creator. Any other attempt begins with a new keyspace.
 
 use super::Session;
-use super::building::{Claim, PageSize, find};
+use super::building::{Claim, PageSize, find, is_transient};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Table};
@@ -42,7 +42,6 @@ pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> 
     if !database.can_load_indexes() {
         return Ok(false);
     }
-    // A scan by the transaction itself would make its migrations conflict with writers.
     let mut reader =
         database.begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() }).await?;
     let page = reader.scan(rows_from(table, Bytes::new(), database.bulk_rows())).await?;
@@ -68,7 +67,7 @@ impl Session {
                 continue;
             }
             match self.load_snapshot(table, index, claim).await {
-                Err(error) if error.is_retryable() || error.is_open() => {}
+                Err(error) if is_transient(&error) => {}
                 result => return result.map(|()| true),
             }
         }
@@ -160,7 +159,7 @@ impl Session {
         while let Some(start) = next {
             self.continue_load(attempt, claim).await?;
             shared.of_node.builds.all().insert(index.id, (table.id, done));
-            let page = scan_indexed(&mut *attempt.snapshot, table, index, start).await?;
+            let page = scan_indexed(&mut *attempt.snapshot, table, index, (start, Reading::Snapshot)).await?;
             push_entries(&page.entries, &mut row, (table, index), &mut load)?;
             (next, done) = (page.next, done + page.entries.len());
             if next.is_none() {

@@ -26,7 +26,6 @@ mod data;
 mod databases;
 pub mod decoding;
 mod define;
-mod earlier_users;
 mod ending;
 mod execute;
 mod explain;
@@ -46,8 +45,8 @@ mod migration;
 mod modified_rows;
 mod natives;
 mod notices;
+mod online;
 mod orphans;
-mod pause;
 mod placement;
 mod planning;
 mod plpgsql;
@@ -55,9 +54,9 @@ mod prepared;
 mod renamed_roles;
 mod roles;
 mod routines;
-mod rules;
 mod savepoints;
 mod schema_changes;
+mod schema_host;
 mod settings;
 mod settings_statements;
 mod shared;
@@ -83,6 +82,7 @@ pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
 pub use statement_cache::StatementKey;
+pub use table_locks::TableUsers;
 
 use channels::Wanted;
 use futures_util::future::BoxFuture;
@@ -95,7 +95,7 @@ use temporary::Temporary;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Resource};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
-use trandb_sql_catalog::store::Begin;
+use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_ddl::{Keyspaces, OidAllocator};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::Locks;
@@ -150,8 +150,7 @@ struct Open {
     /// None until its first schema change.
     oids: Option<Arc<OidAllocator>>,
     keyspaces: Keyspaces,
-    unfilled: Vec<(ObjectId, ObjectId)>,
-    validations: Vec<rules::Validation>,
+    staged: Vec<online::Staged>,
     own: Vec<ObjectId>,
     savepoints: Vec<savepoints::Savepoint>,
     descriptors: large_objects::Descriptors,
@@ -201,6 +200,10 @@ pub struct Session {
     is_failed: bool,
     given: Given,
     locks: Locks,
+    /// None until its first table lock.
+    table_user: Option<table_locks::Registration>,
+    /// If it builds the hidden objects of another session's statement, the transactions of that session.
+    building_for: Option<TransactionList>,
     temporary: Temporary,
     temporary_slots: decoding::TemporarySlots,
     hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
@@ -247,6 +250,8 @@ impl Session {
             is_failed: false,
             given: Given::default(),
             locks: Locks::default(),
+            table_user: None,
+            building_for: None,
             temporary: Temporary::default(),
             temporary_slots: BTreeMap::new(),
             hypothetical: Default::default(),

@@ -283,7 +283,7 @@ impl Session {
         let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
         let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
         let reads_clock = binder.body.reads_clock.get();
-        let summary = Summary::of(&generic, &environment.catalog);
+        let summary = Summary::of(&generic);
         let estimated_rows = generic.estimated_rows(&summary, &optimizer);
         Ok((
             Plans {

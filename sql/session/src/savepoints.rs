@@ -19,7 +19,6 @@ pub(super) struct Savepoint {
     has_new_catalog: bool,
     changed: Arc<BTreeSet<ObjectId>>,
     keyspaces: KeyspacesMark,
-    unfilled: usize,
     wanted: (usize, usize),
     deferred: trandb_sql_catalog::deferred::DeferredMark,
     cursors_opened: u64,
@@ -69,7 +68,6 @@ impl Session {
             catalog: open.catalog.clone(),
             has_new_catalog: open.has_new_catalog,
             changed: open.changed.clone(),
-            unfilled: open.unfilled.len(),
             wanted: open.wanted.mark(),
             deferred: open.deferred.mark(),
             read_only: open.begin.read_only,
@@ -94,19 +92,19 @@ impl Session {
     }
 
     async fn roll_back_to(&mut self, at: usize) -> Result<()> {
+        self.transaction().store.amend(Amendment::RollBack).await?;
+        if at + 1 < self.transaction().savepoints.len() {
+            self.transaction().store.amend(Amendment::Savepoints(at + 1)).await?;
+            self.transaction().store.amend(Amendment::RollBack).await?;
+        }
+        self.roll_back_table_locks().await;
+
         let open = self.transaction();
         let savepoint = &open.savepoints[at];
-        open.store.amend(Amendment::RollBack).await?;
-        if at + 1 < open.savepoints.len() {
-            open.store.amend(Amendment::Savepoints(at + 1)).await?;
-            open.store.amend(Amendment::RollBack).await?;
-        }
         open.written_by = savepoint.written_by.clone();
         open.catalog = savepoint.catalog.clone();
         open.has_new_catalog = savepoint.has_new_catalog;
         open.changed = savepoint.changed.clone();
-        open.unfilled.truncate(savepoint.unfilled);
-        open.validations.clear();
         open.share_locked.clear();
         open.wanted.back_to(savepoint.wanted);
         open.deferred.back_to(&savepoint.deferred);

@@ -1,7 +1,7 @@
 //! Schema changes and the transactions that are open meanwhile.
 //!
 //! ```text
-//! changer:  commit the change ─▶ expire all catalog copies ─▶ wait for running commits ─▶ fill indexes, check rows
+//! changer:  publish hidden objects ─▶ expire all catalog copies ─▶ wait for running commits ─▶ fill indexes, check rows
 //! writer:   before each statement and before its commit, bring its own rows up to the newest catalog
 //! ```
 //!
@@ -9,7 +9,7 @@
 //! changer need not hear from its node.
 
 use super::Session;
-use super::migration::{is_replaced, replaced, replaced_since};
+use super::migration::{is_replaced, replaced, replaced_since, replaces_column};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::collections::BTreeSet;
@@ -21,11 +21,12 @@ use trandb_sql_catalog::store::{Amendment, Begin, Lease, Put, SessionState};
 use trandb_sql_exec::exec::dml::catch_up;
 use trandb_sql_exec::kv::{Database, KvTransaction, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::parse::ast::LockMode;
 
 /// How often a waiting schema change looks for a cancellation, in microseconds.
 const LOOK_MICROS: u64 = 200_000;
 
-/// How long statements that already read a retired index get to finish, in microseconds. A slower one fails with `40001`.
+/// How long statements that already read a dropped index get to finish, in microseconds. A slower one fails with `40001`.
 const READERS_MICROS: u64 = 250_000;
 
 /// The indexes of a table that a later definition lacks, or has in another keyspace.
@@ -34,7 +35,10 @@ fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a I
 }
 
 /// Whether the rows that were written to these keyspaces under `then` can be committed unchanged under `now`, apart from automatic indexes.
-fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bool {
+pub(super) fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bool {
+    let is_permanent = |catalog: &Catalog, table| {
+        catalog.access.table_locks.get(&table).is_some_and(|locks| locks.permanent().is_some())
+    };
     let agrees = |table: &Arc<Table>| {
         // A table that was dropped refuses the commit by itself.
         let Some(later) = now.table(table.id) else { return true };
@@ -50,10 +54,21 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
             && !now.has_new_triggers(later, then)
             && table.writes_as_declared(later)
             && now.aggregates_not_in(then, table.id).next().is_none()
-            && then.access.lockers.contains_key(&table.id) == now.access.lockers.contains_key(&table.id)
+            && is_permanent(then, table.id) == is_permanent(now, table.id)
             && references(now, later).is_subset(&references(then, table))
     };
     then.version == now.version || then.tables_in(written).into_iter().all(agrees)
+}
+
+/// Whether one of a session's weak table locks was revoked between two catalogs.
+fn is_revoked(uses: &[(u32, u8)], then: &Catalog, now: &Catalog) -> bool {
+    let revocations = |catalog: &Catalog, table| {
+        let modes = [LockMode::AccessShare, LockMode::RowShare, LockMode::RowExclusive];
+        modes.map(|mode| catalog.access.table_locks.get(table).map_or(0, |locks| locks.revocations(mode)))
+    };
+    uses.iter().any(|(table, mode)| {
+        revocations(then, table).get(usize::from(*mode)) != revocations(now, table).get(usize::from(*mode))
+    })
 }
 
 /// Marks as incomplete the automatic indexes that were started during a commit. The commit is decided later, so a snapshot with its rows
@@ -128,7 +143,9 @@ impl Session {
             .filter_map(|table| Some((table, now.table(table.id)?)))
             .collect();
         for (table, later) in &tables {
-            if is_replaced(table, later, &then, now) {
+            if is_replaced(table, later, &then, now)
+                || !self.shared.database.has_version_12() && replaces_column(table, later)
+            {
                 return Err(replaced(&table.name));
             }
             for index in dropped(table, later) {
@@ -167,7 +184,8 @@ impl Session {
                 let (now, at) = shared.verified_catalog(true).await?;
                 locks.require_held(&*shared.database).await?;
                 let now = shared.of_database(now, database.as_ref());
-                if !rows_agree(then, written, &now) {
+                let is_revoked = is_revoked(&locks.unlocked_tables.entries(), then, &now);
+                if is_revoked || !rows_agree(then, written, &now) {
                     return Ok(None);
                 }
                 abandon_missed_indexes(&*shared.database, then, written, &now).await?;

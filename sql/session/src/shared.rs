@@ -21,6 +21,8 @@ pub struct OfNode {
     pub start_time: OnceLock<i64>,
     sequences: Arc<Sequences>,
     pub(super) orphans: super::orphans::Orphans,
+    /// The sessions that have taken table locks.
+    pub table_users: super::TableUsers,
     /// What statements have cost.
     pub statements: Arc<Statements>,
     /// The progress of the automatic indexes that this node fills.

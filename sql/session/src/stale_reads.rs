@@ -52,7 +52,7 @@ impl Session {
                     && !open.is_implicit
                     && !open.has_run
                     && open.savepoints.is_empty()
-                    && !open.store.locks.has_tables()
+                    && !open.store.locks.tables.has_grants()
                     && open.begin.at.is_none()
                     && !open.has_new_catalog
             })

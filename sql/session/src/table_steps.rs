@@ -1,4 +1,4 @@
-//! The steps of a schema change that are transactions of their own, before or after the client's.
+//! Changes of the catalog that are transactions of their own, beside the client's.
 
 use super::Session;
 use super::catalog_changes::concurrent_change;
@@ -6,17 +6,36 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
-use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
+use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, TransactionList};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
 use trandb_sql_exec::kv::catalog_log::log_change;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::{Result, SqlError, state};
 
-/// How long a step waits for a lock before it looks for a cancellation. So a cancelled statement can usually still clean up.
+/// How long a step waits for a lock before it looks for a cancellation.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// A waiter loses its place in the queue when its wait ends, so the waits for the catalog's version grow up to this.
 const VERSION_WAIT_MAX: Duration = Duration::from_secs(8);
+
+/// The attempts of a step with [`Patience::Brief`].
+const BRIEF_ATTEMPTS: usize = 4;
+
+/// Records to store, or to remove.
+pub(super) type Records = Vec<(ObjectId, Option<Object>)>;
+
+/// How long a step tries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Patience {
+    UntilCancelled,
+    /// For a few seconds, even if the statement is cancelled. It is for cleaning up, which others do if it fails.
+    Brief,
+}
+
+/// The lock that every change of an object's record takes.
+pub(super) fn record_lock(id: ObjectId) -> Option<(Bytes, LockMode)> {
+    Some((lock_key(&Resource::Object(id)), LockMode::Exclusive))
+}
 
 impl Session {
     /// Changes a table's definition.
@@ -28,16 +47,12 @@ impl Session {
         id: ObjectId,
         change: impl Fn(&mut Table) + Send + Sync,
     ) -> Result<()> {
-        self.change_record(id, |catalog| self.changed_table(catalog, id, &change)).await
-    }
-
-    /// The same for a change that no other session would make up for. It cannot be cancelled.
-    pub(super) async fn repair_table(
-        &self,
-        id: ObjectId,
-        change: impl Fn(&mut Table) + Send + Sync,
-    ) -> Result<()> {
-        self.take_step(id, &|catalog| self.changed_table(catalog, id, &change), false).await
+        self.change_record(id, |catalog| {
+            let mut table = Table::clone(catalog.table(id)?);
+            change(&mut table);
+            Some(self.record_of(table))
+        })
+        .await
     }
 
     /// Stores the record that `change` returns for the newest catalog, if any.
@@ -46,34 +61,45 @@ impl Session {
         id: ObjectId,
         change: impl Fn(&Catalog) -> Option<Object> + Send + Sync,
     ) -> Result<()> {
-        self.take_step(id, &change, true).await
+        if change(&*self.shared.catalog(true).await?).is_none() {
+            return Ok(());
+        }
+        // The statement that a builder works for has locked the table.
+        let lock = record_lock(id).filter(|_| self.building_for.is_none());
+        let records = |catalog: &Catalog| Vec::from_iter(change(catalog).map(|object| (id, Some(object))));
+        self.take_step(lock, &records, Patience::UntilCancelled).await
     }
 
-    fn changed_table(&self, catalog: &Catalog, id: ObjectId, change: &impl Fn(&mut Table)) -> Option<Object> {
-        let mut table = Table::clone(catalog.table(id)?);
-        change(&mut table);
+    pub(super) fn record_of(&self, mut table: Table) -> Object {
         table.prune_dependencies();
         if !self.shared.database.is_upgraded() {
             table.dependencies = None;
         }
-        Some(Object::Table(Arc::new(table)))
+        Object::Table(Arc::new(table))
     }
 
-    /// Locks the table before the version, as every schema change does. Returns the catalog, which no other transaction can then change.
+    /// The transactions that wait with this session's, for the detection of deadlocks.
+    pub(super) fn siblings(&self) -> &TransactionList {
+        self.building_for.as_ref().unwrap_or(&self.locks.transactions)
+    }
+
+    /// Locks a key before the version, as every schema change does. Returns the catalog, which no other transaction can then change.
     async fn lock_for_step(
         &self,
         store: &mut dyn KvTransaction,
-        table: ObjectId,
-        may_give_up: bool,
+        lock: Option<(Bytes, LockMode)>,
+        patience: Patience,
     ) -> Result<Arc<Catalog>> {
-        let (keyspace, lock) = (CATALOG.into(), Lock::Any(LockMode::Exclusive));
-        let table_key = lock_key(&Resource::Object(table));
-        for (key, wait_max) in [(table_key, LOCK_WAIT), (Bytes::from_static(VERSION), VERSION_WAIT_MAX)] {
+        let version = ((Bytes::from_static(VERSION), LockMode::Exclusive), VERSION_WAIT_MAX);
+        for ((key, mode), wait_max) in lock.map(|lock| (lock, LOCK_WAIT)).into_iter().chain([version]) {
             let (keys, mut wait) = ([key], LOCK_WAIT);
-            while store.try_lock(&keyspace, &keys, lock, wait).await?.is_none() {
-                let wanted = self.go_on().await;
-                if may_give_up {
-                    wanted?;
+            while store.try_lock(&CATALOG.into(), &keys, Lock::Any(mode), wait).await?.is_none() {
+                match patience {
+                    Patience::UntilCancelled => self.go_on().await?,
+                    Patience::Brief if wait < wait_max => {}
+                    Patience::Brief => {
+                        return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, "the catalog is locked"));
+                    }
                 }
                 wait = wait_max.min(2 * wait);
             }
@@ -108,43 +134,61 @@ impl Session {
     }
 
     /// The change is computed while the step holds the lock on the version, so other schema changes cannot starve it.
+    /// It is computed again after a conflict or an unknown outcome.
     pub(super) async fn take_step(
         &self,
-        id: ObjectId,
-        change: &(dyn Fn(&Catalog) -> Option<Object> + Send + Sync),
-        may_give_up: bool,
+        lock: Option<(Bytes, LockMode)>,
+        change: &(dyn Fn(&Catalog) -> Records + Send + Sync),
+        patience: Patience,
     ) -> Result<()> {
-        loop {
-            if change(&*self.shared.catalog(true).await?).is_none() {
-                return Ok(());
-            }
-            let mut store = self.begin_step().await?;
-            let written = async {
-                let catalog = self.lock_for_step(&mut *store, id, may_give_up).await?;
-                let Some(object) = change(&catalog) else { return Ok(None) };
-                write_object(&mut *store, id, Some(&object)).await?;
-                let tagged = log_change(&mut *store, &*self.shared.database, &catalog, vec![id]).await?;
-                Ok::<_, SqlError>(Some((catalog, object, tagged)))
-            }
-            .await;
-            let done = match written {
-                Ok(Some(_)) => store.commit().await.and(written),
-                _ => {
-                    store.abort().await;
-                    written
+        for attempt in 1.. {
+            match self.try_step(lock.clone(), change, patience).await {
+                Err(error) if error.state() == state::SERIALIZATION_FAILURE || error.is_open() => {
+                    match patience {
+                        Patience::UntilCancelled => self.go_on().await?,
+                        Patience::Brief if attempt < BRIEF_ATTEMPTS => {}
+                        Patience::Brief => return Err(concurrent_change()),
+                    }
                 }
-            };
-            match done {
-                Ok(None) => return Ok(()),
-                Ok(Some((catalog, object, tagged))) => {
-                    let mut newer = (*catalog).clone();
-                    newer.put(object);
-                    (newer.version, newer.tagged) = (catalog.version + 1, tagged);
-                    self.shared.changed(Arc::new(newer));
-                    return Ok(());
+                result => return result,
+            }
+        }
+        Ok(())
+    }
+
+    async fn try_step(
+        &self,
+        lock: Option<(Bytes, LockMode)>,
+        change: &(dyn Fn(&Catalog) -> Records + Send + Sync),
+        patience: Patience,
+    ) -> Result<()> {
+        let mut store = self.begin_step().await?;
+        store.join_session(self.siblings());
+        let written = async {
+            let catalog = self.lock_for_step(&mut *store, lock, patience).await?;
+            let records = change(&catalog);
+            if records.is_empty() {
+                return Ok(None);
+            }
+            let ids = records.iter().map(|(id, _)| *id).collect();
+            let tagged = log_change(&mut *store, &*self.shared.database, &catalog, ids).await?;
+            let mut newer = Catalog::clone(&catalog);
+            (newer.version, newer.tagged) = (catalog.version + 1, tagged);
+            for (id, object) in records {
+                write_object(&mut *store, id, object.as_ref()).await?;
+                match object {
+                    Some(object) => newer.put(object),
+                    None => newer.remove(id),
                 }
-                Err(error) if error.is_retryable() || error.is_open() => {}
-                Err(error) => return Err(error),
+            }
+            Ok::<_, SqlError>(Some(newer))
+        }
+        .await;
+        match written {
+            Ok(Some(newer)) => store.commit().await.map(|()| self.shared.changed(Arc::new(newer))),
+            other => {
+                store.abort().await;
+                other.map(drop)
             }
         }
     }

@@ -1,13 +1,15 @@
 //! Dispatches the statements that run in a transaction and have no plan of their own.
 
 use super::define::Definition;
-use super::pause::paused_copy;
+use super::explain::analyzed;
 use super::{Answer, Prepared, Receiver, Session};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Relation;
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{Ddl, Ident, QualifiedName, Statement};
+use trandb_sql_types::parse::ast::{CopyKind, Ddl, Ident, QualifiedName, Statement};
+use trandb_sql_types::parse::token::{Token, significant};
 use trandb_sql_types::value::Value;
 
 /// Fails unless a relation exists and has these columns.
@@ -24,6 +26,52 @@ fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Enviro
 }
 
 impl Session {
+    /// PostgreSQL refuses `CONCURRENTLY` in a transaction block.
+    fn warn_of_blocking(&mut self, prepared: &Prepared, ddl: &Ddl, is_online: bool) {
+        let takes_keyword = match ddl {
+            Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_) | Ddl::Reindex { .. } => {
+                self.is_nested() || !is_online && !self.transaction().store.is_single_statement()
+            }
+            _ => false,
+        };
+        let is_keyword = |token: Token<'_>| token.text.eq_ignore_ascii_case("concurrently");
+        if takes_keyword && significant(&prepared.text().text).any(is_keyword) {
+            let warning =
+                "CONCURRENTLY has no effect in a transaction block: writers wait until the transaction ends";
+            self.notices.push(("WARNING", warning.to_owned()));
+        }
+    }
+
+    /// Takes the weak table locks of a `COPY` or an `EXPLAIN ANALYZE`. Returns whether it must start again.
+    async fn use_tables_of(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        environment: &Environment,
+        is_new: bool,
+    ) -> Result<bool> {
+        let catalog = &environment.catalog;
+        if let Some(Statement::Query(_) | Statement::Dml(_)) = analyzed(statement) {
+            let plans = self.planned(prepared, catalog, is_new)?;
+            return self.use_planned(&plans, &plans.generic, catalog).await;
+        }
+        let Statement::Copy(copy) = statement else { return Ok(false) };
+        // The statement itself reports errors.
+        let (query, change) = {
+            let binder = Binder::new(environment, Vec::new());
+            match &copy.kind {
+                CopyKind::ToStdout(query) => (binder.whole_query(query).ok(), None),
+                CopyKind::DmlToStdout(dml) => (None, binder.change(dml).ok().map(|(change, _)| change)),
+                CopyKind::FromStdin { table, columns, .. } => (
+                    None,
+                    binder.named_relation(table).and_then(|table| binder.copy_from(table, columns, 0)).ok(),
+                ),
+                CopyKind::Server => (None, None),
+            }
+        };
+        self.use_copied(query.as_ref().map(|query| &query.plan), change.as_ref(), catalog).await
+    }
+
     pub(super) async fn run_utility(
         &mut self,
         prepared: &Prepared,
@@ -31,13 +79,26 @@ impl Session {
         params: &[Value],
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
-        let may_wait = self.may_wait_for_pause()?;
         if let Statement::Lock(lock) = statement {
             self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
             return Box::pin(self.lock_tables(lock)).await;
         }
-        let (catalog, _) = self.start_statement(prepared, statement, params).await?;
-        let environment = Arc::new(self.environment(catalog.clone()));
+        if let Statement::Ddl(ddl) = statement {
+            self.refuse_read_only(statement)?;
+            let is_online = self.may_run_online(ddl);
+            self.warn_of_blocking(prepared, ddl, is_online);
+            self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
+            Box::pin(self.lock_named_tables(ddl, is_online)).await?;
+        }
+        let is_first = !self.transaction().has_run;
+        let (catalog, environment) = loop {
+            let (catalog, is_new) = self.start_statement(statement, params).await?;
+            let environment = Arc::new(self.environment(catalog.clone()));
+            if !Box::pin(self.use_tables_of(prepared, statement, &environment, is_new)).await? {
+                break (catalog, environment);
+            }
+            self.restart_statement(is_first);
+        };
         match statement {
             Statement::Call(call) => {
                 Box::pin(self.call_procedure(call, (&prepared.params, params), &environment)).await
@@ -54,15 +115,9 @@ impl Session {
                 Box::pin(self.run_subscription_statement(subscription, &environment)).await
             }
             Statement::Explain { .. } => {
-                Box::pin(self.explain(prepared, statement, params, &environment, may_wait)).await
+                Box::pin(self.explain(prepared, statement, params, &environment)).await
             }
-            Statement::Copy(copy) if may_wait && let Some(table) = paused_copy(&copy.kind, &environment) => {
-                self.run_after_pause(table, prepared, statement, params, receiver).await
-            }
-            Statement::Copy(copy) => {
-                self.note_copied_tables(prepared, statement, &catalog);
-                Box::pin(self.copy(copy, &environment, receiver)).await
-            }
+            Statement::Copy(copy) => Box::pin(self.copy(copy, &environment, receiver)).await,
             Statement::Maintain { analyzes, tables, columns, .. } => {
                 tables
                     .iter()
@@ -78,11 +133,9 @@ impl Session {
                     && create.with_data
                     && trandb_sql_ddl::continuous::is_continuous(create) =>
             {
-                self.refuse_read_only(statement)?;
                 Box::pin(self.create_and_refresh(ddl)).await
             }
             Statement::Ddl(ddl) => {
-                self.refuse_read_only(statement)?;
                 let answer = Box::pin(self.define(Definition::Statement(ddl))).await?;
                 match &**ddl {
                     Ddl::CreateFunction(create) => self.check_function(create.name.name(), &catalog, true)?,

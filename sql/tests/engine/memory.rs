@@ -16,8 +16,8 @@ use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{
-    Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put, Range,
-    Reading, Values,
+    Activity, Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put,
+    Range, Reading, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -186,6 +186,8 @@ struct Txn {
     since: u64,
     written: BTreeMap<Key, Option<Bytes>>,
     checked: BTreeSet<Key>,
+    /// The version at which each key was locked, from which on it must not change.
+    locked: BTreeMap<Key, u64>,
     savepoints: Vec<BTreeMap<Key, Option<Bytes>>>,
     lease: Option<Lease>,
 }
@@ -275,7 +277,7 @@ impl KvTransaction for Txn {
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         let newest = |key: &Bytes| {
             let key = (keyspace.clone(), key.clone());
-            self.checked.insert(key.clone());
+            self.locked.entry(key.clone()).or_insert(self.memory.state().version);
             self.written.get(&key).cloned().unwrap_or_else(|| self.memory.state().values.get(&key).cloned())
         };
         ready(Ok(Some(keys.iter().map(newest).collect())))
@@ -289,6 +291,7 @@ impl KvTransaction for Txn {
             Amendment::Create(_)
             | Amendment::Snapshot(_)
             | Amendment::Observe(_)
+            | Amendment::ReadLatest(_)
             | Amendment::ExpectBulk
             | Amendment::DoubleLimits
             | Amendment::ForbidReferences(..)
@@ -415,9 +418,11 @@ impl KvTransaction for Txn {
         }
         self.snapshot = Arc::default();
         let mut state = self.memory.state();
-        let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| *at > self.since);
+        let since =
+            |key: &Key| self.locked.get(key).filter(|_| !self.checked.contains(key)).unwrap_or(&self.since);
+        let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| at > since(key));
         if self.begin.isolation.has_single_snapshot()
-            && self.written.keys().chain(&self.checked).any(is_stale)
+            && self.written.keys().chain(&self.checked).chain(self.locked.keys()).any(is_stale)
         {
             return ready(Err(SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access")));
         }
@@ -467,6 +472,7 @@ impl Transactions for Memory {
             since,
             written: BTreeMap::new(),
             checked: BTreeSet::new(),
+            locked: BTreeMap::new(),
             savepoints: Vec::new(),
             lease: None,
         };
@@ -629,6 +635,10 @@ impl AccessControl for Memory {
 }
 
 impl ClusterSessions for Memory {
+    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)> {
+        Box::pin(std::future::ready((Vec::new(), true)))
+    }
+
     fn notify(&self, _: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
         ready(Ok(()))
     }

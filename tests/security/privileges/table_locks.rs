@@ -4,13 +4,13 @@ use super::{ask, expect, run, sign_in};
 use crate::harness::{Cluster, eventually};
 use postgres::Client;
 
-/// Each mode, and the modes that it conflicts with. Unlike in PostgreSQL, `SHARE` conflicts with itself.
+/// Each mode, and the modes that it conflicts with.
 const MODES: [(&str, &str); 8] = [
     ("ACCESS SHARE", ".......x"),
     ("ROW SHARE", "......xx"),
     ("ROW EXCLUSIVE", "....xxxx"),
     ("SHARE UPDATE EXCLUSIVE", "...xxxxx"),
-    ("SHARE", "..xxxxxx"),
+    ("SHARE", "..xx.xxx"),
     ("SHARE ROW EXCLUSIVE", "..xxxxxx"),
     ("EXCLUSIVE", ".xxxxxxx"),
     ("ACCESS EXCLUSIVE", "xxxxxxxx"),
@@ -31,7 +31,7 @@ fn table_locks_exclude_statements_on_other_nodes() {
     let (count, insert) = ("SELECT count(*) FROM t", "INSERT INTO t VALUES (1)");
     run(&mut holder, "CREATE TABLE t (n int)");
 
-    // The table's first lock waits for an earlier write.
+    // A lock waits for an earlier write.
     run(&mut other, &format!("BEGIN; {insert}"));
     std::thread::scope(|scope| {
         scope.spawn(|| run(&mut holder, "BEGIN; LOCK t IN EXCLUSIVE MODE"));
@@ -44,7 +44,7 @@ fn table_locks_exclude_statements_on_other_nodes() {
     run(&mut other, &format!("BEGIN; {insert}"));
     std::thread::scope(|scope| {
         scope.spawn(|| run(&mut holder, "BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK t IN EXCLUSIVE MODE"));
-        wait_for_locks(&mut other, "ExclusiveLock|f\nRowExclusiveLock|t");
+        wait_for_locks(&mut other, "ExclusiveLock|f");
         run(&mut other, "COMMIT; SET lock_timeout = '300ms'");
     });
     expect(&mut holder, &[(count, "2"), (insert, "")]);

@@ -175,13 +175,15 @@ fn a_second_attempt_has_all_of_its_time_and_no_values_from_before_a_restart() {
     run(&mut client, "CALL slow()");
     run(&mut client, "RESET statement_timeout");
 
-    run(&mut holder, "SELECT setval('t_id_seq', 5000)");
+    // At this level, the holder's commit makes the statement run again.
+    run(&mut client, "SET default_transaction_isolation = 'repeatable read'");
+    run(&mut holder, "DELETE FROM t; SELECT setval('t_id_seq', 5000)");
     run(&mut holder, "BEGIN; UPDATE g SET v = 1");
     let statement = "WITH new AS (INSERT INTO t DEFAULT VALUES RETURNING id)
         UPDATE g SET v = (SELECT id FROM new) WHERE k = (SELECT 1 FROM new) RETURNING v";
     let id = ask_waiting(&cluster, &mut client, statement, || {
-        run(&mut other, "TRUNCATE t RESTART IDENTITY");
-        run(&mut holder, "ROLLBACK");
+        run(&mut other, "ALTER SEQUENCE t_id_seq RESTART");
+        run(&mut holder, "COMMIT");
     });
     assert_eq!(ask(&mut other, "TABLE t"), id);
     assert_eq!(

@@ -150,15 +150,6 @@ pub struct Role {
     pub comment: Option<String>,
 }
 
-/// The statements that lock a table, because `LOCK TABLE` has been used on it. See `locks/tables.rs`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Lockers {
-    /// Statements that write or lock rows.
-    Writers,
-    /// Also those that read.
-    All,
-}
-
 /// The contents of an [`AccessRecord`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum AccessData {
@@ -166,11 +157,7 @@ pub enum AccessData {
     Database(DatabaseAccess),
     LargeObjects(super::LargeObjectStore),
     Role(Role),
-    /// `known` lags behind `required` until every node follows that.
-    TableLocks {
-        required: Lockers,
-        known: Option<Lockers>,
-    },
+    TableLocks(super::TableLocks),
     /// Changes to the cluster's users that the transaction makes when it commits. Never stored.
     Pending(#[serde(skip)] Vec<RoleChange>),
 }
@@ -243,7 +230,7 @@ impl AccessRecord {
             }
             AccessData::LargeObjects(_) => Vec::new(),
             AccessData::Role(role) => role.member_of.iter().copied().collect(),
-            AccessData::TableLocks { .. } | AccessData::Pending(_) => Vec::new(),
+            AccessData::TableLocks(_) | AccessData::Pending(_) => Vec::new(),
         }
     }
 }
@@ -256,7 +243,7 @@ pub struct AccessIndex {
     /// Replaced when a schema or an access record changes. A role's rights stay valid as long as this pointer is the same.
     pub generation: Arc<()>,
     /// By table.
-    pub lockers: SharedMap<ObjectId, Lockers>,
+    pub table_locks: SharedMap<ObjectId, Arc<super::TableLocks>>,
     /// The number of publications in all databases.
     pub publications: usize,
 }
@@ -266,9 +253,11 @@ impl AccessIndex {
         self.note_change(object);
         let Object::Access(record) = object else { return };
         self.publications += record.publication_count();
-        match record.data {
+        match &record.data {
             AccessData::Object(_) => {}
-            AccessData::TableLocks { required, .. } => drop(self.lockers.insert(record.subject(), required)),
+            AccessData::TableLocks(locks) => {
+                drop(self.table_locks.insert(record.subject(), Arc::new(locks.clone())))
+            }
             _ => drop(Arc::make_mut(&mut self.shared).insert(record.id, record.clone())),
         }
     }
@@ -279,13 +268,17 @@ impl AccessIndex {
         self.publications -= record.publication_count();
         match record.data {
             AccessData::Object(_) => {}
-            AccessData::TableLocks { .. } => drop(self.lockers.remove(&record.subject())),
+            AccessData::TableLocks(_) => drop(self.table_locks.remove(&record.subject())),
             _ => drop(Arc::make_mut(&mut self.shared).remove(&record.id)),
         }
     }
 
     fn note_change(&mut self, object: &Object) {
-        if matches!(object, Object::Schema(_) | Object::Access(_)) {
+        let changes_rights = match object {
+            Object::Access(record) => !matches!(record.data, AccessData::TableLocks(_)),
+            other => matches!(other, Object::Schema(_)),
+        };
+        if changes_rights {
             self.generation = Arc::default();
         }
     }

@@ -9,8 +9,8 @@ use trandb_sql_types::parse::truncated;
 /// A property of few objects, which statements or background jobs search for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// A table whose writers were told to pause.
-    Paused,
+    /// A table with hidden objects.
+    Hidden,
     /// A table with jobs.
     Jobs,
     /// A table with statistics objects.
@@ -138,7 +138,7 @@ fn links(object: &Object) -> Vec<Link> {
             used.extend(table.of_type);
             types.extend(table.columns.iter().flat_map(|column| [column.type_id, column.declared_type_id()]));
             marks.extend([
-                (Mark::Paused, table.paused_until.is_some()),
+                (Mark::Hidden, table.hidden.is_some()),
                 (Mark::Jobs, !table.jobs.is_empty()),
                 (Mark::StatisticsObjects, !table.statistics_objects.is_empty()),
                 (Mark::Hypertable, table.hypertable.is_some()),

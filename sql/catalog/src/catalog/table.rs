@@ -52,9 +52,13 @@ pub struct Table {
     /// Set for a hypertable.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hypertable: Option<Box<super::Hypertable>>,
-    /// A table rewrite blocks writers until this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub paused_until: Option<i64>,
+    /// The parts that belong to an online schema change. Needs cluster version 12.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hidden: Option<Box<super::Hidden>>,
+    /// Counts the schema changes that have excluded its writers. Rows that were written under an earlier count cannot be committed.
+    /// Needs cluster version 12.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub generation: u32,
     /// The dependencies of its stored definitions. None below cluster version 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dependencies: Option<Vec<Dependency>>,
@@ -202,8 +206,16 @@ impl Table {
 
     #[inline]
     pub fn has_not_nulls_of(&self, later: &Self) -> bool {
-        let mut required = later.columns.iter().filter(|column| column.not_null && !column.is_dropped);
-        required.all(|column| self.column(column.id).map_or(column.missing.is_some(), |known| known.not_null))
+        let mut required = later.columns.iter().filter(|column| later.refuses_null(column));
+        required.all(|column| {
+            self.column(column.id).map_or(column.missing.is_some(), |known| self.refuses_null(known))
+        })
+    }
+
+    /// Whether a new row must have a value in this column.
+    #[inline]
+    pub fn refuses_null(&self, column: &Column) -> bool {
+        (column.not_null || self.hides_not_null(column.id)) && !column.is_dropped
     }
 
     #[inline]
@@ -213,23 +225,6 @@ impl Table {
 
     fn lacks_deferrable_key(&self, index: &Index) -> bool {
         index.is_deferrable_key() && self.indexes.iter().all(|known| known.id != index.id)
-    }
-
-    /// Forgets the rules that an earlier definition had not.
-    #[inline]
-    pub fn take_rules_back(&mut self, earlier: &Self) {
-        self.checks.retain(|check| earlier.checks.iter().any(|known| known.id == check.id));
-        self.foreign_keys.retain(|key| earlier.foreign_keys.iter().any(|known| known.id == key.id));
-        self.remove_indexes(|index| earlier.lacks_deferrable_key(index));
-        for column in &mut self.columns {
-            column.not_null &= earlier.column(column.id).is_some_and(|known| known.not_null);
-        }
-    }
-
-    /// Whether writers have to wait.
-    #[inline]
-    pub fn is_paused(&self, now: i64) -> bool {
-        self.paused_until.is_some_and(|until| now < until)
     }
 
     /// The column of that name.
@@ -291,8 +286,7 @@ impl Table {
     /// The indexes that users have declared, the primary key first.
     #[inline]
     pub fn all_indexes(&self) -> impl Iterator<Item = &Index> {
-        let declared = self.indexes.iter().filter(|index| !index.is_automatic);
-        std::iter::once(&self.rows).filter(|rows| rows.is_constraint).chain(declared)
+        self.enforced_indexes().filter(|index| !self.hides(index.id))
     }
 
     /// Returns the index of its rows, and all others.

@@ -14,7 +14,7 @@ fn known_fields(parent: &str, key: &str) -> Option<&'static str> {
         (_, "") => "Schema Table View Sequence Type Function",
         (_, "Schema") => "id name database",
         (_, "Table") => {
-            "id schema name columns rows indexes checks foreign_keys comments statistics holds paused_until dependencies is_ingested"
+            "id schema name columns rows indexes checks foreign_keys comments statistics holds dependencies is_ingested"
         }
         (_, "View") => "id schema name query columns needs dependencies",
         (_, "Sequence") => {

@@ -53,7 +53,7 @@ pub struct Activity {
     /// The transactions that it waits for. Its node adds them when it reports the session.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<TransactionId>,
-    /// The tables that its transaction has used without a lock, each with the [`LockMode`] of that use.
+    /// The weak table locks of its transaction, and those that it waits for: each table with a [`LockMode`].
     #[serde(skip_serializing_if = "SharedList::is_empty")]
     pub unlocked_tables: SharedList<(u32, u8)>,
     /// Checksums of some rows that its transaction has locked and not changed.
@@ -96,7 +96,12 @@ impl<T: Clone + PartialEq> SharedList<T> {
         Listed { list: self.clone(), entry }
     }
 
-    fn is_empty(&self) -> bool {
+    /// Whether both are clones of one list.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub fn is_empty(&self) -> bool {
         self.entries().is_empty()
     }
 }
@@ -150,7 +155,7 @@ impl LockTarget {
 
     /// None unless the keyspace belongs to a table. The modes are those of PostgreSQL's tuple locks.
     pub fn row(keyspace: &str, lock: Lock) -> Option<Self> {
-        let table: u32 = keyspace.strip_prefix("sql-")?.split('.').next()?.parse().ok()?;
+        let table = super::table_of_keyspace(keyspace)?;
         let mode = match lock {
             Lock::Present(mode) | Lock::Any(mode) => mode,
             Lock::Absent => RowMode::Update,

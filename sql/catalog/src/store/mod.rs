@@ -143,9 +143,12 @@ pub enum Amendment {
     ForbidReferences(Arc<str>, Vec<Bytes>),
     /// Refuse to commit if another transaction changes what [`Reading::Current`] would now show of these ranges of a keyspace.
     Guard(Arc<str>, Vec<(Bytes, Option<Bytes>)>),
-    /// Count a keyspace as scanned now, for [`Self::ForbidWrites`].
+    /// While this is set, [`Reading::Current`] shows what is committed now, at every isolation level. Such reads are not validated.
+    ReadLatest(bool),
+    /// Count a keyspace as scanned at the statement's snapshot, for [`Self::ForbidWrites`].
     Observe(Arc<str>),
-    /// If the transaction has scanned a table, refuse to commit if another one has written to the table since.
+    /// Fail if the transaction has scanned a table, and another one has written to the table since. Writers must be locked out by now.
+    /// Where the table's history cannot be read, the commit checks that instead.
     ForbidWrites {
         /// The keyspace of the table's rows.
         rows: Arc<str>,
@@ -154,6 +157,11 @@ pub enum Amendment {
         /// The keyspace of the rows is dropped after the commit: see `KvTransaction::close`.
         closes: bool,
     },
+}
+
+/// The OID of the table that a keyspace of rows or index entries belongs to.
+pub fn table_of_keyspace(keyspace: &str) -> Option<u32> {
+    keyspace.strip_prefix("sql-")?.split('.').next()?.parse().ok()
 }
 
 /// What others may do meanwhile, as PostgreSQL calls it.

@@ -336,7 +336,7 @@ impl Editor<'_> {
                     member.member_of.remove(&role);
                     member.administers.remove(&role);
                 }
-                AccessData::TableLocks { .. } | AccessData::Pending(_) => {}
+                AccessData::TableLocks(_) | AccessData::Pending(_) => {}
             }
             (new != **old).then(|| Object::Access(Arc::new(new)))
         };

@@ -218,11 +218,7 @@ impl Editor<'_> {
                 self.put_access(id, access);
                 continue;
             }
-            for record in [
-                AccessRecord::id_for_object(id),
-                AccessRecord::id_for_locks(id),
-                AccessRecord::id_for_database(id),
-            ] {
+            for record in [AccessRecord::id_for_object(id), AccessRecord::id_for_database(id)] {
                 self.remove(record);
             }
             if let Object::Schema(_) = old {

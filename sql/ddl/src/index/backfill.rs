@@ -7,7 +7,7 @@ use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::encoding::rows_per_page;
 use trandb_sql_catalog::index::entries;
-use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Reading};
+use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Reading, TransactionList};
 use trandb_sql_exec::kv::large::load;
 use trandb_sql_exec::kv::{Database, KvTransaction};
 use trandb_sql_expr::functions::Environment;
@@ -128,12 +128,12 @@ async fn fill_locked(
     Ok(next)
 }
 
-/// Does a part of an index build in a transaction of its own. Returns where the next page begins.
+/// Does a part of an index build in a transaction of its own, whose waits count as those of a session. Returns where the next page begins.
 ///
 /// # Errors
 /// `23505` where two rows have one key, `40001` if a client has locked a row, and those of the database.
 pub fn fill_next<'f>(
-    database: &'f dyn Database,
+    (database, session): (&'f dyn Database, &'f TransactionList),
     table: &'f Table,
     index: &'f Index,
     work: Backfill,
@@ -142,6 +142,7 @@ pub fn fill_next<'f>(
 ) -> BoxFuture<'f, Result<Option<Bytes>>> {
     Box::pin(async move {
         let mut store = database.begin(Begin::default()).await?;
+        store.join_session(session);
         match fill_locked(&mut *store, table, index, work, environment, functions).await {
             Ok(next) => store.commit().await.map(|()| next),
             Err(error) => {

@@ -19,6 +19,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::computed;
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::LockMode;
 
 /// Rows that are put into an index by one transaction.
 pub const ROWS_AT_ONCE: usize = 500;
@@ -26,7 +27,7 @@ pub const ROWS_AT_ONCE: usize = 500;
 /// Rows that a bulk pass reads together.
 pub(crate) const BULK_PAGE_ROWS: usize = 4096;
 
-/// A batch of entries for an index of the transaction's own table. Either size starts bulk ingest.
+/// A batch of entries for an index that the transaction fills itself. Either size starts bulk ingest.
 const BATCH_ENTRIES: usize = 4096;
 const BATCH_BYTES: usize = 2 << 20;
 
@@ -152,10 +153,11 @@ pub async fn scan_indexed(
     store: &mut dyn KvTransaction,
     table: &Table,
     index: &Index,
-    start: Bytes,
+    (start, how): (Bytes, Reading),
 ) -> Result<Page> {
     let needed: Vec<u32> = index.needs().collect();
-    scan_stored(store, rows_from(table, start, BULK_PAGE_ROWS), &|column| needed.contains(&column)).await
+    let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
+    scan_stored(store, range, &|column| needed.contains(&column)).await
 }
 
 /// Adds the entries of stored rows to a load. `row` comes from [`indexed_columns`].
@@ -196,13 +198,14 @@ impl Schema<'_> {
         let environment = self.environment_for(table);
         let needed = needed_columns(table, index, &environment)?;
         let is_wanted = |column: u32| needed.contains(&column);
-        let mut page =
-            scan_stored(&mut *self.store, rows_from(table, Bytes::new(), rows), &is_wanted).await?;
+        let how = self.prepare_scan(table, LockMode::Share, Reading::Snapshot).await?;
+        let range = |start| Range { how, ..rows_from(table, start, rows) };
+        let mut page = scan_stored(&mut *self.store, range(Bytes::new()), &is_wanted).await?;
         if self.is_bulk(&page)
             && !has_expressions(table, index)
             && let Some(load) = self.store.begin_load(&index.keyspace, &duplicate(table, index))
         {
-            return self.load_here(table, index, page, load).await;
+            return self.load_here(table, index, (page, how), load).await;
         }
 
         let (mut puts, mut bytes) = (Vec::new(), 0);
@@ -216,7 +219,7 @@ impl Schema<'_> {
                 bytes = 0;
             }
             let Some(start) = page.next else { return Ok(()) };
-            page = scan_stored(&mut *self.store, rows_from(table, start, rows), &is_wanted).await?;
+            page = scan_stored(&mut *self.store, range(start), &is_wanted).await?;
         }
     }
 
@@ -225,7 +228,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         index: &Index,
-        mut page: Page,
+        (mut page, how): (Page, Reading),
         mut load: SortedLoad,
     ) -> Result<()> {
         let mut row = indexed_columns(table, index)?;
@@ -233,7 +236,7 @@ impl Schema<'_> {
             push_entries(&page.entries, &mut row, (table, index), &mut load)?;
             self.advance_load(&mut load, page.next.is_none()).await?;
             let Some(start) = page.next else { return Ok(()) };
-            page = scan_indexed(&mut *self.store, table, index, start).await?;
+            page = scan_indexed(&mut *self.store, table, index, (start, how)).await?;
         }
     }
 

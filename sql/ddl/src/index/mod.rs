@@ -1,6 +1,6 @@
 //! `CREATE INDEX`, and filling an index with the rows that are there.
 //!
-//! An index of a table that others write to is filled after the commit. `session::building` takes it through its states.
+//! The statement fills it under a table lock, unless it runs online. `session::building` then takes the index through its states.
 
 mod automatic;
 mod backfill;
@@ -23,7 +23,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
     Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, ObjectId, OperatorClass,
-    Relation, TEMPORARY, Table,
+    Relation, Table,
 };
 use trandb_sql_catalog::store::{KeyspaceHome, Placement};
 use trandb_sql_exec::kv::Database;
@@ -33,7 +33,7 @@ use trandb_sql_types::parse::ast::{self, Expr};
 use trandb_sql_types::types::Type;
 
 impl Schema<'_> {
-    /// Adds an index to a table, and remembers that rows are still to be put into it.
+    /// Adds an index to a table, and fills it unless that is left to the session.
     pub(super) async fn add_index(
         &mut self,
         table: &mut Table,
@@ -44,29 +44,14 @@ impl Schema<'_> {
         table.check_collation_version()?;
         let placement = if index.options.is_spatial() { Placement::Range } else { placement };
         index.keyspace = self.keyspace(table, index.id, placement).await?;
-        if self.is_own(table) {
-            self.make_private(table, &index.keyspace).await?;
-        } else {
+        if self.defers_scan(table) {
             index.is_building = true;
-            self.unfilled.push((table.id, index.id));
+            table.indexes.push(index);
+            return Ok(());
         }
-        table.indexes.push(index);
-        Ok(())
-    }
-
-    /// Whether nobody else has rows in a table.
-    pub(super) fn is_own(&self, table: &Table) -> bool {
-        table.schema == TEMPORARY || table.is_partitioned() || self.own.contains(&table.id)
-    }
-
-    /// Puts the rows that are there into new indexes, if nobody else has rows in the table. Otherwise that is done after the commit.
-    pub(super) async fn fill_own(&mut self, table: &Table, from: usize) -> Result<()> {
-        if self.is_own(table) {
-            for index in &table.indexes[from..] {
-                self.fill_here(table, index).await?;
-            }
-        }
-        Ok(())
+        self.make_private(table, &index.keyspace).await?;
+        table.indexes.push(index.clone());
+        self.fill_here(table, &index).await
     }
 
     /// Makes an index.
@@ -97,7 +82,6 @@ impl Schema<'_> {
         }
         (index.id, index.name) = (self.next_id().await?, name);
         self.add_index(&mut table, index, Placement::Column).await?;
-        self.fill_own(&table, table.indexes.len() - 1).await?;
         self.put(Object::Table(Arc::new(table)));
         Ok(())
     }

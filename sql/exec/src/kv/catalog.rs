@@ -23,10 +23,10 @@ pub fn key_of(id: ObjectId) -> Bytes {
     [OBJECTS, &id.to_be_bytes()].concat().into()
 }
 
-/// The key on which a resource is locked. Those of names never have a value.
+/// The key on which a resource is locked. It never has a value, so an object's record can change while its lock is held.
 pub fn lock_key(resource: &Resource) -> Bytes {
     match resource {
-        Resource::Object(id) => key_of(*id),
+        Resource::Object(id) => format!("definition/{id}").into(),
         Resource::Name(schema, name) => format!("name/{schema}/{name}").into(),
         Resource::SchemaName(database, name) => {
             format!("schema/{}/{name}", database.as_deref().unwrap_or_default()).into()

@@ -250,6 +250,8 @@ pub trait ClusterSessions: Send + Sync {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(std::future::ready(Vec::new()))
     }
+    /// The same, and the sessions of jobs that have table locks, under negative process IDs. Also returns whether all nodes have answered.
+    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)>;
     /// The session with this process ID, after sending it the signal if there is one.
     fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         Box::pin(std::future::ready(Ok(None)))

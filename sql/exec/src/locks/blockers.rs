@@ -1,12 +1,15 @@
-//! Finds the sessions that block a session. Each session reports its transactions, the transactions that it waits for, and its unlocked tables.
+//! Finds the sessions that block a session. Each session reports its transactions, the transactions that it waits for, and its weak table locks.
 
 use super::transaction::row_checksum;
 use crate::kv::Database;
 use std::collections::BTreeSet;
+use trandb_sql_catalog::catalog::{Excluded, ObjectId};
 use trandb_sql_catalog::privileges::key_value::needs_upgrade;
-use trandb_sql_catalog::store::{Activity, AdvisoryMode, LockTarget, SessionState};
+use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::parse::ast::LockMode as TableMode;
+
+/// Added to a mode in [`Activity::unlocked_tables`], it means that the session waits for the weak locks of that mode and stronger ones.
+const AWAITED: u8 = 128;
 
 /// The process IDs of the sessions that keep a session from acquiring a lock, in ascending order.
 pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<BTreeSet<i32>> {
@@ -28,7 +31,7 @@ pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<B
     Ok(match awaited_advisory_lock(waiter) {
         Some((numbers, mode)) => advisory_blockers(waiter, &numbers, mode, &sessions),
         None => direct_blockers(waiter, &sessions)
-            .chain(unlocked_blockers(waiter, &sessions))
+            .chain(weak_blockers(waiter, &sessions))
             .map(|session| session.pid)
             .collect(),
     })
@@ -40,52 +43,58 @@ pub(crate) async fn is_only_locked(keyspace: &str, key: &[u8], database: &dyn Da
     database.sessions().await.iter().any(|session| session.unchanged_rows.entries().contains(&row))
 }
 
-/// The transactions that have used a table without a lock, in a way that conflicts with a waiting `LOCK TABLE`.
+/// The state of the weak locks that a strong one waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum EarlierUsers {
+pub enum TableUsers {
     Ended,
     Running,
-    /// One of them waits for the session in turn.
+    /// One of their sessions waits for this one in turn.
     Deadlocked,
 }
 
-/// The state of those for the table lock that a session lists as awaited.
-pub fn earlier_users(pid: i32, sessions: &[Activity]) -> EarlierUsers {
-    let waiter = sessions.iter().filter(|session| session.pid == pid);
-    let mut pending: Vec<&Activity> = waiter.flat_map(|waiter| unlocked_blockers(waiter, sessions)).collect();
+/// The entry in [`Activity::unlocked_tables`] of a session that waits for weak locks.
+pub fn awaited_uses(table: ObjectId, excluded: Excluded) -> (u32, u8) {
+    (table, AWAITED + excluded.weakest() as u8)
+}
+
+/// An entry by which a waiter finds itself among the sessions. It names no table.
+pub fn waiter_token(random: u64) -> (u32, u8) {
+    (random as u32 | 1 << 31, u8::MAX)
+}
+
+/// Finds the weak locks that conflict with the [`awaited_uses`] of the session whose list has this [`waiter_token`].
+pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
+    let Some(waiter) = sessions.iter().find(|session| session.unlocked_tables.entries().contains(&token))
+    else {
+        return if sessions.is_empty() { TableUsers::Ended } else { TableUsers::Running };
+    };
+    let mut pending = weak_blockers(waiter, sessions);
     if pending.is_empty() {
-        return EarlierUsers::Ended;
+        return TableUsers::Ended;
     }
 
     let mut seen = BTreeSet::new();
     while let Some(next) = pending.pop() {
-        if next.pid == pid {
-            return EarlierUsers::Deadlocked;
+        if next.pid == waiter.pid {
+            return TableUsers::Deadlocked;
         }
         if seen.insert(next.pid) {
             pending.extend(direct_blockers(next, sessions));
-            // Of several such waiters in a cycle, only the one with the highest process ID finds it.
-            if next.pid < pid {
-                pending.extend(unlocked_blockers(next, sessions));
+            // Of several such waiters in a cycle, only the one with the highest process ID finds it. Jobs have no stable ID.
+            if next.pid < waiter.pid.max(0) {
+                pending.extend(weak_blockers(next, sessions));
             }
         }
     }
-    EarlierUsers::Running
+    TableUsers::Running
 }
 
-fn unlocked_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<&'a Activity> {
-    /// Each mode, and the weakest use that it conflicts with.
-    const CONFLICTS: [(TableMode, TableMode); 4] = [
-        (TableMode::Share, TableMode::RowExclusive),
-        (TableMode::ShareRowExclusive, TableMode::RowExclusive),
-        (TableMode::Exclusive, TableMode::RowShare),
-        (TableMode::AccessExclusive, TableMode::AccessShare),
-    ];
-    let locks = waiter.locks.entries().clone();
+fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<&'a Activity> {
+    let entries = waiter.unlocked_tables.entries().clone();
+    let awaited: BTreeSet<(u32, u8)> =
+        entries.into_iter().filter_map(|(table, mode)| Some((table, mode.checked_sub(AWAITED)?))).collect();
     let conflicts = |&(table, used): &(u32, u8)| {
-        CONFLICTS.iter().any(|&(mode, weakest)| {
-            used >= weakest as u8 && locks.contains(&(LockTarget::table(table, mode), false))
-        })
+        used < AWAITED && awaited.range((table, 0)..=(table, used)).next().is_some()
     };
     let others = sessions.iter().filter(|other| other.pid != waiter.pid);
     others.filter(|other| other.unlocked_tables.entries().iter().any(conflicts)).collect()

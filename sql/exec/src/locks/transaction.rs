@@ -1,14 +1,11 @@
 //! The advisory and table locks of one transaction.
 
 use super::advisory::are_held;
-use super::{Locks, Numbers, table_keys};
-use crate::kv::KvTransaction;
+use super::{HeldTables, Locks, Numbers};
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_catalog::row_version::checksum;
-use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed, ListedLock, LockTarget};
+use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::LockMode as TableMode;
 
 /// How many unchanged rows a transaction lists. `ON CONFLICT DO NOTHING` waits for the others as if they were changed.
 const UNCHANGED_ROWS_MAX: usize = 256;
@@ -21,20 +18,11 @@ pub(super) fn row_checksum(keyspace: &str, key: &[u8]) -> u32 {
 /// An entry of one of the session's lists, with the number of savepoints when it was made.
 type Noted<T> = (usize, Listed<T>);
 
-struct Held {
-    /// The number of savepoints when it was taken. None if the companion holds it.
-    depth: Option<usize>,
-    _listed: ListedLock,
-}
-
 pub struct TransactionLocks {
     /// Its acquisitions among the session's advisory locks, each with the number of savepoints at that time.
     advisory: BTreeMap<(Numbers, AdvisoryMode), usize>,
-    tables: BTreeMap<(ObjectId, TableMode), Held>,
-    unlocked_tables: BTreeMap<(ObjectId, TableMode), Noted<(u32, u8)>>,
+    pub tables: HeldTables,
     unchanged_rows: BTreeMap<u32, Noted<u32>>,
-    /// A second transaction, which holds the table locks of one that is read-only, or must take its snapshot after it has waited.
-    pub companion: Option<Box<dyn KvTransaction>>,
     savepoints: usize,
     session: Locks,
 }
@@ -43,10 +31,8 @@ impl TransactionLocks {
     pub fn new(session: &Locks) -> Self {
         Self {
             advisory: BTreeMap::new(),
-            tables: BTreeMap::new(),
-            unlocked_tables: BTreeMap::new(),
+            tables: HeldTables::default(),
             unchanged_rows: BTreeMap::new(),
-            companion: None,
             savepoints: 0,
             session: session.clone(),
         }
@@ -65,20 +51,6 @@ impl TransactionLocks {
         }
     }
 
-    pub fn note_table(&mut self, table: ObjectId, mode: TableMode, is_in_companion: bool) {
-        let _listed = self.session.list.add(LockTarget::table(table, mode), true);
-        self.tables
-            .insert((table, mode), Held { depth: (!is_in_companion).then_some(self.savepoints), _listed });
-    }
-
-    /// Lists the use of a table that needs no lock yet, so that a later `LOCK TABLE` waits for this transaction.
-    pub fn note_unlocked_table(&mut self, table: ObjectId, mode: TableMode) {
-        let (depth, list) = (self.savepoints, &self.session.unlocked_tables);
-        self.unlocked_tables
-            .entry((table, mode))
-            .or_insert_with(|| (depth, list.insert((table, mode as u8))));
-    }
-
     /// Lists a row that it has locked against changes, and has not changed itself.
     pub(crate) fn note_unchanged_row(&mut self, keyspace: &str, key: &[u8]) {
         if self.unchanged_rows.len() < UNCHANGED_ROWS_MAX {
@@ -94,38 +66,18 @@ impl TransactionLocks {
         }
     }
 
-    fn of_table(&self, table: ObjectId) -> impl Iterator<Item = (&(ObjectId, TableMode), &Held)> {
-        self.tables.range((table, TableMode::AccessShare)..=(table, TableMode::AccessExclusive))
-    }
-
-    pub fn has_tables(&self) -> bool {
-        !self.tables.is_empty()
-    }
-
-    /// Whether it holds this mode or a stronger one.
-    pub fn covers(&self, table: ObjectId, mode: TableMode) -> bool {
-        self.of_table(table).any(|((_, held), _)| *held >= mode)
-    }
-
-    /// Whether the companion holds a table's locks. None if there are none.
-    pub fn is_in_companion(&self, table: ObjectId) -> Option<bool> {
-        self.of_table(table).next().map(|(_, held)| held.depth.is_none())
-    }
-
     /// Follows the transaction's savepoints.
     pub async fn amend(&mut self, amendment: &Amendment) {
         match *amendment {
             Amendment::Savepoints(count) => {
                 self.savepoints = count;
                 self.advisory.values_mut().for_each(|depth| *depth = count.min(*depth));
-                self.tables.values_mut().for_each(|held| held.depth = held.depth.min(Some(count)));
-                self.unlocked_tables.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
+                self.tables.set_savepoints(count);
                 self.unchanged_rows.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
             }
             Amendment::RollBack => {
                 self.release_advisory(self.savepoints).await;
-                self.tables.retain(|_, held| held.depth < Some(self.savepoints));
-                self.unlocked_tables.retain(|_, (depth, _)| *depth < self.savepoints);
+                self.tables.roll_back_uses();
                 self.unchanged_rows.retain(|_, (depth, _)| *depth < self.savepoints);
             }
             _ => {}
@@ -133,28 +85,23 @@ impl TransactionLocks {
     }
 
     /// Fails if a lock has expired, and another transaction has it now.
-    pub async fn require_held(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
+    pub async fn require_held(&mut self) -> Result<()> {
         if !self.advisory.is_empty() {
             Box::pin(self.session.require_transaction_level()).await?;
         }
-        for (&(table, mode), held) in
-            self.tables.iter().filter(|((_, mode), _)| *mode >= TableMode::RowExclusive)
+        let keys = self.tables.grants().flat_map(|grant| grant.keys.clone()).collect();
+        if let Some(companion) = &mut self.tables.companion
+            && !are_held(&mut **companion, keys).await?
         {
-            let holder: &mut dyn KvTransaction = match &mut self.companion {
-                Some(companion) if held.depth.is_none() => &mut **companion,
-                _ => &mut *store,
-            };
-            if !are_held(holder, table_keys(table, mode)).await? {
-                let message = "could not serialize access: a table lock was lost";
-                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
-            }
+            let message = "could not serialize access: a table lock was lost";
+            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
         }
         Ok(())
     }
 
     /// Keeps the companion alive.
     pub async fn keep_alive(&mut self) {
-        if let Some(companion) = &mut self.companion {
+        if let Some(companion) = &mut self.tables.companion {
             companion.keep_alive().await;
         }
     }
@@ -162,7 +109,7 @@ impl TransactionLocks {
     /// After the transaction has ended.
     pub async fn release(mut self) {
         self.release_advisory(0).await;
-        if let Some(companion) = self.companion {
+        if let Some(companion) = self.tables.companion {
             companion.abort().await;
         }
     }

@@ -197,7 +197,7 @@ pub(super) const TABLES: &[Definition] = &[
         relpersistence: OneChar = class.persistence(),
         relkind: OneChar = class.kind,
         relnatts: Int2 = class.columns,
-        relchecks: Int2 = class.table.map_or(0, |table| table.checks.len()),
+        relchecks: Int2 = class.table.map_or(0, |table| table.checks.iter().filter(|check| !table.hides(check.id)).count()),
         relhasrules: Bool = matches!(class.kind, 'v' | 'm'),
         relhastriggers: Bool = class.has_triggers(catalog),
         relhassubclass: Bool = class.kind != 'i' && catalog.has_children(class.record_id()),

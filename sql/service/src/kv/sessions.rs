@@ -89,6 +89,7 @@ impl Sessions {
             replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect();
         if matches!(request, SessionRequest::List) {
             sessions.extend(lock(&self.forwarded).values().cloned());
+            self.of_node.table_users.complete(&mut sessions);
         }
         sessions
     }
@@ -195,11 +196,14 @@ impl Drop for ListedForwarded<'_> {
     }
 }
 
-/// Adds the locks and transactions of forwarded statements to the entries of their sessions.
+/// Adds the locks and transactions of forwarded statements to the entries of their sessions. Those of jobs get negative process IDs.
 fn merge_forwarded(all: impl Iterator<Item = Activity>) -> Vec<Activity> {
     let (forwarded, mut sessions): (Vec<_>, Vec<_>) = all.partition(|activity| activity.database.is_empty());
-    for mut part in forwarded {
-        let Some(session) = sessions.iter_mut().find(|session| session.pid == part.pid) else { continue };
+    for (number, mut part) in (1..).zip(forwarded) {
+        let Some(session) = sessions.iter_mut().find(|session| session.pid == part.pid) else {
+            sessions.push(Activity { pid: -number, ..part });
+            continue;
+        };
         session.locks.entries().append(&mut part.locks.entries());
         session.transactions.entries().append(&mut part.transactions.entries());
         session.unlocked_tables.entries().append(&mut part.unlocked_tables.entries());
@@ -215,11 +219,12 @@ pub(crate) fn terminated() -> SqlError {
 }
 
 impl Source {
-    /// The sessions of all nodes that answer.
-    pub(crate) async fn list_sessions(&self) -> Vec<Activity> {
+    /// The sessions of the nodes that answer, and whether all do.
+    pub(crate) async fn list_sessions(&self) -> (Vec<Activity>, bool) {
         let ask = |node| self.backend.ask_sessions(node, SessionRequest::List, self.user.context(NODE_WAIT));
         let answers = join_all(self.nodes().into_iter().map(ask)).await;
-        merge_forwarded(answers.iter().flatten().flatten().map(activity::from_message))
+        let sessions = merge_forwarded(answers.iter().flatten().flatten().map(activity::from_message));
+        (sessions, answers.iter().all(Result::is_ok))
     }
 
     /// The [`Sessions::workload`] of each other node, if it answers.

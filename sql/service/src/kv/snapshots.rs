@@ -5,6 +5,7 @@
 
 use super::autocommit::Autocommit;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_cluster::Timestamp;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
@@ -58,11 +59,21 @@ impl Snapshots {
     }
 }
 
+/// A transaction whose own writes can be read, whatever snapshot its other reads have.
+pub(super) trait OwnWrites: KvTransaction {
+    /// The values of keys that it has written.
+    fn own_values<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+    ) -> BoxFuture<'a, Result<Values>>;
+}
+
 /// Reads at a past snapshot.
 pub(super) struct Past<'a> {
     pub(super) committed: Autocommit,
     /// The transaction, if it has written to the keyspace.
-    pub(super) own: Option<&'a mut dyn KvTransaction>,
+    pub(super) own: Option<&'a mut dyn OwnWrites>,
 }
 
 impl Past<'_> {
@@ -85,9 +96,7 @@ impl Past<'_> {
             let page = own.written(range).await?;
             let keys: Vec<Bytes> = page.entries.into_iter().map(|(key, _)| key).collect();
             if !keys.is_empty() {
-                writes.extend(
-                    keys.iter().cloned().zip(own.get_all(keyspace, keys.clone(), Reading::Current).await?),
-                );
+                writes.extend(keys.iter().cloned().zip(own.own_values(keyspace, &keys).await?));
             }
             next = page.next.filter(|next| end.as_ref().is_none_or(|end| next < end));
         }

@@ -456,6 +456,14 @@ impl AccessControl for Source {
 
 impl ClusterSessions for Source {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(async move {
+            let (mut sessions, _) = self.list_sessions().await;
+            sessions.retain(|session| !session.database.is_empty());
+            sessions
+        })
+    }
+
+    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)> {
         Box::pin(self.list_sessions())
     }
 

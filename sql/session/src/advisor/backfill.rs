@@ -106,15 +106,21 @@ impl Session {
         while database.now() < deadline && !database.is_under_pressure() {
             self.go_on().await?;
             let environment = self.environment(self.committed_catalog(false).await?);
-            let is_wanted =
-                |table: &&Arc<Table>| table.indexes.contains(index) && !table.is_paused(database.now());
+            let is_wanted = |table: &&Arc<Table>| table.indexes.contains(index);
             let Some(table) = environment.catalog.table(table).filter(is_wanted) else { break };
 
             // The key has no expressions, so those of other indexes need not run, and no row is written.
             let mut plain = Table::clone(table);
             plain.columns.iter_mut().for_each(|column| column.generated = None);
-            match fill_next(database, &plain, index, Backfill::Rows(start.clone(), rows), &environment, None)
-                .await
+            match fill_next(
+                (database, self.siblings()),
+                &plain,
+                index,
+                Backfill::Rows(start.clone(), rows),
+                &environment,
+                None,
+            )
+            .await
             {
                 Ok(None) => return Ok(true),
                 Ok(Some(next)) => {

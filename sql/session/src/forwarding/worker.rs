@@ -177,7 +177,8 @@ impl Session {
         report
     }
 
-    fn decline(&mut self, is_permanent: bool) -> Result<()> {
+    /// Fails in a worker, so that the statement runs in its client's session: this time, or always.
+    pub(crate) fn decline(&mut self, is_permanent: bool) -> Result<()> {
         let Some(forwarded) = &mut self.forwarded else { return Ok(()) };
         forwarded.declined.get_or_insert(is_permanent);
         Err(declined())

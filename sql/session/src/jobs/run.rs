@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::jobs::{Job, Period, Timing};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::catalog::{Catalog, Mark, ObjectId, Table};
 use trandb_sql_exec::kv::jobs::{LEASE_MICROS, state_key, update_state};
 use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown, subscriptions};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -39,7 +39,7 @@ pub(crate) enum Task {
     AutomaticIndexes,
     /// Compacts the invalidation logs of continuous aggregates.
     Invalidations,
-    /// Finishes the indexes whose builder has died.
+    /// Discards the hidden objects of statements that have died, and finishes the indexes that an earlier release has left.
     IndexBuilds,
     /// Analyzes the tables in which this node has changed many rows.
     Analyze,
@@ -176,11 +176,13 @@ impl Session {
         };
 
         let own = catalog.own_database_key();
+        let has_builds =
+            catalog.marked(Mark::Hidden).next().is_some() || unfinished_builds(catalog).next().is_some();
         let mut jobs: Vec<DueJob> = catalog.jobs().map(policy).collect();
         jobs.extend([
             step(own, Task::AutomaticIndexes, self.advisor_interval(catalog)),
             step(own, Task::Invalidations, self.continuous_interval(catalog)),
-            step(own, Task::IndexBuilds, unfinished_builds(catalog).next().map(|_| INDEX_BUILDS_MICROS)),
+            step(own, Task::IndexBuilds, has_builds.then_some(INDEX_BUILDS_MICROS)),
         ]);
         for subscription in catalog.subscriptions() {
             let runs = subscription.runs_on(&self.shared.database.cluster_identity());

@@ -1,11 +1,11 @@
 //! The properties of a plan that every execution needs. They are derived once, and cached with the plan.
 
 use super::Planned;
+use crate::table_locks::Uses;
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::catalog::{Catalog, Mark, ObjectId};
+use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_planner::bind::Field;
-use trandb_sql_types::parse::ast::LockMode;
 use trandb_sql_types::types::Type;
 
 #[derive(Default)]
@@ -17,17 +17,15 @@ pub(crate) struct Summary {
     pub(crate) has_nested_changes: bool,
     /// That query or source has a locking clause.
     pub(crate) locks_rows: bool,
-    /// It writes, and the writers of some table in its catalog were told to pause.
-    pub(crate) may_pause: bool,
     /// Its result has OIDs that are shown as names.
     pub(crate) shows_names: bool,
-    /// The tables that the generic plan uses without a lock.
-    pub(crate) unlocked_tables: OnceLock<Vec<(ObjectId, LockMode)>>,
+    /// The weak table locks of the generic plan.
+    pub(crate) uses: OnceLock<Uses>,
     pub(super) fields: OnceLock<Arc<[Field]>>,
 }
 
 impl Summary {
-    pub(super) fn of(planned: &Planned, catalog: &Catalog) -> Self {
+    pub(super) fn of(planned: &Planned) -> Self {
         let Some(plan) = planned.rows() else { return Self::default() };
         let main = if let Planned::Change(change, _) = planned { Some(&**change) } else { None };
         let nested = plan.changes();
@@ -37,10 +35,9 @@ impl Summary {
             reads_tables: main.is_some() || reads_tables(plan),
             has_nested_changes: !nested.is_empty(),
             locks_rows: plan.locks_rows(),
-            may_pause: !targets.is_empty() && catalog.marked(Mark::Paused).next().is_some(),
             shows_names: planned.fields().iter().any(|field| field.ty.contains(&Type::is_catalog_name)),
             targets,
-            unlocked_tables: OnceLock::new(),
+            uses: OnceLock::new(),
             fields: OnceLock::new(),
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
-    Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values,
+    Activity, Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values,
 };
 use trandb_sql_exec::kv::{
     AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
@@ -130,7 +130,11 @@ impl AccessControl for Unavailable {
     fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
 }
 
-impl ClusterSessions for Unavailable {}
+impl ClusterSessions for Unavailable {
+    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)> {
+        Box::pin(ready((Vec::new(), false)))
+    }
+}
 
 impl Resources for Unavailable {}
 

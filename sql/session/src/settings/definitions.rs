@@ -114,6 +114,7 @@ const SETTINGS: &[Definition] = &[
     (advisor::BUDGET, "1GB", Memory),
     (advisor::UNUSED_AFTER, "2592000000", Duration),
     ("trandb.disabled_rules", "", Special),
+    (crate::online::ONLINE_DDL, "off", Switch),
     ("trandb.staleness", "0", Duration),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("transaction_read_only", "off", Switch),

@@ -227,7 +227,7 @@ impl Session {
         self.begin_statement().await?;
         let environment = self.environment(catalog.clone());
         let table = catalog.table(matched.id).ok_or_else(concurrent_change)?;
-        if table.columns != matched.columns || table.is_paused(environment.statement_time) {
+        if table.columns != matched.columns {
             return Err(concurrent_change());
         }
 

@@ -5,6 +5,7 @@
 //!
 //! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
+mod point_reads;
 mod store;
 
 use super::Shared;
@@ -15,10 +16,10 @@ use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_catalog::store::{
     AutomaticWrites, ListedLock, Lock, LockAhead, LockTarget, LockTimeout, LockedAhead, Put, Reading, Taken,
-    Values,
+    Values, table_of_keyspace,
 };
 use trandb_sql_exec::kv::{KvTransaction, lock_latest};
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
@@ -74,6 +75,7 @@ pub(super) struct WriteBuffer {
     /// Keyspaces that are newer than the snapshot, with the name of their table.
     refused: BTreeMap<Arc<str>, String>,
     automatic: AutomaticWrites,
+    point_reads: point_reads::PointReads,
 }
 
 impl WriteBuffer {
@@ -104,6 +106,7 @@ impl WriteBuffer {
             read_whole,
             refused: BTreeMap::new(),
             automatic: AutomaticWrites::default(),
+            point_reads: Default::default(),
         }
     }
 
@@ -165,13 +168,18 @@ impl WriteBuffer {
         self.written.contains(keyspace)
     }
 
+    /// The tables whose rows or indexes it has written. One may occur repeatedly.
+    pub(super) fn written_tables(&self) -> impl Iterator<Item = ObjectId> {
+        self.written.iter().filter_map(|keyspace| table_of_keyspace(keyspace))
+    }
+
     pub(super) fn written_keyspaces(&self) -> BTreeSet<Arc<str>> {
         self.written.clone()
     }
 
     /// Fails if another session holds one of the transaction's advisory locks.
     pub(super) async fn require_advisory_locks(&mut self) -> Result<()> {
-        self.locks.require_held(&mut *self.inner).await
+        self.locks.require_held().await
     }
 
     /// Whether it has written nothing.

@@ -64,6 +64,7 @@ impl KvTransaction for WriteBuffer {
                 Amendment::Savepoints(_) => self.flush().await?,
                 Amendment::RollBack => {
                     self.forget_waiting();
+                    self.forget_own_reads();
                     self.automatic.abandoned.clear();
                 }
                 Amendment::Discard(keyspace) => {
@@ -74,6 +75,7 @@ impl KvTransaction for WriteBuffer {
                 Amendment::Create(_)
                 | Amendment::Snapshot(_)
                 | Amendment::Observe(_)
+                | Amendment::ReadLatest(_)
                 | Amendment::ExpectBulk
                 | Amendment::DoubleLimits
                 | Amendment::ForbidReferences(..)
@@ -109,8 +111,13 @@ impl KvTransaction for WriteBuffer {
                 }
                 self.flush().await?;
             }
+            let tracked = self.tracks_reads(keyspace, how).then(|| [key.1.clone()]);
             let how = self.reading(how);
-            self.inner.get(keyspace, key.1, how).await
+            let value = self.inner.get(keyspace, key.1, how).await?;
+            if let Some(keys) = tracked {
+                self.note_reads(keyspace, &keys, std::slice::from_ref(&value)).await?;
+            }
+            Ok(value)
         })
     }
 
@@ -122,11 +129,18 @@ impl KvTransaction for WriteBuffer {
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             self.flush_keys(keyspace, &keys).await?;
-            if !self.views.has_images(keyspace, how) {
+            let (has_images, is_tracked) =
+                (self.views.has_images(keyspace, how), self.tracks_reads(keyspace, how));
+            if !has_images && !is_tracked {
                 return self.inner.get_all(keyspace, keys, how).await;
             }
             let mut values = self.inner.get_all(keyspace, keys.clone(), how).await?;
-            Box::pin(self.views.correct_values(keyspace, &keys, &mut values)).await?;
+            if is_tracked {
+                self.note_reads(keyspace, &keys, &values).await?;
+            }
+            if has_images {
+                Box::pin(self.views.correct_values(keyspace, &keys, &mut values)).await?;
+            }
             Ok(values)
         })
     }

@@ -137,17 +137,6 @@ impl UserType {
         (domain.not_null || !domain.checks.is_empty()).then_some(added)
     }
 
-    /// Takes back the constraints that [`Self::constraints_since`] returns.
-    pub fn take_constraints_back(&mut self, old: &Self) {
-        let (Some(domain), Some(old)) = (self.domain_mut(), old.domain()) else { return };
-        domain.not_null &= old.not_null;
-        domain.checks.retain_mut(|check| {
-            let known = old.checks.iter().find(|known| known.id == check.id);
-            check.is_not_valid |= known.is_some_and(|known| known.is_not_valid);
-            check.is_not_valid || known.is_some()
-        });
-    }
-
     pub fn multirange(&self) -> Option<&TypeIdentity> {
         if let TypeKind::Range { multirange, .. } = &self.kind { Some(multirange) } else { None }
     }

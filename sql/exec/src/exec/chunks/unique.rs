@@ -51,7 +51,7 @@ pub(super) fn note_new_keys(table: &Arc<Table>, old: Option<&Row>, row: &Row, ex
     let is_new = |index: &Index| {
         index.is_unique && old.is_none_or(|old| entry_of(table, index, old) != entry_of(table, index, row))
     };
-    if !table.all_indexes().any(is_new) {
+    if !table.enforced_indexes().any(is_new) {
         return false;
     }
     let queue = new_keys(exec);
@@ -67,7 +67,7 @@ pub(super) async fn check_new_keys(exec: &mut Exec<'_>) -> Result<()> {
     for (table, rows) in queue.rows.values() {
         exec.store.flush().await?;
         let rows: Vec<&[Value]> = rows.iter().map(Vec::as_slice).collect();
-        for index in table.all_indexes().filter(|index| index.is_unique) {
+        for index in table.enforced_indexes().filter(|index| index.is_unique) {
             if let Some((_, row)) =
                 find_compressed((table, index), (&rows, &column_ids(index)), how, exec).await?.first()
             {

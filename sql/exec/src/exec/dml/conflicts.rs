@@ -56,7 +56,7 @@ fn arbiters<'t>(table: &'t Table, conflict: &Conflict, catalog: &Catalog) -> Vec
     };
     let position = |index: &Index| table.indexes.iter().position(|other| other.id == index.id);
     table
-        .all_indexes()
+        .enforced_indexes()
         .filter(|index| index.is_unique && is_named(index))
         .map(|index| (position(index), index))
         .collect()

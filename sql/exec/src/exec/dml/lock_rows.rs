@@ -229,7 +229,7 @@ async fn has_own_change(layout: &Layout, key: &Bytes, seen: &[Value], exec: &mut
 /// Whether a row of the target agrees with a newer version in all columns that a foreign key can refer to.
 fn has_same_keys(layout: &Layout, seen: &[Value], newest: &StoredRow) -> bool {
     let table = &layout.table;
-    let unique = table.all_indexes().filter(|index| index.is_unique && index.only_if.is_none());
+    let unique = table.enforced_indexes().filter(|index| index.is_unique && index.only_if.is_none());
     let keys: Vec<usize> =
         unique.flat_map(|index| &index.columns).filter_map(|part| table.place(part.column)).collect();
     (0..layout.version_place()).all(|column| {

@@ -17,7 +17,7 @@ const KEY_SHARE: Lock = Lock::Present(LockMode::KeyShare);
 
 /// The unique index that a foreign key refers to.
 pub fn index_of<'a>(key: &ForeignKey, to: &'a Table) -> Option<&'a Index> {
-    to.all_indexes()
+    to.enforced_indexes()
         .filter(|index| {
             is_key_of(index, &key.to_columns) && index.columns.iter().all(|part| to.has_column_equality(part))
         })

@@ -249,7 +249,7 @@ pub(super) fn note_parent(
         let mut places = index.columns.iter().filter_map(|part| table.place(part.column));
         index.is_unique && index.only_if.is_none() && places.any(|place| before[place] != after[place])
     };
-    if table.all_indexes().any(is_rekeyed) {
+    if table.enforced_indexes().any(is_rekeyed) {
         note_rekeyed(table, row_key(table, before), exec);
     }
 }

@@ -66,7 +66,7 @@ pub(in crate::exec) async fn check(
         return Err(SqlError::unsupported("storing numeric NaN or Infinity before cluster version 6"));
     }
     for (column, value) in table.columns.iter().zip(row) {
-        if column.not_null && value.is_null() && !column.is_dropped {
+        if value.is_null() && table.refuses_null(column) {
             let message = format!(
                 "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
                 column.name, table.name

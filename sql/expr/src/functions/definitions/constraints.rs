@@ -68,6 +68,7 @@ impl<'a> Constraint<'a> {
                             .map(|key| new(key.id, &key.name, Rule::ForeignKey(table, key))),
                     )
                     .chain(triggers.map(|trigger| new(trigger.id, &trigger.name, Rule::Trigger(trigger))))
+                    .filter(|constraint| !table.hides(constraint.id))
                     .collect()
             }
             Object::Type(own) if let Some(domain) = own.domain() => domain

@@ -22,7 +22,7 @@ fn binder_for<'a>(table: &Table, part: usize, environment: &'a Environment) -> B
 /// A stored expression does not bind.
 pub fn rules(table: &Table, environment: &Environment) -> Result<Rules> {
     let binder = binder_for(table, 0, environment);
-    let scope = Scope { fields: table_fields(table, &table.name), ..Scope::default() };
+    let scope = row_scope(table);
     let mut rules = Rules::default();
     for (place, column) in table.columns.iter().enumerate() {
         if let Some(generated) = column.generated.as_ref().filter(|_| !column.is_dropped) {
@@ -39,6 +39,15 @@ pub fn rules(table: &Table, environment: &Environment) -> Result<Rules> {
     }
     rules.checks.sort_by(|left, right| left.0.cmp(&right.0));
     Ok(rules)
+}
+
+/// The columns that the table's own expressions can name.
+fn row_scope(table: &Table) -> Scope<'static> {
+    let mut fields = table_fields(table, &table.name);
+    for (field, column) in fields.iter_mut().zip(&table.columns) {
+        field.is_nameable |= table.hides_column(column.id);
+    }
+    Scope { fields, ..Scope::default() }
 }
 
 /// Binds the expressions that a write to the table evaluates. `has_new_rows` is false for a delete.
@@ -77,7 +86,7 @@ pub fn of_row(
     environment: &Environment,
 ) -> Result<Expr> {
     let binder = Binder::stored(environment);
-    let scope = Scope { fields: table_fields(table, &table.name), ..Scope::default() };
+    let scope = row_scope(table);
     let expr = binder.expr(&stored_expression(expression)?, &scope)?;
     match wanted {
         Some((ty, modifier)) => binder.coerce(expr, ty, modifier, CastKind::Assignment),

@@ -21,7 +21,7 @@ use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse}
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_sql::change_record::{RECORD_LIFETIME, RECORDS};
-use trandb_sql::kv::KvTransaction;
+use trandb_sql::kv::{KvTransaction, Transactions};
 use trandb_sql::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Once, Page, Put, Range, Reading,
     TransactionId, TransactionList, Values,
@@ -44,6 +44,8 @@ pub(crate) struct Transaction {
     keyspaces: BTreeMap<Arc<str>, KeyspaceId>,
     /// The timestamp of the first snapshot scan of each keyspace.
     first_scans: BTreeMap<Arc<str>, Timestamp>,
+    /// See [`trandb_sql::store::Amendment::ReadLatest`].
+    latest: Option<Timestamp>,
     /// None on a single node, where a schema change waits for every commit.
     lease: Option<Lease>,
     /// Savepoints that were set before it began.
@@ -80,6 +82,7 @@ impl Transaction {
             has_doubled_limits: false,
             keyspaces: BTreeMap::new(),
             first_scans: BTreeMap::new(),
+            latest: None,
             lease: None,
             early_savepoints: 0,
             session: None,
@@ -160,10 +163,11 @@ impl Transaction {
         }
     }
 
-    /// The timestamp of a read, if a nested statement has replaced its snapshot.
+    /// The timestamp of a read, unless it is one of the coordinator's.
     fn past_of(&self, how: Reading) -> Option<Timestamp> {
         match (self.snapshots.get(), how) {
             (StatementSnapshot::Past(at), Reading::Snapshot | Reading::Latest) => Some(at),
+            (_, Reading::Current) => self.latest,
             _ => None,
         }
     }
@@ -204,6 +208,17 @@ impl Transaction {
         let scans = indexes.iter().chain([&rows]).filter_map(|keyspace| self.first_scans.get(keyspace));
         let Some(&since) = scans.min() else { return Ok(()) };
 
+        if self.source.can_load_indexes() {
+            let mut next = Some(Bytes::new());
+            while let Some(start) = next {
+                let page = self.source.list_changed_keys(&rows, start, since).await?;
+                if !page.entries.is_empty() {
+                    return Err(SqlError::new(state::SERIALIZATION_FAILURE, "the table was written"));
+                }
+                next = page.next;
+            }
+            return Ok(());
+        }
         let op = TxnOp::Sql(SqlOp::ForbidWrites(rows.to_string(), since));
         self.ask(op).await.map_err(translated)?;
         if closes { self.close(&rows).await } else { Ok(()) }

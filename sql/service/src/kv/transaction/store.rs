@@ -5,6 +5,7 @@ use super::{Transaction, catalog_lease, condition, lease_end, named, reverse_pag
 use crate::kv::errors::{translated, unexpected};
 use crate::kv::forwarded::logged_result;
 use crate::kv::pushdown;
+use crate::kv::snapshots::OwnWrites;
 use crate::kv::store::{PAUSE, REQUEST_MAX};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
@@ -39,6 +40,16 @@ impl Transaction {
             Reading::Checked => KeyReading::Checked,
         };
         values(self.run(SessionOp::Get { keyspace, keys, reading }).await.map_err(translated)?)
+    }
+}
+
+impl OwnWrites for Transaction {
+    fn own_values<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+    ) -> BoxFuture<'a, Result<Values>> {
+        Box::pin(self.get_keys(keyspace, keys, Reading::Current))
     }
 }
 
@@ -196,11 +207,16 @@ impl KvTransaction for Transaction {
                     return self.run(op).await.map(drop).map_err(translated);
                 }
                 Amendment::Guard(keyspace, bounds) => return Box::pin(self.guard(keyspace, bounds)).await,
+                Amendment::ReadLatest(is_set) => {
+                    self.latest = if is_set { Some(self.source.fresh_timestamp().await?) } else { None };
+                    return Ok(());
+                }
                 Amendment::Observe(keyspace) => {
-                    // The coordinator's snapshot keeps the history that the commit will check.
-                    self.run(SessionOp::Write(&[])).await.map_err(translated)?;
-                    let now = self.source.fresh_timestamp().await?;
-                    self.note_scan(&keyspace, now);
+                    if !self.first_scans.contains_key(&keyspace) {
+                        self.run(SessionOp::Write(&[])).await.map_err(translated)?;
+                        let at = self.current_snapshot().await.map_err(translated)?;
+                        self.note_scan(&keyspace, at);
+                    }
                     return Ok(());
                 }
                 Amendment::ForbidWrites { rows, indexes, closes } => {

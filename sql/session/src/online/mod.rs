@@ -1,0 +1,287 @@
+//! Runs a schema change while the writers of its tables go on.
+//!
+//! ```text
+//! statement:  change its own catalog ───────────────────────────────────────────────────────────────────▶ commit
+//! steps:          publish hidden objects ─▶ wait for older writers ─▶ build indexes ─▶ check the rows ─┘
+//! ```
+//!
+//! The statement's transaction stays open and holds the tables' records. Its commit replaces them, so that is the only visible step.
+//! Hidden objects that outlive it are discarded by the session, by the next change of their table, or by the job `index_build`.
+
+mod discard;
+mod staging;
+
+pub(super) use discard::strip_abandoned;
+
+use super::Session;
+use super::building::Build;
+use super::catalog_changes::concurrent_change;
+use super::index_load::is_worth_loading;
+use super::migration::is_replaced;
+use super::table_steps::{Patience, Records};
+use futures_util::future::{Either, select};
+use staging::{dropped_indexes, keeps_columns, with_additions, with_dropped_indexes};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, LoadState, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::store::{Isolation, Reading};
+use trandb_sql_ddl::Writers;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::parse::ast::{Ddl, LockMode, ObjectKind};
+
+/// The setting with which the first schema change of a transaction block runs online too.
+pub(super) const ONLINE_DDL: &str = "trandb.online_ddl";
+
+/// How often the statement's transaction is kept alive during a build, in microseconds.
+const KEEP_ALIVE_MICROS: u64 = 500_000;
+
+/// The hidden objects that a transaction has published in a table.
+pub(super) struct Staged {
+    table: ObjectId,
+    owner: u64,
+    /// Below cluster version 12 a record has no list of them, and they are only indexes.
+    objects: Vec<ObjectId>,
+}
+
+impl Staged {
+    /// Whether a committed catalog still has them. They are then indexes that the transaction has dropped.
+    pub(super) fn outlives(&self, catalog: &Catalog) -> bool {
+        catalog.table(self.table).is_some_and(|table| table.hidden.is_some())
+    }
+}
+
+/// The definitions before and after a statement, for each changed table that other sessions know.
+fn changes<'a>(
+    before: &'a Catalog,
+    after: &'a Catalog,
+    changed: &'a BTreeSet<ObjectId>,
+) -> impl Iterator<Item = (&'a Arc<Table>, Option<&'a Arc<Table>>)> {
+    let tables = changed.iter().filter_map(|id| before.table(*id)).filter(|old| old.schema != TEMPORARY);
+    tables.map(|old| (old, after.table(old.id)))
+}
+
+impl Session {
+    /// Whether a statement tries to run without a lock against writers.
+    pub(super) fn may_run_online(&self, ddl: &Ddl) -> bool {
+        let is_requested = || self.settings.all().get(ONLINE_DDL).is_some_and(|value| value == "on");
+        let always_locks = match ddl {
+            Ddl::Drop(drop) => drop.kind == ObjectKind::Table,
+            other => matches!(other, Ddl::Truncate(_) | Ddl::CreateTrigger(_)),
+        };
+        !always_locks
+            && !self.is_nested()
+            && self.open.as_ref().is_some_and(|open| {
+                !open.changes_schema() && (open.store.is_single_statement() || is_requested())
+            })
+    }
+
+    /// Whether the transactions that have written the changed tables can still commit afterwards.
+    pub(super) fn can_stay_online(
+        &self,
+        before: &Catalog,
+        after: &Catalog,
+        changed: &BTreeSet<ObjectId>,
+        has_deferred: bool,
+    ) -> bool {
+        let (Some(open), has_hidden) = (&self.open, self.shared.database.has_version_12()) else {
+            return false;
+        };
+        changes(before, after, changed).all(|(old, new)| {
+            let Some(new) = new else { return false };
+            let can_stage = || {
+                let adds_only_indexes = old.keeps_to_rules_of(new)
+                    && new.columns.iter().skip(old.columns.len()).all(|column| column.is_computed());
+                keeps_columns(old, new)
+                    && (has_hidden || adds_only_indexes)
+                    && !open.store.locks.tables.has_used(old.id, LockMode::RowShare)
+            };
+            !is_replaced(old, new, before, after)
+                && !after.has_new_triggers(new, before)
+                && (has_hidden || dropped_indexes(old, new).next().is_none())
+                && (!has_deferred || can_stage())
+        })
+    }
+
+    /// Does the work that an online statement has left. `before` is the catalog that it ran on.
+    pub(super) async fn finish_online(&mut self, before: &Catalog, has_deferred: bool) -> Result<()> {
+        let owner = self.shared.database.random();
+        if has_deferred {
+            self.build_additions(before, owner).await?;
+        }
+
+        let open = self.transaction();
+        let (after, changed) = (open.catalog.clone(), open.changed.clone());
+        // The key of a hidden index must still be computable.
+        let drops_objects =
+            changed.iter().any(|id| before.object(*id).is_some() && after.object(*id).is_none());
+        for (old, new) in changes(before, &after, &changed) {
+            let Some(new) = new.filter(|new| dropped_indexes(old, new).next().is_some()) else { continue };
+            if drops_objects
+                || !keeps_columns(old, new)
+                || old.visible_columns().any(|column| new.column(column.id).is_none())
+            {
+                self.shared.database.announce_change().await;
+                continue;
+            }
+            let open = self.transaction();
+            open.keyspaces
+                .dropped
+                .retain(|keyspace| dropped_indexes(old, new).all(|index| *index.keyspace != **keyspace));
+            open.staged.push(Staged { table: old.id, owner, objects: Vec::new() });
+            Arc::make_mut(&mut open.catalog)
+                .put(Object::Table(Arc::new(with_dropped_indexes(old, new, owner))));
+        }
+        Ok(())
+    }
+
+    async fn build_additions(&mut self, before: &Catalog, owner: u64) -> Result<()> {
+        let open = self.transaction();
+        let (after, changed) = (open.catalog.clone(), open.changed.clone());
+        let tables: Vec<(Arc<Table>, Arc<Table>)> = changes(before, &after, &changed)
+            .filter_map(|(old, new)| Some((old.clone(), new?.clone())))
+            .collect();
+        let mut staged = Vec::new();
+        for (old, new) in &tables {
+            staged.extend(self.stage(old, new, owner).await?);
+        }
+
+        let mut builder = Box::new(Self::new(self.shared.clone(), &self.user, self.connection));
+        (builder.database, builder.settings) = (self.database.clone(), self.settings.clone());
+        (builder.is_cancelled, builder.building_for) =
+            (self.is_cancelled.clone(), Some(self.locks.transactions.clone()));
+        let database = self.shared.database.clone();
+        let mut work = Box::pin(builder.build_staged(before, &staged, &tables, &after));
+        let built = loop {
+            match select(&mut work, database.sleep(KEEP_ALIVE_MICROS)).await {
+                Either::Left((built, _)) => break built,
+                // The builder may hold a lock that this waits for.
+                Either::Right(_) => match select(&mut work, self.keep_alive()).await {
+                    Either::Left((built, alive)) => {
+                        alive.await;
+                        break built;
+                    }
+                    Either::Right(_) => {}
+                },
+            }
+        };
+        drop(work);
+
+        let adopted = match built {
+            Ok(()) => self.adopt_staged(&staged).await,
+            failed => failed,
+        };
+        if adopted.is_err() {
+            let own = std::mem::take(&mut self.transaction().staged);
+            self.discard_staged(own, false).await;
+        }
+        adopted
+    }
+
+    /// Returns the record by which a table's writers must work, and makes the transaction responsible for discarding it.
+    async fn stage(&mut self, old: &Table, new: &Table, owner: u64) -> Result<Option<Table>> {
+        let Some(mut table) = with_additions(old, new, owner) else { return Ok(None) };
+        let objects = table.hidden.as_ref().map(|hidden| hidden.objects.clone()).unwrap_or_default();
+        let is_large =
+            table.indexes.len() > old.indexes.len() && is_worth_loading(&*self.shared.database, old).await?;
+        table.hidden.take_if(|_| !self.shared.database.has_version_12());
+
+        let open = self.transaction();
+        for index in &mut table.indexes[old.indexes.len()..] {
+            index.load_state = if is_large { LoadState::Loading } else { LoadState::None };
+            // Writers may use it until it is discarded.
+            open.keyspaces.made.retain(|keyspace| **keyspace != *index.keyspace);
+        }
+        open.staged.push(Staged { table: old.id, owner, objects });
+        Ok(Some(table))
+    }
+
+    /// Runs in a session of its own, so that the statement's transaction can be kept alive meanwhile.
+    async fn build_staged(
+        &mut self,
+        before: &Catalog,
+        staged: &[Table],
+        tables: &[(Arc<Table>, Arc<Table>)],
+        after: &Arc<Catalog>,
+    ) -> Result<()> {
+        // A record differs if the statement has lost its lock, or if an earlier attempt of this step has committed.
+        let publish = |catalog: &Catalog| -> Records {
+            let is_unchanged = |table: &&Table| {
+                let mut current = catalog.table(table.id).map(|current| Table::clone(current));
+                current.iter_mut().for_each(Table::discard_hidden);
+                current.zip(before.table(table.id)).is_some_and(|(current, old)| is_same(&current, old))
+            };
+            let is_published = |table: &&Table| {
+                table.hidden.is_some()
+                    && catalog.table(table.id).is_some_and(|current| current.hidden == table.hidden)
+            };
+            let due = staged.iter().filter(|table| !is_published(table)).filter(is_unchanged);
+            due.map(|table| (table.id, Some(self.record_of(table.clone())))).collect()
+        };
+        if !staged.is_empty() {
+            self.take_step(None, &publish, Patience::UntilCancelled).await?;
+        }
+
+        let mut builds: Vec<Build> = Vec::new();
+        for table in staged {
+            let known = before.table(table.id).map_or(0, |old| old.indexes.len());
+            builds.extend(table.indexes[known..].iter().map(|index| (table.id, index.id)));
+        }
+        self.build_indexes(&builds).await?;
+
+        for (old, new) in tables {
+            let outer = self.act_as_owner_of(new.id, after);
+            let environment = self.environment(after.clone());
+            self.acting = outer;
+
+            self.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
+            self.begin_statement().await?;
+            let shared = self.shared.clone();
+            let mut schema = self.schema(&shared, &environment, Catalog::clone(after))?;
+            schema.writers = Writers::Enforcing;
+            let checked = schema.check_new_rules(old, new, Reading::Snapshot).await;
+            self.roll_back().await;
+            checked?;
+        }
+        Ok(())
+    }
+
+    /// Bases the transaction's changes on the records with its hidden objects, so that its commit fails if they are discarded.
+    async fn adopt_staged(&mut self, staged: &[Table]) -> Result<()> {
+        let committed = self.committed_catalog(true).await?;
+        let open = self.transaction();
+        for table in staged {
+            let (Some(current), Some(new)) = (committed.table(table.id), open.catalog.table(table.id)) else {
+                return Err(concurrent_change());
+            };
+            let (mut expected, mut new) = (table.clone(), Table::clone(new));
+            for index in expected.indexes.iter_mut().filter(|index| index.only_deletes && !index.is_automatic)
+            {
+                let Some(own) = new.indexes.iter_mut().find(|own| own.id == index.id && !own.only_deletes)
+                else {
+                    continue;
+                };
+                // A load that began again has another keyspace.
+                let built = current
+                    .indexes
+                    .iter()
+                    .find(|built| built.id == index.id)
+                    .ok_or_else(concurrent_change)?;
+                (index.keyspace, index.only_deletes, index.load_state) =
+                    (built.keyspace.clone(), false, LoadState::None);
+                (own.keyspace, own.is_building) = (built.keyspace.clone(), false);
+            }
+            if !is_same(current, &expected) {
+                return Err(concurrent_change());
+            }
+            Arc::make_mut(&mut open.written_by).put(Object::Table(current.clone()));
+            Arc::make_mut(&mut open.catalog).put(Object::Table(Arc::new(new)));
+        }
+        self.rebase(&committed).await
+    }
+}
+
+/// Compares two records without their derived data.
+fn is_same(one: &Table, other: &Table) -> bool {
+    let definition = |table: &Table| Table { statistics: None, dependencies: None, ..table.clone() };
+    definition(one) == definition(other)
+}

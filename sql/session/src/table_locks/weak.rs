@@ -1,0 +1,283 @@
+//! The weak locks of statements, which send no message unless the catalog names a strong lock on their table.
+//!
+//! A statement lists its lock first, and checks the catalog then. A strong lock is announced first, and reads the lists then.
+//! So at least one of them notices the other.
+
+use super::needed::Needed;
+use super::strong::{exclusive, holder_records};
+use super::{Registration, Uses, Wait, table_name, with_roots};
+use crate::planning::Plans;
+use crate::schema_changes::rows_agree;
+use crate::table_steps::Patience;
+use crate::{Planned, Session};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{AccessRecord, Catalog, Lockers, ObjectId, TEMPORARY, TableLocks};
+use trandb_sql_catalog::store::{Begin, LockMode as KeyMode, LockTarget};
+use trandb_sql_exec::kv::Fault;
+use trandb_sql_exec::locks::{HeldTables, TableRequest, Use, holder_key, table_keys};
+use trandb_sql_expr::plan::{Change, Plan};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::LockMode;
+
+/// The reason why a statement cannot have its lock on a table yet.
+enum Obstacle {
+    /// The token of a strong lock.
+    Holder(u64),
+    /// The table's record is [permanent](TableLocks::permanent).
+    Keys,
+}
+
+/// The records of a table and of its partitions.
+fn records(table: ObjectId, catalog: &Catalog) -> Vec<(ObjectId, &TableLocks)> {
+    let all = &catalog.access.table_locks;
+    if all.is_empty() || !catalog.table(table).is_some_and(|table| table.is_partitioned()) {
+        return Vec::from_iter(all.get(&table).map(|locks| (table, &**locks)));
+    }
+    let within = all.iter().filter(|(locked, _)| with_roots(**locked, catalog).contains(&table));
+    within.map(|(locked, locks)| (*locked, &**locks)).collect()
+}
+
+fn needs_keys(locks: &TableLocks, mode: LockMode) -> bool {
+    locks.permanent().is_some_and(|lockers| mode > LockMode::AccessShare || lockers == Lockers::All)
+}
+
+fn find_obstacle(
+    uses: &[(ObjectId, LockMode)],
+    held: &HeldTables,
+    catalog: &Catalog,
+) -> Option<(ObjectId, LockMode, Obstacle)> {
+    for &(used, mode) in uses {
+        for (table, locks) in records(used, catalog) {
+            if needs_keys(locks, mode) && !held.covers(table, TableRequest::against_requests(mode)) {
+                return Some((table, mode, Obstacle::Keys));
+            }
+            for holder in locks.holders.iter().filter(|holder| mode >= holder.excludes.weakest()) {
+                let is_own = held.grants().any(|grant| grant.token == Some(holder.token));
+                let is_awaited = |table: &ObjectId| held.has_used(*table, holder.excludes.weakest());
+                if !is_own && !with_roots(table, catalog).iter().any(is_awaited) {
+                    return Some((table, mode, Obstacle::Holder(holder.token)));
+                }
+            }
+        }
+    }
+    None
+}
+
+fn revocations(table: ObjectId, mode: LockMode, catalog: &Catalog) -> u32 {
+    catalog.access.table_locks.get(&table).map_or(0, |locks| locks.revocations(mode))
+}
+
+impl Session {
+    /// Takes the weak locks of a plan. Returns whether the statement must start again, because its catalog may be outdated.
+    pub(crate) async fn use_planned(
+        &mut self,
+        plans: &Plans,
+        planned: &Arc<Planned>,
+        catalog: &Catalog,
+    ) -> Result<bool> {
+        let find = || super::uses_of_plan(planned, catalog);
+        match Arc::ptr_eq(planned, &plans.generic) {
+            true => self.use_tables(plans.summary.uses.get_or_init(find), Wait::Yes).await,
+            false => self.use_tables(&find(), Wait::Yes).await,
+        }
+    }
+
+    /// The same for the query or the change of a `COPY`.
+    pub(crate) async fn use_copied(
+        &mut self,
+        query: Option<&Plan>,
+        change: Option<&Change>,
+        catalog: &Catalog,
+    ) -> Result<bool> {
+        let mut needed = Needed::new(catalog);
+        query.into_iter().for_each(|query| needed.plan(query));
+        change.into_iter().for_each(|change| needed.change(change));
+        self.use_tables(&needed.into_uses(), Wait::Yes).await
+    }
+
+    /// Takes the lock of a statement that writes a table.
+    pub(crate) async fn lock_for_writing(&mut self, table: ObjectId) -> Result<()> {
+        self.use_tables(&[(table, LockMode::RowExclusive)], Wait::Yes).await.map(drop)
+    }
+
+    /// Before a commit: takes the locks of the written tables that no plan has named.
+    pub(crate) async fn lock_written_tables(&mut self, wait: Wait) -> Result<()> {
+        let open = self.transaction();
+        let (held, catalog) = (&open.store.locks.tables, &open.written_by);
+        let is_missing = |table: &ObjectId| {
+            !held.has_used(*table, LockMode::RowExclusive) || catalog.access.table_locks.contains_key(table)
+        };
+        let tables = open.store.written_tables().filter(is_missing);
+        let shared = tables.filter(|id| catalog.table(*id).is_some_and(|table| table.schema != TEMPORARY));
+        let uses: Uses = shared.map(|table| (table, LockMode::RowExclusive)).collect();
+        if !uses.is_empty() {
+            Box::pin(self.use_tables(&uses, wait)).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a lock has yet to be listed. A query that is its whole transaction is simply ordered before a strong lock.
+    fn is_unlisted(&self, &(table, mode): &(ObjectId, LockMode)) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            (mode > LockMode::AccessShare || !open.store.is_single_statement())
+                && !open.store.locks.tables.has_used(table, mode)
+        })
+    }
+
+    /// Makes the session's list visible to strong locks.
+    pub(super) fn register_table_user(&mut self) {
+        if self.table_user.is_none() {
+            let session = self.worker_activity(self.connection);
+            self.table_user = Some(Registration::new(self.shared.of_node.clone(), session));
+        }
+    }
+
+    /// Takes weak locks, and returns whether the catalog may have changed since the statement began.
+    pub(super) async fn use_tables(&mut self, uses: &[(ObjectId, LockMode)], wait: Wait) -> Result<bool> {
+        let Some(open) = self.open.as_ref().filter(|open| open.begin.at.is_none()) else { return Ok(false) };
+        let is_free = open.written_by.access.table_locks.is_empty()
+            || find_obstacle(uses, &open.store.locks.tables, &open.written_by).is_none();
+        if is_free && !uses.iter().any(|used| self.is_unlisted(used)) {
+            return Ok(false);
+        }
+        // A standby has no locks, and so none to wait for.
+        if self.shared.database.is_in_recovery() || self.shared.database.is_planted(Fault::TableLocksIgnored)
+        {
+            return Ok(false);
+        }
+
+        self.register_table_user();
+        let mut is_outdated = false;
+        loop {
+            let list = |&(table, mode): &(ObjectId, LockMode)| {
+                (table, mode, self.locks.unlocked_tables.insert((table, mode as u8)))
+            };
+            let entries = Vec::from_iter(uses.iter().filter(|used| self.is_unlisted(used)).map(list));
+            let catalog = self.shared.catalog(false).await?;
+            let open = self.transaction();
+            if let Some((table, mode, obstacle)) = find_obstacle(uses, &open.store.locks.tables, &catalog) {
+                drop(entries);
+                Box::pin(self.overcome(table, mode, obstacle, wait)).await?;
+                is_outdated = true;
+                continue;
+            }
+
+            for (table, mode, listed) in entries {
+                // A strong lock waits for the keys instead, so that a stream of such statements cannot starve it in the lists.
+                if !records(table, &catalog).iter().any(|(_, locks)| needs_keys(locks, mode)) {
+                    let used = Use { revocations: revocations(table, mode, &catalog), listed };
+                    open.store.locks.tables.add_use(table, mode, used);
+                    is_outdated |= catalog.version != open.written_by.version;
+                }
+            }
+            if self.nesting.is_catalog_fixed && catalog.version > self.transaction().written_by.version {
+                self.advance_fixed_catalog(uses, catalog);
+            }
+            return Ok(is_outdated);
+        }
+    }
+
+    /// A trigger keeps the catalog of its statement, unless a migration has changed a table that only the trigger uses.
+    fn advance_fixed_catalog(&mut self, uses: &[(ObjectId, LockMode)], now: Arc<Catalog>) {
+        let now = self.temporary.with(self.shared.of_database(now, self.database.as_ref()));
+        let open = self.transaction();
+        let (then, written) = (&open.written_by, open.store.written_keyspaces());
+        let generation = |catalog: &Catalog, table| catalog.table(table).map(|table| table.generation);
+        let is_migrated = |&(table, mode): &(ObjectId, LockMode)| {
+            mode > LockMode::AccessShare && generation(then, table) != generation(&now, table)
+        };
+        if !open.has_new_catalog
+            && uses.iter().any(is_migrated)
+            && then.tables_in(&written) == now.tables_in(&written)
+            && rows_agree(then, &written, &now)
+        {
+            (open.written_by, open.catalog) = (now.clone(), now);
+        }
+    }
+
+    async fn overcome(
+        &mut self,
+        table: ObjectId,
+        mode: LockMode,
+        obstacle: Obstacle,
+        wait: Wait,
+    ) -> Result<()> {
+        // A worker can commit nothing but its statement, and should not be tied up by a migration.
+        self.decline(false)?;
+        match obstacle {
+            Obstacle::Holder(token) => self.wait_for_holder(table, mode, token, wait).await,
+            Obstacle::Keys => {
+                if wait == Wait::AtCommit
+                    || !self.shared.database.has_version_12()
+                    || !self.remove_permanent(table).await
+                {
+                    self.request_tables(vec![table], TableRequest::against_requests(mode), wait).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Removes a record that an earlier cluster version has left, unless the table is locked.
+    async fn remove_permanent(&self, table: ObjectId) -> bool {
+        let remove = |catalog: &Catalog| {
+            let is_permanent =
+                catalog.access.table_locks.get(&table).is_some_and(|locks| locks.permanent().is_some());
+            Vec::from_iter(is_permanent.then_some((AccessRecord::id_for_locks(table), None)))
+        };
+        let key = table_keys(table, LockMode::RowExclusive, true).pop();
+        // The statement can do without it.
+        self.take_step(key, &remove, Patience::Brief).await.is_ok() && self.shared.catalog(true).await.is_ok()
+    }
+
+    async fn wait_for_holder(
+        &mut self,
+        table: ObjectId,
+        mode: LockMode,
+        token: u64,
+        wait: Wait,
+    ) -> Result<()> {
+        let _waiting = self.locks.list.add(LockTarget::table(table, mode), false);
+        let mut gate = self.shared.database.begin(Begin::default()).await?;
+        gate.join_session(&self.locks.transactions);
+        let waited =
+            self.lock_keys(Some(&mut *gate), (&[holder_key(token)], KeyMode::Share), table, wait).await;
+        gate.abort().await;
+        waited?;
+
+        // A holder removes its name before it releases its key. So this one has died or lost its lock, and must not commit.
+        let evict = |catalog: &Catalog| {
+            let tables = catalog.access.table_locks.keys().copied();
+            holder_records(tables, catalog, |locks| locks.holders.retain(|holder| holder.token != token))
+        };
+        if !evict(&*self.shared.catalog(true).await?).is_empty() {
+            self.take_step(exclusive(holder_key(token)), &evict, Patience::UntilCancelled).await?;
+            self.shared.catalog(true).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a table lock of the transaction was revoked, according to a catalog that is at least as new as its locks.
+    pub(crate) fn require_table_locks(&self, catalog: &Catalog) -> Result<()> {
+        let Some(held) = self.open.as_ref().map(|open| &open.store.locks.tables) else { return Ok(()) };
+        let records = &catalog.access.table_locks;
+        let revoked =
+            held.uses().filter(|(table, mode, used)| used.revocations != revocations(*table, *mode, catalog));
+        let evicted =
+            held.grants().filter_map(|grant| Some((grant, grant.token?))).flat_map(|(grant, token)| {
+                let is_holder =
+                    move |locks: &Arc<TableLocks>| locks.holders.iter().any(|holder| holder.token == token);
+                grant.tables.iter().copied().filter(move |table| !records.get(table).is_some_and(is_holder))
+            });
+        match revoked.map(|(table, ..)| table).chain(evicted).find(|table| catalog.table(*table).is_some()) {
+            None => Ok(()),
+            Some(table) => {
+                let name = table_name(table, catalog);
+                let message = format!("could not serialize access: the lock on table \"{name}\" was lost");
+                Err(SqlError::new(state::SERIALIZATION_FAILURE, message).detail(
+                    "The transaction's node was unreachable when another transaction locked the table.",
+                ))
+            }
+        }
+    }
+}

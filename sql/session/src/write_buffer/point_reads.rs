@@ -1,0 +1,76 @@
+//! The rows that a transaction has read by key. Such a read may have no timestamp, so a later change is detected by the value.
+
+use super::WriteBuffer;
+use bytes::Bytes;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::encoding::LARGE_VALUES;
+use trandb_sql_catalog::store::{Amendment, CATALOG, Range, Reading, is_temporary};
+use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_types::error::Result;
+
+/// Beyond this many keys, a keyspace counts as scanned instead.
+const KEYS_MAX: usize = 1024;
+
+#[derive(Default)]
+pub(super) struct PointReads {
+    values: Vec<(Arc<str>, Bytes, Option<Bytes>)>,
+    scanned: BTreeSet<Arc<str>>,
+}
+
+impl WriteBuffer {
+    /// Whether [`Self::note_reads`] wants such a read.
+    pub(super) fn tracks_reads(&self, keyspace: &Arc<str>, how: Reading) -> bool {
+        !self.has_one_statement
+            && how == Reading::Snapshot
+            && &**keyspace != CATALOG
+            && !is_temporary(keyspace)
+            && !self.point_reads.scanned.contains(keyspace)
+    }
+
+    pub(super) async fn note_reads(
+        &mut self,
+        keyspace: &Arc<str>,
+        keys: &[Bytes],
+        values: &[Option<Bytes>],
+    ) -> Result<()> {
+        let reads = &mut self.point_reads;
+        let is_full = reads.values.len() + keys.len() > KEYS_MAX;
+        // Only a read of one key can lack a snapshot.
+        if !is_full || keys.len() == 1 {
+            let rows = keys.iter().zip(values).filter(|(key, _)| !key.starts_with(LARGE_VALUES));
+            reads.values.extend(rows.map(|(key, value)| (keyspace.clone(), key.clone(), value.clone())));
+        }
+        if is_full {
+            reads.scanned.insert(keyspace.clone());
+            self.inner.amend(Amendment::Observe(keyspace.clone())).await?;
+        }
+        Ok(())
+    }
+
+    /// After a rollback to a savepoint, a value may be one that the transaction itself had written.
+    pub(super) fn forget_own_reads(&mut self) {
+        self.point_reads.values.retain(|(keyspace, ..)| !self.written.contains(keyspace));
+    }
+
+    /// Whether another transaction has changed one of the keys that this one has read in a keyspace.
+    pub(crate) async fn has_outdated_reads(&mut self, keyspace: &Arc<str>) -> Result<bool> {
+        let reads = self.point_reads.values.iter().filter(|(read, ..)| read == keyspace);
+        let (keys, seen): (Vec<Bytes>, Vec<_>) =
+            reads.map(|(_, key, value)| (key.clone(), value.clone())).unzip();
+        if keys.is_empty() {
+            return Ok(false);
+        }
+        self.amend(Amendment::ReadLatest(true)).await?;
+        let current = self.get_all(keyspace, keys.clone(), Reading::Current).await;
+        self.amend(Amendment::ReadLatest(false)).await?;
+        for ((key, _), _) in keys.into_iter().zip(seen).zip(current?).filter(|((_, seen), now)| seen != now) {
+            let end = Some([&key[..], &[0]].concat().into());
+            let own = Range { keyspace: keyspace.clone(), start: key, end, limit: 1, how: Reading::Snapshot };
+            if KvTransaction::written(self, own).await?.entries.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

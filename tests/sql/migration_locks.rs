@@ -1,0 +1,190 @@
+//! The table locks of schema changes, and migrations that commit whole. The expected answers are those of PostgreSQL 15 unless noted.
+
+use crate::harness::{Cluster, eventually};
+use crate::sql::row_locks::{ask, ask_blocked, pid, run, start, wait_for_blockers};
+use crate::sql::statements::connect;
+
+#[test]
+#[ignore = "ci"]
+fn a_schema_change_in_a_block_holds_back_writers_but_no_query() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE u (id int PRIMARY KEY); CREATE INDEX by_n ON t (n)");
+    run(&mut a, "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'");
+    run(&mut b, "SET lock_timeout = '50ms'");
+    for (change, write, lock) in [
+        ("ALTER TABLE t ALTER n SET DEFAULT 1", "55P03", "55P03"),
+        ("ALTER TABLE t RENAME n TO m", "55P03", "55P03"),
+        ("DROP INDEX by_n", "55P03", "55P03"),
+        ("TRUNCATE t", "55P03", "55P03"),
+        ("DO $$ BEGIN DROP TABLE t; END $$", "55P03", "55P03"),
+        ("CREATE POLICY own ON t USING (true)", "55P03", "55P03"),
+        ("CREATE INDEX ON t (n)", "55P03", "1"),
+        ("CREATE TRIGGER keep BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION keep()", "55P03", "1"),
+        ("ALTER TABLE u ADD FOREIGN KEY (id) REFERENCES t", "55P03", "1"),
+        ("CREATE TABLE child (id int REFERENCES t)", "55P03", "1"),
+        ("COMMENT ON TABLE t IS 'x'", "1", "1"),
+        ("ALTER TABLE t SET (fillfactor = 50)", "1", "1"),
+        ("SAVEPOINT s; ALTER TABLE t ADD m int; ROLLBACK TO s", "1", "1"),
+    ] {
+        run(&mut a, &format!("BEGIN; {change}"));
+        assert_eq!(ask(&mut b, "UPDATE t SET n = 10 WHERE id = 1 RETURNING id"), write, "{change}");
+        assert_eq!(ask(&mut b, "SELECT id FROM t WHERE id = 1 FOR SHARE"), lock, "{change}");
+        // PostgreSQL's queries would wait too.
+        assert_eq!(ask(&mut b, "SELECT sum(n) FROM t"), "60", "{change}");
+        run(&mut a, "ROLLBACK");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_migration_waits_for_open_writers_and_converts_their_rows() {
+    let (cluster, mut migration, mut early) = start();
+    let mut late = connect(&cluster.nodes[2].ports.postgres);
+    run(&mut early, "BEGIN; INSERT INTO t (id, n) VALUES (4, 40)");
+    assert_eq!(ask(&mut migration, "BEGIN; SET LOCAL lock_timeout = '50ms'; ALTER TABLE t DROP n"), "55P03");
+    run(&mut migration, "ROLLBACK");
+
+    // The earlier writer goes on, although the lock is requested.
+    let change = "BEGIN; ALTER TABLE t ALTER code SET DEFAULT 0; UPDATE t SET n = n * 100";
+    let more = "INSERT INTO t (id, n) VALUES (5, 50); COMMIT";
+    assert_eq!(ask_blocked(&mut migration, change, &mut early, more), ["", ""]);
+    let insert = "INSERT INTO t (id, n) VALUES (6, 6) RETURNING code";
+    assert_eq!(ask_blocked(&mut late, insert, &mut migration, "COMMIT"), ["0", ""]);
+    assert_eq!(ask(&mut early, "SELECT n FROM t WHERE id > 3 ORDER BY id"), "4000 5000 6");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_writer_that_starts_a_migration_passes_one_that_waits_for_it() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; UPDATE t SET n = 0");
+    let answers = ask_blocked(
+        &mut b,
+        "BEGIN; ALTER TABLE t ADD y int; COMMIT",
+        &mut a,
+        "ALTER TABLE t ADD x int; COMMIT",
+    );
+    assert_eq!(answers, ["", ""]);
+    assert_eq!(ask(&mut a, "SELECT count(x) + count(y) FROM t"), "0");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_trigger_waits_for_the_migration_of_its_own_table() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE log (id int, kind text)");
+    let body = "BEGIN INSERT INTO log (id) VALUES (NEW.id); RETURN NEW; END";
+    run(&mut a, &format!("CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS '{body}'"));
+    run(&mut a, "CREATE TRIGGER note BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION note()");
+    run(&mut a, "BEGIN; ALTER TABLE log ALTER kind SET DEFAULT 'new'");
+    assert_eq!(
+        ask_blocked(
+            &mut b,
+            "BEGIN; INSERT INTO t VALUES (4); COMMIT; SELECT kind FROM log",
+            &mut a,
+            "COMMIT"
+        ),
+        ["new", ""]
+    );
+}
+
+#[test]
+fn the_statement_itself_builds_its_index_and_reports_its_errors() {
+    let cluster = Cluster::single(&[]);
+    let [mut a, mut b] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
+    run(
+        &mut a,
+        "CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false)",
+    );
+    run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, mail text, url text)");
+    run(&mut a, "INSERT INTO t SELECT n, 'm' || n FROM generate_series(1, 1500) n");
+    for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+        // The offending row is newer than the snapshot.
+        run(&mut a, &format!("BEGIN ISOLATION LEVEL {level}; SELECT FROM t WHERE id = 1; SAVEPOINT s"));
+        run(
+            &mut b,
+            "INSERT INTO t SELECT 0, 'M1', string_agg(md5(n::text), '') FROM generate_series(1, 700) n",
+        );
+        for (change, state) in [
+            ("CREATE UNIQUE INDEX ON t (mail COLLATE caseless)", "23505"),
+            ("CREATE UNIQUE INDEX ON t (lower(mail))", "23505"),
+            ("CREATE INDEX ON t ((1 / id))", "22012"),
+            ("ALTER TABLE t DROP mail, ADD UNIQUE (url)", "54000"),
+            ("ALTER TABLE t ADD m int DEFAULT 0, ADD CHECK (id > m)", "23514"),
+        ] {
+            assert_eq!(ask(&mut a, change), state, "{level}: {change}");
+            run(&mut a, "ROLLBACK TO s");
+        }
+        run(&mut a, "CREATE UNIQUE INDEX by_mail ON t (mail); COMMIT");
+        assert_eq!(ask(&mut b, "INSERT INTO t VALUES (-1, 'M1')"), "23505", "{level}");
+        run(&mut b, "DROP INDEX by_mail; DELETE FROM t WHERE id = 0");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn an_online_statement_that_fails_leaves_the_old_schema() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "UPDATE t SET code = id; INSERT INTO t VALUES (4, 10, 4)");
+    for (change, state) in [
+        ("ALTER TABLE t DROP code, ADD UNIQUE (n)", "23505"),
+        ("ALTER TABLE t DROP CONSTRAINT t_code_key, ADD CHECK (n > 10)", "23514"),
+        ("ALTER TABLE t ADD m int DEFAULT 9 REFERENCES t", "23503"),
+        ("ALTER TABLE t ADD m int, ALTER m SET NOT NULL", "23502"),
+    ] {
+        assert_eq!(ask(&mut a, change), state, "{change}");
+        assert_eq!(ask(&mut b, "INSERT INTO t VALUES (5, 50, 1)"), "23505", "{change}");
+        assert_eq!(
+            ask(&mut b, "BEGIN; INSERT INTO t VALUES (5, 10, 5) RETURNING t; ROLLBACK"),
+            "(5,10,5)",
+            "{change}"
+        );
+    }
+}
+
+/// PostgreSQL would show an invalid index instead.
+#[test]
+#[ignore = "ci"]
+fn the_hidden_objects_of_a_killed_node_are_discarded() {
+    let (mut cluster, mut changer, mut writer) = start();
+    let mut other = connect(&cluster.nodes[2].ports.postgres);
+    run(&mut writer, "BEGIN; UPDATE t SET n = 11 WHERE id = 1");
+    let (changer_pid, writer_pid) = (pid(&mut changer), pid(&mut writer));
+    let change = "ALTER TABLE t ADD CONSTRAINT one UNIQUE (n), ADD CONSTRAINT positive CHECK (n > 0)";
+    let changing = std::thread::spawn(move || ask(&mut changer, change));
+    wait_for_blockers(&mut other, &changer_pid, &[&writer_pid]);
+    let listed = "SELECT count(*) FROM pg_constraint WHERE conname IN ('one', 'positive')";
+    assert_eq!(ask(&mut other, &format!("{listed}; SELECT to_regclass('one') IS NULL")), "0 t");
+    assert_eq!(ask(&mut other, "INSERT INTO t VALUES (4, 0)"), "23514");
+
+    cluster.nodes[0].kill9();
+    changing.join().expect("it ends");
+    ask(&mut writer, "ROLLBACK");
+    eventually("the old schema", || match ask(&mut other, "INSERT INTO t VALUES (4, 0), (5, 0)") {
+        answer if answer.is_empty() => Ok(()),
+        answer => Err(answer),
+    });
+    assert_eq!(ask(&mut other, listed), "0");
+}
+
+/// In PostgreSQL, a lock is never lost.
+#[test]
+#[ignore = "ci"]
+fn of_a_frozen_nodes_transaction_and_its_rival_only_one_commits() {
+    let (cluster, mut other, mut frozen) = start();
+    for (held, rival) in [
+        ("INSERT INTO t VALUES (4)", "BEGIN; LOCK t IN SHARE MODE; COMMIT"),
+        ("SELECT FROM t WHERE id = 1 FOR SHARE", "BEGIN; LOCK t IN EXCLUSIVE MODE; COMMIT"),
+        ("CREATE INDEX ON t (n)", "INSERT INTO t VALUES (5)"),
+        ("LOCK t IN SHARE MODE", "INSERT INTO t VALUES (6)"),
+    ] {
+        run(&mut frozen, &format!("BEGIN; {held}"));
+        cluster.nodes[1].sigstop();
+        eventually(rival, || match ask(&mut other, &format!("ROLLBACK; {rival}")) {
+            answer if answer.is_empty() => Ok(()),
+            answer => Err(answer),
+        });
+        cluster.nodes[1].sigcont();
+        assert_eq!(ask(&mut frozen, "COMMIT"), "40001", "{held}");
+    }
+}
