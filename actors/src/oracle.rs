@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::calls::{GrantAnswer, GrantWithRevocations};
 use trandb_cluster::oracle::{GRANT_MAX, Grant};
 use trandb_cluster::pacer::Pacer;
 use trandb_cluster::system::SystemApplied;
@@ -37,6 +38,9 @@ const ROUND_TRIPS: u32 = 4;
 
 /// How long after a failed attempt the next one is made.
 const RETRY: Duration = Duration::from_millis(10);
+
+/// Why a node gets no timestamps that it could use wrongly.
+const BEHIND: &str = "the node is behind the system group";
 
 /// The actor. See the module.
 pub(crate) struct OracleActor;
@@ -89,35 +93,13 @@ impl Actor for OracleActor {
     ) -> Result<(), ActorProcessingErr> {
         pace(oracle.context.node, "oracle").await;
         match message {
-            OracleMessage::Grant(call, reply) => {
-                let context = oracle.context.clone();
-                let sink: GrantSink = Box::new(move |mut grant| {
-                    reach("granted");
-                    // Checked after the timestamps were issued, so those that pass either precede the fence or go to a node that enforces it.
-                    if call.fence < context.fence_index() {
-                        grant = Err(Error::unavailable("the node is behind the system group"));
-                    }
-                    reply.send(grant.map_err(|error| error.message));
-                });
-                if !(1..=GRANT_MAX).contains(&call.count) {
-                    let asked = call.count;
-                    sink(Err(Error::invalid(format!(
-                        "{asked} timestamps at once, the limit is {GRANT_MAX}"
-                    ))));
-                    return Ok(());
-                }
-                let grant = oracle.context.issue(call.count, None);
-                if grant != Grant::NotLeader {
-                    reach("grant");
-                }
-                match grant {
-                    Grant::Ready { first } => sink(Ok(first)),
-                    Grant::Reserve { .. } | Grant::Wait => oracle.want(call.count, sink),
-                    // Only the leader answers a peer; anyone else would lead it in circles.
-                    Grant::NotLeader => {
-                        sink(Err(Error::unavailable("this node does not lead the system group")))
-                    }
-                }
+            OracleMessage::Grant(call, reply) => oracle.grant(call, move |answer| {
+                reply.send(
+                    answer.and_then(|(first, unknown)| unknown.map_or(Ok(first), |_| Err(BEHIND.to_owned()))),
+                );
+            }),
+            OracleMessage::GrantWithRevocations(call, reply) => {
+                oracle.grant(call, move |answer| reply.send(answer))
             }
             OracleMessage::Local(LocalOracle::Want { count, sink }) => oracle.want(count, sink),
             OracleMessage::Local(LocalOracle::Answered(result)) => oracle.answered(result),
@@ -152,6 +134,37 @@ impl Actor for OracleActor {
 }
 
 impl OracleState {
+    /// Serves another node.
+    fn grant(&mut self, call: GrantCall, reply: impl FnOnce(GrantWithRevocations) + Send + 'static) {
+        let context = self.context.clone();
+        let sink: GrantSink = Box::new(move |grant| {
+            reach("granted");
+            // Both are read after the timestamps were issued. So these either precede them, or go to a node that enforces them.
+            if call.fence < context.fence_index() {
+                return reply(Err(BEHIND.to_owned()));
+            }
+            let unknown = Some(context.revocations()).filter(|all| all.index > call.revocations.unwrap_or(0));
+            reply(grant.map(|first| (first, unknown)).map_err(|error| error.message));
+        });
+        if !(1..=GRANT_MAX).contains(&call.count) {
+            let asked = call.count;
+            return sink(Err(Error::invalid(format!(
+                "{asked} timestamps at once, the limit is {GRANT_MAX}"
+            ))));
+        }
+
+        let grant = self.context.issue(call.count, None);
+        if grant != Grant::NotLeader {
+            reach("grant");
+        }
+        match grant {
+            Grant::Ready { first } => sink(Ok(first)),
+            Grant::Reserve { .. } | Grant::Wait => self.want(call.count, sink),
+            // Only the leader answers a peer; anyone else would lead it in circles.
+            Grant::NotLeader => sink(Err(Error::unavailable("this node does not lead the system group"))),
+        }
+    }
+
     fn want(&mut self, count: u64, sink: GrantSink) {
         if self.waiting.len() >= WAITING_MAX {
             sink(Err(Error::overloaded(format!("{WAITING_MAX} requests wait for timestamps, the limit"))));
@@ -274,17 +287,23 @@ impl OracleState {
 /// Serves waiters with one call to the system leader. Returns them if it fails.
 async fn ask(context: &NodeContext, leader: NodeId, waiters: Vec<Waiter>) -> Result<(), Vec<Waiter>> {
     let count = waiters.iter().map(|waiter| waiter.count).sum();
-    let call = GrantCall { count, fence: context.fence_index() };
-    let make = |reply| OracleMessage::Grant(call, reply);
+    let revocations = context.active_revocations().map(|known| known.index);
+    let call = GrantCall { count, fence: context.fence_index(), revocations };
     let deadline = REMOTE_DEADLINE + context.hub.round_trip() * ROUND_TRIPS;
-    let answer: Result<Timestamp, String> = match context.hub.call(leader, "oracle", deadline, 64, make).await
-    {
-        Ok(answer) => answer,
-        Err(error) => Err(format!("{leader}: {error}")),
+    let answer = if revocations.is_some() {
+        let make = |reply| OracleMessage::GrantWithRevocations(call, reply);
+        context.hub.call(leader, "oracle", deadline, 64, make).await
+    } else {
+        let answer =
+            context.hub.call(leader, "oracle", deadline, 64, |reply| OracleMessage::Grant(call, reply)).await;
+        answer.map(|answer: GrantAnswer| answer.map(|first| (first, None)))
     };
 
-    match answer {
-        Ok(mut next) => {
+    match answer.unwrap_or_else(|error| Err(format!("{leader}: {error}"))) {
+        Ok((mut next, unknown)) => {
+            if let Some(revocations) = unknown {
+                context.receive_revocations(&revocations);
+            }
             for waiter in waiters {
                 (waiter.sink)(Ok(next));
                 next = next.plus(waiter.count);

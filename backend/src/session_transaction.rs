@@ -57,6 +57,8 @@ pub struct LockWait<'a> {
     pub limit: Duration,
     /// The other transactions of the same session, for deadlock detection.
     pub siblings: &'a [TxnId],
+    /// Whether the statement was cancelled. It is called on the statement's task whenever that is woken.
+    pub is_cancelled: fn() -> bool,
 }
 
 /// A write that is buffered until the commit.
@@ -94,7 +96,7 @@ pub enum SessionOp<'a> {
         locks: KeyLocks<'a>,
         /// How it waits.
         wait: LockWait<'a>,
-        /// It asks the leader even for a lock that the transaction holds, which it may have lost.
+        /// It asks the leader even for a lock that the transaction holds, which it may have lost. Only below cluster version 12.
         verifies: bool,
     },
     /// Locks ahead, without waiting, distinct keys of several keyspaces.
@@ -170,7 +172,7 @@ pub trait SessionTransaction: Send + Sync {
     /// At `READ COMMITTED`, the next read that needs a snapshot takes a new one.
     fn begin_statement(&mut self);
 
-    /// Whether it has returned a locked value from memory. The lock may have been lost, so it must commit even without writes.
+    /// Whether it has returned a locked value from memory. A writer without a lock may have changed it, so it must commit even without writes.
     fn has_reused_values(&self) -> bool;
 
     /// Executes an operation. After `unavailable` it can be repeated.
@@ -180,11 +182,20 @@ pub trait SessionTransaction: Send + Sync {
         context: RequestContext,
     ) -> BoxFuture<'a, Result<SessionReply, Error>>;
 
-    /// Ends it without effect.
+    /// Fails with `conflict` if it has ended, or if its locks are revoked. Without `asks_oracle`, the node may not know that yet.
+    fn verify_locks(&self, asks_oracle: bool, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
+
+    /// Ends it without effect, and waits until its locks are free.
     fn abort(&mut self) -> BoxFuture<'_, ()>;
 
     /// Commits it. After `unavailable` it can be repeated, and returns the outcome of the first attempt.
     ///
     /// The `result` of a forwarded statement is retained with the outcome. An empty one says that the transaction has written nothing.
-    fn commit(&mut self, result: Option<Bytes>, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
+    /// The commit also fails if one of the `siblings` has lost its locks.
+    fn commit(
+        &mut self,
+        result: Option<Bytes>,
+        siblings: Vec<TxnId>,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<(), Error>>;
 }

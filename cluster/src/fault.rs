@@ -138,7 +138,7 @@ pub enum Planted {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
-    /// The check of an exclusion constraint is not protected against concurrent writers.
+    /// The check of an exclusion constraint relies on its locks alone, and their loss goes unnoticed.
     ExclusionChecksUnguarded,
     /// An update leaves the entry of a spatial index as it is.
     SpatialIndexIgnoresUpdates,
@@ -180,6 +180,8 @@ pub enum Planted {
     ClosingIgnoresWrites,
     /// A leader closes a timestamp without waiting for its prepared transactions.
     ClosingIgnoresIntents,
+    /// A transaction commits although its locks were revoked.
+    RevokedLocksCommit,
 }
 
 /// All of them, by name.
@@ -268,6 +270,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("leveled-merge-skips-run", Planted::LeveledMergeSkipsRun),
     ("closing-ignores-writes", Planted::ClosingIgnoresWrites),
     ("closing-ignores-intents", Planted::ClosingIgnoresIntents),
+    ("revoked-locks-commit", Planted::RevokedLocksCommit),
 ];
 
 #[cfg(debug_assertions)]

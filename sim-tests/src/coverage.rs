@@ -79,6 +79,8 @@ const PATHS: &[Path] = &[
     ("key locks", Source::Metric("trandb_txn_lock_wait_seconds")),
     ("locks filtered on a snapshot", Source::Line("a lock request filters its rows on a snapshot")),
     ("locks granted without a value", Source::Line("locked keys are read at a new timestamp")),
+    ("locks revoked", Source::Metric("trandb_txn_lock_revocations_total")),
+    ("counters raised under a lock", Source::Line(crate::workload::MUTEX_COMMIT)),
     ("lock timeouts", Source::Line("a key's lock was not had in time")),
     ("deadlocks", Source::Metric("trandb_txn_deadlocks_total")),
     ("reads by followers", Source::Metric("trandb_follower_reads_total")),

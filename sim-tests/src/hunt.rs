@@ -55,6 +55,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
     (Planted::ExclusionChecksUnguarded, "exclusion"),
+    (Planted::RevokedLocksCommit, "lost_locks"),
     (Planted::CachedSnapshot, "hot_rows"),
     (Planted::GrantIgnoresPendingWrites, "hot_rows"),
     (Planted::StagedPartsUnguarded, "spills"),

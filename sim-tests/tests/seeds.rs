@@ -398,6 +398,17 @@ fn a_replication_slot_loses_no_change_when_nodes_crash() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn former_holders_of_locks_do_not_commit() {
+    let flags = ["--scenario", "lost_locks", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok && covered(&report, "locks revoked") > 0, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "revoked-locks-commit"]].concat());
+    assert!(code == Some(1) && report.contains("have both committed"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn exclusion_constraints_hold_when_locks_are_lost() {
     let flags = ["--scenario", "exclusion", "--seed", "1"];
     let (ok, report) = simulate(&flags);

@@ -105,9 +105,7 @@ fn transactions_locks_history_feeds_and_backups_continue_across_splits_and_merge
     assert_eq!(ask(&mut other, "SELECT n FROM accounts WHERE id = 100 FOR UPDATE NOWAIT"), "55P03");
     assert_eq!(ask(&mut other, "SELECT pg_try_advisory_lock(7)"), "f");
     run(&mut holder, "COMMIT");
-    // A lock is released just after its commit is acknowledged.
-    run(&mut other, "SET lock_timeout = '60s'");
-    assert_eq!(ask(&mut other, "SELECT n FROM accounts WHERE id = 100 FOR UPDATE"), "105");
+    assert_eq!(ask(&mut other, "SELECT n FROM accounts WHERE id = 100 FOR UPDATE NOWAIT"), "105");
     assert_eq!(
         stale.put("x", "").and_then(|_| stale.commit()).expect_err("has a conflict").code,
         ErrorCode::Conflict

@@ -413,8 +413,7 @@ fn a_session_that_lost_its_advisory_lock_cannot_write() {
     }
     cluster.nodes[1].sigcont();
 
-    let refused = ask(&mut in_transaction, "INSERT INTO t VALUES (5, 50); COMMIT");
-    assert!(["55P03", "40001"].contains(&&*refused), "{refused}");
+    assert_eq!(ask(&mut in_transaction, "INSERT INTO t VALUES (5, 50); COMMIT"), "40001");
     for _ in 0..2 {
         assert_eq!(ask(&mut holder, "INSERT INTO t VALUES (4, 40)"), "55P03");
     }

@@ -5,6 +5,7 @@ mod bounds;
 mod dropped_keyspaces;
 mod exits;
 mod levels;
+mod lock_exclusion;
 mod locks;
 mod lossy;
 mod lost;

@@ -43,11 +43,6 @@ fn concurrent_changes_in_a_colocated_database_have_the_results_of_postgresql() {
     run_cases(Placement::Colocated);
 }
 
-/// Whether it is a query that waits for no lock.
-fn is_lock_probe(statements: &str) -> bool {
-    statements.starts_with("SELECT ") && (statements.contains("SKIP LOCKED") || statements.contains("NOWAIT"))
-}
-
 fn run_cases(placement: Placement) {
     let cluster = Cluster::start(3, placement.flags());
     create_plain_owner(&cluster);
@@ -67,11 +62,6 @@ fn run_cases(placement: Placement) {
                     continue;
                 }
                 "tables" | "a" => ask(&mut a, statements),
-                // A lock on another node is released a moment after its transaction has ended.
-                "b" if is_lock_probe(statements) => eventually(line, || match ask(&mut b, statements) {
-                    result if result == expected.trim() => Ok(result),
-                    result => Err(result),
-                }),
                 "b" => ask(&mut b, statements),
                 "b waits" => ask_blocked(&mut a, &mut b, statements),
                 other => panic!("unknown step {other}"),

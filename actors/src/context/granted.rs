@@ -1,6 +1,7 @@
 //! The last timestamp that this node received. It proves that a snapshot is in the past. It is no snapshot itself, because acknowledged
 //! writes can be newer.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use trandb_cluster::Timestamp;
 
@@ -11,6 +12,7 @@ const AGE_MS_MAX: u64 = 300;
 #[derive(Debug, Default)]
 pub(crate) struct Granted {
     timestamp: AtomicU64,
+    first: OnceLock<Timestamp>,
     /// When it had come, in milliseconds since the node started.
     at_ms: AtomicU64,
 }
@@ -18,9 +20,20 @@ pub(crate) struct Granted {
 impl Granted {
     /// One has come.
     pub(crate) fn note(&self, timestamp: Timestamp, now_ms: u64) {
+        self.first.get_or_init(|| timestamp);
         // Should two come at once, either is right, with either time.
         self.timestamp.fetch_max(timestamp.0, Ordering::Relaxed);
         self.at_ms.store(now_ms, Ordering::Relaxed);
+    }
+
+    /// The first one that this process received. It is later than all that earlier processes of this node knew.
+    pub(crate) fn first(&self) -> Option<Timestamp> {
+        self.first.get().copied()
+    }
+
+    /// The newest one, however long ago it came.
+    pub(crate) fn newest(&self) -> Timestamp {
+        Timestamp(self.timestamp.load(Ordering::Relaxed))
     }
 
     /// Records a timestamp that is known to have been issued, however long ago.
@@ -36,7 +49,7 @@ impl Granted {
     /// The newest, if one came lately.
     pub(crate) fn recent(&self, now_ms: u64) -> Option<Timestamp> {
         let is_recent = now_ms.saturating_sub(self.at_ms.load(Ordering::Relaxed)) <= AGE_MS_MAX;
-        let timestamp = Timestamp(self.timestamp.load(Ordering::Relaxed));
+        let timestamp = self.newest();
         (is_recent && timestamp > Timestamp::ZERO).then_some(timestamp)
     }
 }

@@ -48,7 +48,7 @@ pub(crate) use load::{Load, tell_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
 pub(crate) use meters::{Held, Meters, Whose};
 pub(crate) use observed::Observed;
-pub(crate) use others::Others;
+pub(crate) use others::{Gathered, Others};
 pub(crate) use primary_client::{FROM_PRIMARY, at_primary};
 pub(crate) use replica_health::ReplicaHealth;
 pub(crate) use replica_state::ReplicaState;
@@ -60,8 +60,8 @@ pub(crate) use sweeps::Sweep;
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
-    CoordinatorRef, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, PendingCall, RunningCommit,
-    Transactions, find_deadlocks, gather_locks, own_claims, watch_exits,
+    CoordinatorRef, GATHER_MAX, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, PendingCall,
+    RunningCommit, Transactions, find_deadlocks, follow_map, gather_locks, own_claims, watch_exits,
 };
 pub(crate) use version::VersionFence;
 
@@ -251,6 +251,7 @@ impl NodeContext {
             history_hold: self.history_hold(),
             fence: self.write_fence(),
             allows_unstamped: self.cluster_version() >= ClusterVersion::V9,
+            revocations: self.active_revocations(),
             exits,
             catalog,
         }

@@ -3,9 +3,12 @@
 use super::NodeContext;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_cluster::txn::{Blocker, TxnApplied};
+use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, TxnApplied};
 use trandb_cluster::{Error, PartitionId, Timestamp, TxnId};
-use trandb_replica::Push;
+use trandb_replica::{LockCheck, Push};
+
+/// The key locks and the escalated locks of all nodes in one partition.
+pub(crate) type Gathered = (Vec<HeldLock>, Vec<(TxnId, LockSpans)>);
 
 /// See the module.
 pub(crate) trait Others: Send + Sync {
@@ -19,6 +22,22 @@ pub(crate) trait Others: Send + Sync {
         partition: PartitionId,
         orphan: Blocker,
     ) -> BoxFuture<'static, ()>;
+
+    /// Asks all nodes for their locks in a partition. None if this node no longer leads it in this term.
+    fn gather_locks(
+        &self,
+        context: Arc<NodeContext>,
+        partition: PartitionId,
+        term: u64,
+    ) -> BoxFuture<'static, Option<Gathered>>;
+
+    /// Answers a check with those of its transactions whose locks may be released.
+    fn check_locks(
+        &self,
+        context: Arc<NodeContext>,
+        partition: PartitionId,
+        check: LockCheck,
+    ) -> BoxFuture<'static, LockCheck>;
 
     /// Tells the other partitions of a commit whose coordinator is gone.
     fn finish(

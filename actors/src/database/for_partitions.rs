@@ -1,14 +1,14 @@
 //! What partitions need of others.
 
 use super::{Database, RequestContext};
-use crate::context::{NodeContext, Others};
+use crate::context::{Gathered, NodeContext, Others};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::txn::{Blocker, TxnApplied, TxnStep};
 use trandb_cluster::{Error, PartitionId, Timestamp, TxnId};
-use trandb_replica::Push;
+use trandb_replica::{LockCheck, Push};
 
 /// How long one push may take.
 const PUSH_MAX: Duration = Duration::from_secs(2);
@@ -36,6 +36,26 @@ impl Others for ForPartitions {
         orphan: Blocker,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move { Database::new(context).end_orphan(partition, orphan).await })
+    }
+
+    fn gather_locks(
+        &self,
+        context: Arc<NodeContext>,
+        partition: PartitionId,
+        term: u64,
+    ) -> BoxFuture<'static, Option<Gathered>> {
+        Box::pin(async move { Database::new(context).gather_locks(partition, term).await })
+    }
+
+    fn check_locks(
+        &self,
+        context: Arc<NodeContext>,
+        partition: PartitionId,
+        check: LockCheck,
+    ) -> BoxFuture<'static, LockCheck> {
+        Box::pin(async move {
+            LockCheck { txns: Database::new(context).check_locks(partition, &check).await, ..check }
+        })
     }
 
     fn finish(

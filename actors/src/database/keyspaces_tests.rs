@@ -48,6 +48,7 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
         before: None,
         is_replicated: false,
         result: None,
+        locked_since: None,
     };
     let step = async |step: TxnStep| database.txn_step(partition, step, &request()).await.unwrap();
     let first = begin().await;

@@ -4,8 +4,8 @@ use ractor::RpcReplyPort;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::UserId;
 use trandb_cluster::calls::{
-    DeadlockCall, ForwardCall, Forwarded, LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall,
-    TxnAsk,
+    ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, HoldersAnswer, HoldersCall,
+    LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall, TxnAsk,
 };
 use trandb_cluster::txn::{Claim, HeldLock, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
@@ -31,8 +31,12 @@ pub(crate) enum CoordinatorsMessage {
     Deadlock(DeadlockCall, Reply<()>),
     /// A partition's leader asks, in its new term, which locks this node's transactions hold there.
     HeldLocks((PartitionId, u64), Reply<Vec<HeldLock>>),
-    /// The same, with the grant of each lock. Sent from cluster version 2 on.
+    /// The same, with the grant of each lock. Sent at cluster versions 2 to 11.
     LockClaims((PartitionId, u64), Reply<Vec<Claim>>),
+    /// The same in pages. Needs cluster version 12.
+    ClaimPage(ClaimsCall, Reply<ClaimsAnswer>),
+    /// A leader asks which holders of its locks have ended. Needs cluster version 12.
+    EndedHolders(HoldersCall, Reply<HoldersAnswer>),
     /// A leader asks whether this process is committing a prepared transaction. Needs cluster version 9.
     IsCommitting(TxnId, Reply<bool>),
     /// A schema change asks for how many milliseconds this node's oldest SQL commit has been running.
@@ -58,6 +62,8 @@ trandb_runtime::wire_message! {
         call Deadlock(DeadlockCall);
         call HeldLocks((PartitionId, u64));
         call LockClaims((PartitionId, u64));
+        call ClaimPage(ClaimsCall);
+        call EndedHolders(HoldersCall);
         call IsCommitting(TxnId);
         call OldestCommit(());
         call ExpireCatalog(bool);

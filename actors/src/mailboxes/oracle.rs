@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::time::Duration;
-use trandb_cluster::calls::{GrantAnswer, GrantCall};
+use trandb_cluster::calls::{GrantAnswer, GrantCall, GrantWithRevocations};
 use trandb_cluster::{Error, Timestamp};
 use trandb_runtime::rpc::Reply;
 
@@ -19,10 +19,12 @@ pub(crate) struct Waiter {
     pub sink: GrantSink,
 }
 
-/// What an oracle is sent. The first may come from a peer.
+/// What an oracle is sent. The first two may come from a peer.
 pub(crate) enum OracleMessage {
-    /// Another node's oracle wants timestamps.
+    /// Another node's oracle wants timestamps. Sent below cluster version 12.
     Grant(GrantCall, Reply<GrantAnswer>),
+    /// The same from that version on.
+    GrantWithRevocations(GrantCall, Reply<GrantWithRevocations>),
     /// From this node only.
     Local(LocalOracle),
 }
@@ -30,6 +32,7 @@ pub(crate) enum OracleMessage {
 trandb_runtime::wire_message! {
     OracleMessage {
         call Grant(GrantCall);
+        call GrantWithRevocations(GrantCall);
     }
 }
 
@@ -57,7 +60,7 @@ pub(crate) enum LocalOracle {
 impl fmt::Debug for OracleMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Grant(call, _) => write!(f, "{call:?}"),
+            Self::Grant(call, _) | Self::GrantWithRevocations(call, _) => write!(f, "{call:?}"),
             Self::Local(_) => f.write_str("Local"),
         }
     }

@@ -1,7 +1,7 @@
 //! Carries out what a turn of the replica asks for.
 
 use super::Partition;
-use crate::context::{find_deadlocks, gather_locks};
+use crate::context::find_deadlocks;
 use crate::mailboxes::ends_at;
 use crate::mailboxes::{DeadlockCall, GrantSink, Lead, OracleMessage, RouterMessage};
 use crate::mailboxes::{LocalPartition, PartitionMessage, PeerCall, Seat, Turns};
@@ -13,7 +13,7 @@ use trandb_cluster::memory::write_rate;
 use trandb_cluster::raft::{GroupMessage, Record};
 use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp, TxnId};
-use trandb_replica::{Effects, Input, Now, Push, Stamps};
+use trandb_replica::{Effects, Input, LockCheck, Now, Push, Stamps};
 use trandb_runtime::fault::reach;
 use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::witness;
@@ -86,7 +86,8 @@ impl Partition {
             self.carry_out(effects);
             match first {
                 Some((batch, first)) => {
-                    now.fence = self.context.write_fence();
+                    (now.fence, now.revocations) =
+                        (self.context.write_fence(), self.context.active_revocations());
                     inputs = vec![Input::Stamped(batch, Ok(first))];
                 }
                 None => break then,
@@ -136,6 +137,9 @@ impl Partition {
         }
         if let Some(term) = effects.gather_locks {
             self.gather_locks(term);
+        }
+        for check in effects.lock_checks {
+            self.check_locks(check);
         }
         for (txn, behind, tickets) in effects.lock_waits {
             find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind, tickets });
@@ -228,8 +232,17 @@ impl Partition {
     fn gather_locks(&self, term: u64) {
         let (context, seat, id) = (self.context.clone(), self.seat.clone(), self.id);
         tokio::spawn(async move {
-            let locks = gather_locks(&context, id, term).await;
-            context.turns.give(&seat, Input::LocksGathered { term, locks });
+            if let Some((locks, spans)) = context.others.gather_locks(context.clone(), id, term).await {
+                context.turns.give(&seat, Input::LocksGathered { term, locks, spans });
+            }
+        });
+    }
+
+    fn check_locks(&self, check: LockCheck) {
+        let (context, seat, id) = (self.context.clone(), self.seat.clone(), self.id);
+        tokio::spawn(async move {
+            let checked = context.others.check_locks(context.clone(), id, check).await;
+            context.turns.give(&seat, Input::LocksChecked(checked));
         });
     }
 

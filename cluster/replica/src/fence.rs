@@ -1,4 +1,4 @@
-//! Enforces the fence of a switchover on a batch that has just received its timestamps.
+//! Enforces the fence of a switchover, and the revocations of locks, on a batch that has just received its timestamps.
 
 use super::Effects;
 use super::answer::Refusal;
@@ -8,9 +8,21 @@ use trandb_cluster::command::Write;
 use trandb_cluster::error::Error;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::switchover::{FENCED, WriteFence};
-use trandb_cluster::txn::TxnStep;
+use trandb_cluster::txn::{LOCKS_REVOKED, Revocations, TxnStep};
 
 impl<C> Batch<C> {
+    /// Turns the commits that rely on revoked locks into aborts.
+    pub(crate) fn abort_revoked(&mut self, revocations: &Revocations) {
+        let Self::Steps(steps) = self else { return };
+        for queued in steps {
+            if let TxnStep::Commit { txn, locked_since: Some(since), .. } = queued.step
+                && revocations.covers(txn, since)
+            {
+                queued.step = TxnStep::Abort { txn, why: LOCKS_REVOKED.into() };
+            }
+        }
+    }
+
     /// Refuses writes, and turns commits into aborts. An abort also reports a commit that an earlier copy of the step has made.
     pub(crate) fn apply_fence(
         &mut self,

@@ -7,9 +7,10 @@
 //!
 //! A grant is reported under the same condition as a read: with a lease, or after a majority has confirmed the leader.
 //!
-//! A node that does not answer loses its locks. That is safe: a transaction that relied on one is checked when it commits.
+//! The gathering ends only after the locks of the nodes that do not answer are [revoked](trandb_cluster::txn::Revocations).
 
 use super::answer::{Answer, LockAnswer, LockAsk, Refusal, Reply};
+use super::lock_checks::LockChecks;
 use super::wait_reports::WaitReports;
 use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
@@ -21,17 +22,18 @@ use trandb_cluster::ids::{KeyspaceId, NodeId};
 use trandb_cluster::key::EncodedKey;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{
-    Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId,
+    Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, LockSpans, Locks, TxnId,
 };
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct KeyLocks<C> {
     /// The term that the locks belong to; none before its first request.
-    term: Option<u64>,
+    pub(crate) term: Option<u64>,
     /// While locks are gathered, the requests that wait for that.
     gathering: Option<Vec<(TxnId, LockAsk, C)>>,
-    core: Locks,
+    pub(crate) core: Locks,
+    pub(crate) checks: LockChecks,
     waiting: BTreeMap<(EncodedKey, TxnId), C>,
     reports: WaitReports,
     /// The number of grants in this term.
@@ -48,6 +50,7 @@ impl<C> Default for KeyLocks<C> {
             term: None,
             gathering: None,
             core: Locks::default(),
+            checks: LockChecks::default(),
             waiting: BTreeMap::new(),
             reports: WaitReports::default(),
             grants: 0,
@@ -65,13 +68,14 @@ impl<C> KeyLocks<C> {
     }
 
     pub(crate) fn next_due(&self) -> Option<Duration> {
-        // Leases are looked at once per tick.
+        // Without waiters, holders are looked at once per tick.
         if self.waiting.is_empty() {
-            None
-        } else {
-            let expiry = self.core.next_due_ms().map(|ms| Duration::from_millis(ms + 1));
-            expiry.into_iter().chain(self.reports.next_due()).min()
+            return None;
         }
+        let expiry_ms =
+            if self.checks.due.is_some() { self.core.next_timeout_ms() } else { self.core.next_due_ms() };
+        let expiry = expiry_ms.map(|ms| Duration::from_millis(ms + 1));
+        [expiry, self.checks.due, self.reports.next_due()].into_iter().flatten().min()
     }
 
     pub(crate) fn awaits_majority(&self) -> bool {
@@ -114,6 +118,7 @@ impl<C: Caller> Replica<C> {
         if self.locks.term.is_none() {
             self.locks.term = Some(self.group.term());
             self.locks.gathering = Some(Vec::new());
+            self.locks.checks.due = now.revocations.is_some().then_some(now.time);
             effects.gather_locks = self.locks.term;
         }
         match &mut self.locks.gathering {
@@ -133,12 +138,16 @@ impl<C: Caller> Replica<C> {
         &mut self,
         term: u64,
         locks: Vec<HeldLock>,
+        spans: Vec<(TxnId, LockSpans)>,
         now: &Now,
         effects: &mut Effects<C>,
     ) {
         let Some(early) = self.locks.gathering.take_if(|_| self.locks.term == Some(term)) else { return };
         for (txn, key, mode) in locks {
             self.locks.core.take_free(&key, txn, mode, now.time.as_millis() as u64);
+        }
+        for (txn, spans) in spans {
+            self.locks.core.set_spans(txn, spans, now.time.as_millis() as u64);
         }
         for (txn, ask, caller) in early {
             self.lock(txn, ask, caller, now, effects);
@@ -198,6 +207,14 @@ impl<C: Caller> Replica<C> {
     fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockAnswer {
         let take = |key: &&EncodedKey| self.locks.core.take_free(key, txn, mode, now.as_millis() as u64);
         let count = keys.iter().take_while(take).count();
+
+        // The resolution of a commit may arrive after a request that its client has sent later.
+        if let Some(busy) = keys.first().filter(|_| count == 0 && self.locks.checks.due.is_some())
+            && self.locks.core.blockers(busy, txn, mode).any(|holder| self.state.holds(holder))
+        {
+            let prepared = self.state.held().map(|held| held.txn);
+            return LockAnswer::Committing(prepared.filter(|&holder| self.locks.core.has(holder)).collect());
+        }
         self.locks.grant(count)
     }
 
@@ -356,10 +373,16 @@ impl<C: Caller> Replica<C> {
         self.lock_events(events, effects);
     }
 
-    /// Ends waits and leases that are over.
+    /// Ends the waits that are over, and checks the holders. Below cluster version 12, it ends their leases instead.
     pub(crate) fn expire_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.forget_old_locks(effects);
-        let events = self.locks.core.expire(now.time.as_millis() as u64);
+        let now_ms = now.time.as_millis() as u64;
+        let events = if now.revocations.is_some() {
+            self.check_holders(None, now, effects);
+            self.locks.core.end_waits(now_ms)
+        } else {
+            self.locks.core.expire(now_ms)
+        };
         self.lock_events(events, effects);
 
         let KeyLocks { reports, core, .. } = &mut self.locks;

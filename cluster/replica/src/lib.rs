@@ -18,7 +18,7 @@
 //! | `stamping.rs` | when a batch requests its timestamps |
 //! | `unstamped.rs` | which steps need none |
 //! | `propose.rs` | a batch's log entry |
-//! | `fence.rs` | which writes a switchover refuses |
+//! | `fence.rs` | which writes a switchover refuses, and which commits have lost their locks |
 //! | `apply.rs` | what became of them |
 //! | `backlog.rs` | committed entries that wait for the disk |
 //! | `loads.rs` | requests that wait for the disk |
@@ -28,6 +28,7 @@
 //! | `lazy_resolve.rs` | steps that are not urgent |
 //! | `staged.rs` | when the next part of a spilled transaction is installed |
 //! | `key_locks.rs` | who waits for a key lock |
+//! | `lock_checks.rs` | when a lock holder's node is asked whether the holder has ended |
 //! | `locked_reads.rs` | which value comes with a lock |
 //! | `orphans.rs` | which transactions end early because their process has exited |
 //! | `sleep.rs` | what keeps a group awake, and what is due while it sleeps |
@@ -46,6 +47,7 @@ mod history;
 mod key_locks;
 mod lazy_resolve;
 mod loads;
+mod lock_checks;
 mod locked_reads;
 mod orphans;
 mod propose;
@@ -60,7 +62,7 @@ mod wait_reports;
 mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};
-pub use turn::{Caller, Effects, Input, Now, Patience, Push, Stamps};
+pub use turn::{Caller, Effects, Input, LockCheck, Now, Patience, Push, Stamps};
 pub use writes::keyspace_dropped;
 
 use answer::Refusal;
@@ -197,11 +199,12 @@ impl<C: Caller> Replica<C> {
             Input::History { scan, caller } => self.history(scan, caller, now, effects),
             Input::Step { step, caller } => self.step(step, caller, now, effects),
             Input::Lock { txn, ask, caller } => self.lock(txn, ask, caller, now, effects),
-            Input::LocksGathered { term, locks } => {
-                self.locks_gathered(term, locks, now, effects);
+            Input::LocksGathered { term, locks, spans } => {
+                self.locks_gathered(term, locks, spans, now, effects);
                 // A node may have exited after it answered.
                 self.release_orphaned_locks(now, effects);
             }
+            Input::LocksChecked(check) => self.locks_checked(check, effects),
             Input::Stamped(batch, first) => self.stamped(batch, first, now, effects),
             Input::Pushed { txn, number, answer } => self.pushed(txn, number, answer, now, effects),
             Input::Finished(txn) => self.finished(txn),

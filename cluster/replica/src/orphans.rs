@@ -1,11 +1,12 @@
 //! Orphans: transactions whose node's process has [exited](trandb_cluster::exits). The leader does not wait for their leases.
 //!
-//! | evidence | locks and queue positions | intents and guards |
-//! |---|---|---|
-//! | refusal | released, except in the SQL catalog | the anchor is asked to abort the transaction |
-//! | restart | released | the same, unless the new process is committing it |
+//! | evidence | intents and guards |
+//! |---|---|
+//! | refusal | the anchor is asked to abort the transaction |
+//! | restart | the same, unless the new process is committing it |
 //!
-//! The catalog's keyspace holds advisory and table locks. No commit validates what they protect, so they need certain evidence.
+//! Their locks are [checked](super::lock_checks) at once. Below cluster version 12 they are released instead. No commit notices that, so
+//! a refusal then spares the catalog's keyspace, which holds advisory and table locks.
 //!
 //! A restart is recorded before the first message of the new process is delivered, and a turn handles it before its inputs. So it
 //! never releases a lock of the new process.
@@ -65,14 +66,21 @@ impl<C: Caller> Replica<C> {
             let search = Search { until: now.time + SEARCH_MAX, exited_ms: now.clock_ms + SKEW_MS_MAX };
             self.orphans.searches.insert(node, search);
             self.orphans.reported.retain(|txn| txn.node != node);
-            if evidence == Evidence::Restart {
-                self.release_locks_of(node, None, effects);
+            match evidence {
+                Evidence::Restart if now.revocations.is_some() => {
+                    self.check_holders(Some(node), now, effects)
+                }
+                Evidence::Restart => self.release_locks_of(node, None, effects),
+                Evidence::Refusal => {}
             }
         }
     }
 
-    /// Releases the row locks of all nodes that are down.
+    /// Ends the locks of all nodes that are down.
     pub(crate) fn release_orphaned_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
+        if now.revocations.is_some() {
+            return self.check_holders(None, now, effects);
+        }
         for node in now.exits.down() {
             self.release_locks_of(node, now.catalog, effects);
         }

@@ -52,6 +52,9 @@ impl<C: Caller> Replica<C> {
                 }
             };
             batch.refuse_late(timestamp, effects);
+            if let Some(revocations) = &now.revocations {
+                batch.abort_revoked(revocations);
+            }
             if let Some(fence) = now.fence.filter(|_| !is_planted(Planted::PartitionsIgnoreFence)) {
                 batch.apply_fence(fence, &self.state, effects);
             }

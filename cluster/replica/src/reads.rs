@@ -129,7 +129,7 @@ impl<C: Caller> Replica<C> {
             return;
         }
         let (horizon, awaits_writes) = match &read {
-            Read::Keys { ops, horizon, .. } => (*horizon, self.keys_await_writes(ops, *horizon)),
+            Read::Keys { ops, horizon, .. } => (*horizon, self.keys_await_writes(ops, *horizon, now.time)),
             Read::Scan { scan, horizon, .. } => (*horizon, self.scan_awaits_writes(scan, *horizon)),
             Read::History { scan, horizon, .. } => {
                 (*horizon, self.scan_awaits_writes(&scan.as_range(), *horizon))
@@ -166,13 +166,19 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Whether a batch below `horizon` may still change what these gets find in their snapshots.
-    fn keys_await_writes(&self, ops: &[KeyOp], horizon: u64) -> bool {
+    /// Whether a batch below `horizon` may still change what these gets find in their snapshots, or has a commit that they must not miss.
+    fn keys_await_writes(&self, ops: &[KeyOp], horizon: u64, now: Duration) -> bool {
         let applied = self.state.last_timestamp();
         let is_ahead = |op: &KeyOp| matches!(op, KeyOp::Get { at: Some(at), .. } if *at > applied);
         let is_read =
             |key: &EncodedKey| ops.len() > COMPARED_KEYS_MAX || ops.iter().any(|op| op.key() == key);
-        ops.iter().any(is_ahead) && self.writes.may_write_below(horizon, is_read)
+        if ops.iter().any(is_ahead) {
+            return self.writes.may_write_below(horizon, is_read);
+        }
+        let overdue = horizon.min(self.writes.overdue_horizon(now));
+        overdue > 0
+            && ops.iter().any(|op| !matches!(op, KeyOp::Get { at: Some(_), .. }))
+            && self.writes.may_write_below(overdue, is_read)
     }
 
     /// The same for a range.
@@ -338,7 +344,7 @@ impl<C: Caller> Replica<C> {
         };
         let may = ops.iter().all(is_clear)
             && self.leads_with_lease(now, lease)
-            && !self.keys_await_writes(ops, self.writes.horizon());
+            && !self.keys_await_writes(ops, self.writes.horizon(), now);
         (may || self.are_keys_closed(ops)).then(|| self.answer_keys(ops))?
     }
 

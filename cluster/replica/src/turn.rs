@@ -14,7 +14,7 @@ use trandb_cluster::raft::{GroupMessage, LogId, Record, SnapshotOffer};
 use trandb_cluster::stepped::Stepped;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::timestamp::Timestamp;
-use trandb_cluster::txn::{Blocker, HeldLock, Tickets, TxnApplied, TxnId, TxnStep};
+use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, Revocations, Tickets, TxnApplied, TxnId, TxnStep};
 use trandb_cluster::wire::{KeyOp, RangeScan};
 
 /// Whoever asked something: a reply port in a node, a number in a test.
@@ -50,9 +50,11 @@ pub struct Now {
     pub fence: Option<WriteFence>,
     /// The cluster version permits entries without timestamps.
     pub allows_unstamped: bool,
+    /// None below cluster version 12, where locks have leases instead. They must have been read as late as the fence.
+    pub revocations: Option<Arc<Revocations>>,
     /// The exits of other nodes' processes. They must have been read after the inputs of this turn were collected.
     pub exits: Exits,
-    /// The keyspace of the SQL catalog. It is needed only while a node is down.
+    /// The keyspace of the SQL catalog. It is needed only while a node is down, and below cluster version 12.
     pub catalog: Option<KeyspaceId>,
 }
 
@@ -112,7 +114,11 @@ pub enum Input<C> {
         term: u64,
         /// The locks of all nodes that answered.
         locks: Vec<HeldLock>,
+        /// Their escalated locks.
+        spans: Vec<(TxnId, LockSpans)>,
     },
+    /// The answer to a [`LockCheck`], with those of its transactions that have ended or whose locks are revoked.
+    LocksChecked(LockCheck),
     /// The response to a [`Stamps`]: its batch, and the first of the timestamps.
     Stamped(u64, Result<Timestamp, Error>),
     /// The answer to a [`Push`].
@@ -201,6 +207,17 @@ pub struct Push {
     pub number: u64,
 }
 
+/// The question whether transactions of one node still need their locks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockCheck {
+    /// The term that asks.
+    pub term: u64,
+    /// The node.
+    pub node: NodeId,
+    /// The transactions.
+    pub txns: Vec<TxnId>,
+}
+
 /// What follows from a turn. To be carried out completely, in any order.
 #[derive(Debug)]
 pub struct Effects<C> {
@@ -220,6 +237,8 @@ pub struct Effects<C> {
     pub lock_waits: Vec<(TxnId, Vec<TxnId>, Tickets)>,
     /// Ask all nodes, in this term, which locks their transactions hold here.
     pub gather_locks: Option<u64>,
+    /// Questions for the nodes of lock holders.
+    pub lock_checks: Vec<LockCheck>,
     /// To be written to the log, in order, and synced.
     pub records: Vec<Record>,
     /// What [`Input::Synced`] is to name once the records are durable.
@@ -263,6 +282,7 @@ impl<C> Default for Effects<C> {
             unfinished: Vec::new(),
             lock_waits: Vec::new(),
             gather_locks: None,
+            lock_checks: Vec::new(),
             records: Vec::new(),
             number: None,
             messages: Vec::new(),

@@ -21,7 +21,7 @@ use trandb_cluster::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::LogId;
 use trandb_cluster::timestamp::Timestamp;
-use trandb_cluster::txn::{Blocker, TxnId, TxnStep};
+use trandb_cluster::txn::{Blocker, REVOCATION_DELAY, TxnId, TxnStep};
 use trandb_cluster::wire::KeyResult;
 
 /// Proposals of one partition in flight at once. More would only make batches smaller: the log and the network are busy with
@@ -191,6 +191,12 @@ impl<C> Batch<C> {
         }
     }
 
+    fn relies_on_locks(&self) -> bool {
+        let has_locks =
+            |step: &CallerStep<C>| matches!(step.step, TxnStep::Commit { locked_since: Some(_), .. });
+        matches!(self, Self::Steps(steps) if steps.iter().any(has_locks))
+    }
+
     /// Carries out [`Write::before`] for a batch whose timestamps begin at `first`.
     pub(crate) fn refuse_late(&mut self, first: Timestamp, effects: &mut Effects<C>) {
         let last = first.plus(self.count() as u64);
@@ -246,6 +252,8 @@ pub(crate) struct Writes<C> {
     pub(crate) stamping: Stamping<Batch<C>>,
     pub(crate) in_flight: VecDeque<InFlight<C>>,
     next_sequence: u64,
+    /// The batches with commits that rely on locks, each with the time at which it requested its timestamps.
+    with_locks: VecDeque<(u64, Duration)>,
     /// They go before other steps.
     pub(crate) lazy: LazyResolve<C>,
     /// Nothing leaves the queue.
@@ -266,6 +274,7 @@ impl<C> Default for Writes<C> {
             stamping: Stamping::default(),
             in_flight: VecDeque::new(),
             next_sequence: 0,
+            with_locks: VecDeque::new(),
             lazy: LazyResolve::default(),
             paused: false,
             floor: false,
@@ -351,6 +360,12 @@ impl<C: Caller> Writes<C> {
         self.next_sequence
     }
 
+    /// Batches below this may have commits whose locks other transactions hold by now. See [`REVOCATION_DELAY`].
+    pub(crate) fn overdue_horizon(&self, now: Duration) -> u64 {
+        let overdue = self.with_locks.iter().take_while(|(_, since)| *since + REVOCATION_DELAY <= now);
+        overdue.last().map_or(0, |(sequence, _)| sequence + 1)
+    }
+
     /// Whether every batch below `horizon` has ended.
     pub(crate) fn is_settled_below(&self, horizon: u64) -> bool {
         self.stamping.iter().all(|(sequence, _)| sequence >= horizon)
@@ -377,6 +392,9 @@ impl<C: Caller> Writes<C> {
         state: &PartitionState,
         may_request: bool,
     ) -> Option<Next<C>> {
+        while self.with_locks.front().is_some_and(|(sequence, _)| self.is_settled_below(sequence + 1)) {
+            self.with_locks.pop_front();
+        }
         if now.write_rate.is_some() && now.time < self.not_before {
             return None;
         }
@@ -402,6 +420,9 @@ impl<C: Caller> Writes<C> {
             Batch::Steps(steps) if unstamped > 0 => Next::Unstamped(sequence, steps),
             batch => {
                 let count = batch.count() as u64;
+                if batch.relies_on_locks() {
+                    self.with_locks.push_back((sequence, now.time));
+                }
                 self.stamping.push(sequence, batch, now.time);
                 Next::Stamps(Stamps { batch: sequence, count })
             }

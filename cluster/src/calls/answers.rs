@@ -56,14 +56,14 @@ pub enum LockAsk {
     },
     /// Release all locks of the transaction.
     Release,
-    /// The transaction's coordinator is alive.
+    /// The transaction's coordinator is alive. Sent below cluster version 12.
     Keep,
     /// The same, and these are its escalated locks. Requires cluster version 10.
     Spans(LockSpans),
 }
 
 /// The answer to a [`LockAsk`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockAnswer {
     /// The first keys are locked.
     Granted {
@@ -82,4 +82,6 @@ pub enum LockAnswer {
     },
     /// Done. To a waiter: its transaction has given up the wait.
     Done,
+    /// The first key is locked by a prepared transaction, which may have ended. These are all such holders. Requires cluster version 12.
+    Committing(Vec<TxnId>),
 }

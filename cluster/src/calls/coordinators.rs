@@ -1,9 +1,9 @@
 //! Calls to the transaction coordinators of a node.
 
 use crate::access::{SignedIn, UserId};
-use crate::txn::{Claim, HeldLock, Probe, TxnRequest, TxnResponse};
+use crate::txn::{Claim, ClaimCursor, ClaimPage, HeldLock, Probe, TxnRequest, TxnResponse};
 use crate::wire::{KeyResult, TraceContext};
-use crate::{EncodedKey, Error, NodeId, PartitionId, TxnId};
+use crate::{EncodedKey, Error, NodeId, PartitionId, Timestamp, TxnId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -12,6 +12,8 @@ crate::messages!(
     TxnAsk,
     TxnId,
     DeadlockCall,
+    ClaimsCall,
+    HoldersCall,
     (Vec<TxnId>, Option<UserId>),
     (PartitionId, u64),
     (EncodedKey, u64)
@@ -19,6 +21,28 @@ crate::messages!(
 
 // Answers.
 crate::messages!(Result<TxnResponse, Error>, Vec<HeldLock>, Vec<Claim>, Option<u64>, Option<Result<KeyResult, Error>>);
+crate::messages!(ClaimsAnswer, HoldersAnswer);
+
+/// A partition's new leader asks a node for its locks there.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ClaimsCall {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The leader's term.
+    pub term: u64,
+    /// None for the first page.
+    pub from: Option<ClaimCursor>,
+}
+
+/// The first timestamp of the node's process, and a page of its locks. None if it cannot tell.
+pub type ClaimsAnswer = Option<(Timestamp, ClaimPage)>;
+
+/// A leader asks a node which of these transactions have ended.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct HoldersCall(pub Vec<TxnId>);
+
+/// The first timestamp of the node's process, and the transactions that need no locks. None if it cannot tell.
+pub type HoldersAnswer = Option<(Timestamp, Vec<TxnId>)>;
 
 /// A request that another node took in.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -13,11 +13,11 @@ mod partition;
 
 pub use answers::{Answer, LockAnswer, LockAsk};
 pub use control::{BaseProgress, ClosedPartitions, ControlAnswer, ControlCall, CopyPage, FragmentCall};
-pub use coordinators::{DeadlockCall, TxnAsk};
+pub use coordinators::{ClaimsAnswer, ClaimsCall, DeadlockCall, HoldersAnswer, HoldersCall, TxnAsk};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;
 pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
-pub use oracle::{GrantAnswer, GrantCall};
+pub use oracle::{GrantAnswer, GrantCall, GrantWithRevocations};
 pub use partition::{
     DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall,
     SuspectCall, TxnCall,

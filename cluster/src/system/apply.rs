@@ -99,6 +99,10 @@ impl SystemState {
             SystemCommand::Layout(command) => {
                 self.change_layout(epoch, command).map(|()| SystemApplied::LayoutChanged(epoch))
             }
+            SystemCommand::RevokeLocks(revocation) => {
+                Arc::make_mut(&mut self.revocations).add(index, revocation);
+                Ok(SystemApplied::LocksRevoked(self.revocations.clone()))
+            }
             SystemCommand::Finalize { version } => {
                 if version > self.active_version {
                     (self.active_version, self.epoch) = (version, epoch);

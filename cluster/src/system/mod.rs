@@ -30,6 +30,7 @@ use crate::partition_map::Territory;
 use crate::regions::RegionCommand;
 use crate::timeline::{NewTimeline, Side, Timelines};
 use crate::timestamp::Timestamp;
+use crate::txn::{Revocation, Revocations};
 use crate::version::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,6 +144,9 @@ pub struct SystemState {
     /// From cluster version 8 on.
     #[serde(default, skip_serializing_if = "Timelines::is_empty")]
     pub timelines: Timelines,
+    /// From cluster version 12 on.
+    #[serde(default, skip_serializing_if = "Revocations::is_empty")]
+    pub revocations: Arc<Revocations>,
 }
 
 impl SystemState {
@@ -299,6 +303,8 @@ pub enum SystemCommand {
         /// The nodes for a new colocation group, best first.
         nodes: Vec<NodeId>,
     },
+    /// No commit that relies on these locks gets a later timestamp. Needs cluster version 12.
+    RevokeLocks(Revocation),
 }
 
 impl SystemCommand {
@@ -355,4 +361,6 @@ pub enum SystemApplied {
     JobChanged(u64),
     /// The layout command, or the side of the timelines, is in effect from this map on.
     LayoutChanged(Epoch),
+    /// All revocations, with the new one.
+    LocksRevoked(Arc<Revocations>),
 }

@@ -168,6 +168,7 @@ pub struct Commit {
     /// See [`TxnStep::Commit`].
     is_replicated: bool,
     result: Option<Bytes>,
+    locked_since: Option<Timestamp>,
     unlocked: Unlocked,
     phase: Phase,
     /// What is still to be prepared: each partition takes one part after the other.
@@ -237,6 +238,11 @@ impl Commit {
         self.result = result;
     }
 
+    /// Has the anchor abort it if the locks that it has relied on since then are revoked.
+    pub fn set_locked_since(&mut self, since: Option<Timestamp>) {
+        self.locked_since = since;
+    }
+
     /// One that its anchor has decided already, and whose coordinator is gone: `others` are told.
     pub fn decided(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, at: Timestamp) -> Self {
         Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Telling) }
@@ -250,6 +256,7 @@ impl Commit {
             again: false,
             is_replicated: false,
             result: None,
+            locked_since: None,
             unlocked: Unlocked::default(),
             phase,
             parts: BTreeMap::new(),
@@ -539,6 +546,7 @@ impl Commit {
             before: self.before,
             is_replicated: self.is_replicated,
             result: self.result.clone(),
+            locked_since: self.locked_since,
         };
         if self.is_staged {
             self.deadline = now + PURSUE_MAX;

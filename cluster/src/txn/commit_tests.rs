@@ -194,6 +194,7 @@ fn a_locked_write_does_not_wait_long_in_a_write_skew() {
             before: None,
             is_replicated: false,
             result: None,
+            locked_since: None,
         };
         let waits = |reads, writes| patience(&blocked(false), &step, Unlocked { reads, writes });
         assert_eq!(waits(true, false), BLOCKED_MAX);
@@ -214,6 +215,7 @@ fn of_two_commits_that_may_block_each_other_the_older_gives_up_soon() {
         before: None,
         is_replicated: false,
         result: None,
+        locked_since: None,
     };
     assert_eq!(patience(&blocked(true), &step, Unlocked { reads: true, writes: false }), OLDER_MAX);
     assert_eq!(patience(&blocked(true), &step, Unlocked::default()), LOCKED_MAX);

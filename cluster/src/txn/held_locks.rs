@@ -2,7 +2,7 @@
 //!
 //! A grant of the old leader may arrive after the node has answered the new one. Grants name their term, so such a grant is refused.
 //!
-//! A node does not learn that its lock has expired, so two nodes may claim the same key. The later [`Grant`] wins.
+//! A node may not know yet that its locks are revoked, so two nodes may claim the same key. The later [`Grant`] wins.
 
 use super::{LockMode, LockSpans, TxnId};
 use crate::error::Error;
@@ -11,14 +11,16 @@ use crate::key::EncodedKey;
 use crate::key_map::KeyMap;
 use crate::partition_map::PartitionMap;
 use crate::reshape::moved;
+use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::ops::Bound;
 
-/// Locks that are remembered per transaction and partition. Further ones end with their leader.
-const REMEMBERED_MAX: usize = 4096;
+/// Below cluster version 12, the locks of one transaction that a new leader learns. Further ones end with the old leader.
+const REPORTED_MAX: usize = 4096;
 
-/// Bytes of one answer to a new leader. Further locks end with the old one.
+/// Bytes of one answer to a new leader. From cluster version 12 on, further pages follow.
 const REPORT_BYTES_MAX: usize = 1 << 20;
 
 /// Stands for the term of a retired partition, whose grants no longer count.
@@ -39,34 +41,63 @@ pub struct Grant {
 /// A lock that a node believes it holds, and its latest grant.
 pub type Claim = (HeldLock, Grant);
 
-/// The order in which a new leader restores locks: latest grant first. A lock that conflicts with a restored one had expired.
+/// The order in which a new leader restores locks: latest grant first. A lock that conflicts with a restored one was lost.
 pub fn by_precedence(mut claims: Vec<Claim>) -> Vec<HeldLock> {
     claims.sort_by_key(|&(_, grant)| Reverse(grant));
     claims.into_iter().map(|(lock, _)| lock).collect()
 }
 
+/// The first lock of a page.
+pub type ClaimCursor = (TxnId, EncodedKey);
+
+/// A part of a node's locks in one partition.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimPage {
+    /// Key locks.
+    pub claims: Vec<Claim>,
+    /// Escalated locks. They come with the last page, because they may replace key locks until then.
+    pub spans: Vec<(TxnId, LockSpans)>,
+    /// None after the last page.
+    pub next: Option<ClaimCursor>,
+}
+
 type Modes = KeyMap<(LockMode, Grant)>;
 
-/// What a node tells a new leader, and where it keeps leases alive.
+/// A transaction that has asked for a lock.
+#[derive(Debug, Default)]
+struct Holder {
+    /// A timestamp from before its first request.
+    asked_at: Timestamp,
+    has_grants: bool,
+    /// The partitions that it has asked.
+    partitions: BTreeMap<PartitionId, Modes>,
+    spans: Option<LockSpans>,
+    /// A new leader may restore its locks after it has applied its commit.
+    is_reported: bool,
+    /// The undecided commits that rely on its locks.
+    pins: usize,
+    /// It has ended while it was pinned.
+    has_ended: bool,
+}
+
+/// See the [module](self).
 #[derive(Debug, Default)]
 pub struct HeldLocks {
-    held: BTreeMap<TxnId, BTreeMap<PartitionId, Modes>>,
+    holders: BTreeMap<TxnId, Holder>,
     /// The newest term in which each partition's leader has asked.
     terms: BTreeMap<PartitionId, u64>,
-    /// Transactions whose locks a new leader may restore after it has applied their commit.
-    reported: BTreeSet<TxnId>,
-    /// Escalated locks. A new leader learns of them with the next renewal.
-    spans: BTreeMap<TxnId, LockSpans>,
+}
+
+fn claim_bytes(key: &EncodedKey) -> usize {
+    key.as_bytes().len() + 80
 }
 
 impl HeldLocks {
-    fn modes(&mut self, txn: TxnId, partition: PartitionId) -> &mut Modes {
-        self.held.entry(txn).or_default().entry(partition).or_default()
-    }
-
-    /// A transaction is about to ask a partition. It may get a lock there even if the answer is lost.
-    pub fn asks(&mut self, txn: TxnId, partition: PartitionId) {
-        self.modes(txn, partition);
+    /// A transaction is about to ask a partition. It may get a lock there even if the answer is lost. `now` is an issued timestamp.
+    pub fn asks(&mut self, txn: TxnId, partition: PartitionId, now: impl FnOnce() -> Timestamp) {
+        let holder =
+            self.holders.entry(txn).or_insert_with(|| Holder { asked_at: now(), ..Holder::default() });
+        holder.partitions.entry(partition).or_default();
     }
 
     /// The leader of a term has granted locks.
@@ -87,110 +118,191 @@ impl HeldLocks {
         if self.terms.get(&partition).is_some_and(|&newest| grant.term < newest) {
             return Err(Error::unavailable(format!("{partition} got a new leader while a lock was granted")));
         }
-        let modes = self.modes(txn, partition);
+
+        let holder = self.holders.entry(txn).or_default();
+        holder.has_grants = true;
+        let modes = holder.partitions.entry(partition).or_default();
         for key in keys {
-            if let Some(held) = modes.get_mut(key) {
+            match modes.get_mut(key) {
                 // The grant of a weaker mode does not confirm the stronger one.
-                *held = (mode, grant).max(*held);
-            } else if modes.len() < REMEMBERED_MAX {
-                modes.insert(key.clone(), (mode, grant));
+                Some(held) => *held = (mode, grant).max(*held),
+                None => drop(modes.insert(key.clone(), (mode, grant))),
             }
         }
         Ok(())
     }
 
-    /// A transaction weakens locks, or releases those without a mode.
-    pub fn lower(&mut self, txn: TxnId, partition: PartitionId, keys: &[(EncodedKey, Option<LockMode>)]) {
-        let modes = self.modes(txn, partition);
-        for (key, to) in keys {
-            if let Some(((mode, grant), to)) = modes.remove(key).zip(*to) {
-                modes.insert(key.clone(), (mode.min(to), grant));
-            }
-        }
+    /// The time since which a transaction has relied on locks. None if it has never got one.
+    pub fn locked_since(&self, txn: TxnId) -> Option<Timestamp> {
+        self.holders.get(&txn).filter(|holder| holder.has_grants).map(|holder| holder.asked_at)
     }
 
-    /// Assigns the locks of retired partitions to their successors, which gather them like new leaders.
-    pub fn follow(&mut self, map: &PartitionMap) {
-        for partitions in self.held.values_mut() {
-            let retired: Vec<_> =
-                partitions.extract_if(.., |partition, _| map.is_retired(*partition)).collect();
-            for (partition, modes) in retired {
-                self.terms.insert(partition, RETIRED);
-                for (key, (mode, Grant { term, serial })) in modes.into_entries() {
-                    // These grants keep their order, and precede all of the successor's.
-                    let grant = Grant { term: 0, serial: term << 40 | serial };
-                    let modes = partitions.entry(map.partition_of(&key).unwrap_or_default()).or_default();
-                    if !modes.contains_key(&key) {
-                        modes.insert(key, (mode, grant));
-                    }
+    /// Whether a transaction may still need locks.
+    pub fn has(&self, txn: TxnId) -> bool {
+        self.holders.contains_key(&txn)
+    }
+
+    /// A transaction weakens locks, or releases those without a mode.
+    pub fn lower(&mut self, txn: TxnId, keys: &[(EncodedKey, Option<LockMode>)]) {
+        // After a split, a key may still be listed under the retired partition.
+        for modes in self.holders.get_mut(&txn).into_iter().flat_map(|holder| holder.partitions.values_mut())
+        {
+            for (key, to) in keys {
+                if let Some(((mode, grant), to)) = modes.remove(key).zip(*to) {
+                    modes.insert(key.clone(), (mode.min(to), grant));
                 }
             }
         }
     }
 
-    /// Forgets a transaction. Answers the partitions that it has asked.
-    pub fn end(&mut self, txn: TxnId) -> Vec<PartitionId> {
-        self.reported.remove(&txn);
-        self.spans.remove(&txn);
-        self.held.remove(&txn).unwrap_or_default().into_keys().collect()
-    }
+    /// Assigns the locks of retired partitions to their successors, which gather them like new leaders. Also counts the partitions of
+    /// escalated locks as asked.
+    pub fn follow(&mut self, map: &PartitionMap) {
+        self.terms.iter_mut().filter(|(id, _)| map.is_retired(**id)).for_each(|(_, term)| *term = RETIRED);
+        for Holder { partitions, spans, .. } in self.holders.values_mut() {
+            let retired: Vec<_> =
+                partitions.extract_if(.., |partition, _| map.is_retired(*partition)).collect();
+            for (partition, modes) in retired {
+                self.terms.insert(partition, RETIRED);
+                for (key, (mode, Grant { term, serial })) in modes.into_entries() {
+                    let Some(successor) = map.partition_of(&key) else { continue };
+                    // These grants keep their order, and precede all of the successor's.
+                    let grant = Grant { term: 0, serial: term << 40 | serial };
+                    let modes = partitions.entry(successor).or_default();
+                    if !modes.contains_key(&key) {
+                        modes.insert(key, (mode, grant));
+                    }
+                }
+            }
 
-    /// Whether no transaction holds a lock or has asked for one.
-    pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
-    }
-
-    /// A transaction has committed in these partitions. Their leaders release its locks when they learn that, so [`Self::end`] omits them.
-    pub fn committed(&mut self, txn: TxnId, partitions: &[PartitionId]) {
-        if let Some(held) = self
-            .held
-            .get_mut(&txn)
-            .filter(|_| !self.reported.contains(&txn) && !self.spans.contains_key(&txn))
-        {
-            held.retain(|partition, _| !partitions.contains(partition));
-        }
-    }
-
-    /// Sets a transaction's escalated locks.
-    pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans) {
-        self.spans.insert(txn, spans);
-    }
-
-    /// A transaction's escalated locks.
-    pub fn spans(&self, txn: TxnId) -> Option<&LockSpans> {
-        self.spans.get(&txn)
-    }
-
-    /// Counts the partitions of all escalated locks as asked. They change with splits and merges.
-    pub fn locate_spans(&mut self, map: &PartitionMap) {
-        for (&txn, LockSpans { spans, .. }) in &self.spans {
-            for partition in
-                spans.iter().flat_map(|(span, _)| map.partitions_in(&span.first, &span.last.successor()))
-            {
-                self.held.entry(txn).or_default().entry(partition).or_default();
+            for (span, _) in spans.iter().flat_map(|all| &all.spans) {
+                for partition in map.partitions_in(&span.first, &span.last.successor()) {
+                    partitions.entry(partition).or_default();
+                }
             }
         }
     }
 
-    /// Each transaction with each partition that it has asked.
-    pub fn leases(&self) -> Vec<(TxnId, PartitionId)> {
-        self.held.iter().flat_map(|(&txn, all)| all.keys().map(move |&partition| (txn, partition))).collect()
+    /// Keeps a transaction's locks beyond its end, until a commit that relies on them is decided. Returns [`Self::locked_since`], and
+    /// does nothing without one.
+    pub fn pin(&mut self, txn: TxnId) -> Option<Timestamp> {
+        let holder = self.holders.get_mut(&txn).filter(|holder| holder.has_grants)?;
+        holder.pins += 1;
+        Some(holder.asked_at)
     }
 
-    /// The answer to a partition's new leader. Small transactions come first, so that a large one cannot crowd them out.
-    pub fn report(&mut self, partition: PartitionId, term: u64) -> Vec<Claim> {
+    /// Undoes [`Self::pin`]. True if the transaction has ended meanwhile, so that [`Self::end`] must be repeated.
+    pub fn unpin(&mut self, txn: TxnId) -> bool {
+        self.holders.get_mut(&txn).is_some_and(|holder| {
+            holder.pins -= 1;
+            holder.has_ended
+        })
+    }
+
+    /// Whether an undecided commit relies on a transaction's locks.
+    pub fn is_pinned(&self, txn: TxnId) -> bool {
+        self.holders.get(&txn).is_some_and(|holder| holder.pins > 0)
+    }
+
+    /// Forgets a transaction, unless it is pinned. Returns the partitions that it has asked, and whether it is known to hold locks there.
+    pub fn end(&mut self, txn: TxnId) -> Vec<(PartitionId, bool)> {
+        if let Some(holder) = self.holders.get_mut(&txn).filter(|holder| holder.pins > 0) {
+            holder.has_ended = true;
+            return Vec::new();
+        }
+        let Holder { partitions, spans, .. } = self.holders.remove(&txn).unwrap_or_default();
+        partitions.into_iter().map(|(id, modes)| (id, spans.is_some() || !modes.is_empty())).collect()
+    }
+
+    /// Whether no transaction holds a lock or has asked for one.
+    pub fn is_empty(&self) -> bool {
+        self.holders.is_empty()
+    }
+
+    /// A transaction has committed in these partitions. Their leaders release its locks when they learn that, so [`Self::end`] omits them.
+    pub fn committed(&mut self, txn: TxnId, partitions: &[PartitionId]) {
+        if let Some(holder) = self.holders.get_mut(&txn)
+            && !holder.is_reported
+            && holder.spans.is_none()
+        {
+            holder.partitions.retain(|partition, _| !partitions.contains(partition));
+        }
+    }
+
+    /// Sets a transaction's escalated locks, and forgets the key locks that they cover.
+    pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans) {
+        let Some(holder) = self.holders.get_mut(&txn) else { return };
+        for modes in holder.partitions.values_mut() {
+            for (key, held) in std::mem::take(modes).into_entries() {
+                if spans.mode_of(&key) < Some(held.0) {
+                    modes.insert(key, held);
+                }
+            }
+        }
+        holder.spans = Some(spans);
+    }
+
+    /// Each transaction with each partition that it has asked, and with its escalated locks.
+    pub fn leases(&self) -> impl Iterator<Item = (TxnId, PartitionId, Option<&LockSpans>)> {
+        self.holders.iter().flat_map(|(&txn, holder)| {
+            holder.partitions.keys().map(move |&partition| (txn, partition, holder.spans.as_ref()))
+        })
+    }
+
+    /// Refuses the grants of earlier terms from now on, and returns the transactions that have asked the partition.
+    fn begin_report(&mut self, partition: PartitionId, term: u64) -> Vec<(TxnId, &Holder, &Modes)> {
         let newest = self.terms.entry(partition).or_default();
         *newest = term.max(*newest);
-        let mut all: Vec<_> =
-            self.held.iter().filter_map(|(&txn, all)| Some((txn, all.get(&partition)?))).collect();
-        all.sort_by_key(|(_, modes)| modes.len());
-        self.reported.extend(all.iter().map(|(txn, _)| *txn));
-        let locks = all.into_iter().flat_map(|(txn, modes)| {
-            modes.iter().map(move |(key, &(mode, grant))| ((txn, key.clone(), mode), grant))
+        for holder in self.holders.values_mut() {
+            holder.is_reported |= holder.partitions.contains_key(&partition);
+        }
+        let all = self.holders.iter();
+        all.filter_map(|(&txn, holder)| Some((txn, holder, holder.partitions.get(&partition)?))).collect()
+    }
+
+    /// An answer to a partition's new leader. It omits the transactions whose first request preceded `revoked_before`.
+    pub fn report_page(
+        &mut self,
+        (partition, term): (PartitionId, u64),
+        from: Option<&ClaimCursor>,
+        revoked_before: Timestamp,
+    ) -> ClaimPage {
+        let mut all = self.begin_report(partition, term);
+        all.retain(|(_, holder, _)| holder.asked_at >= revoked_before);
+
+        let (mut page, mut bytes) = (ClaimPage::default(), 0);
+        for &(txn, _, modes) in &all {
+            let start = match from {
+                Some((first, _)) if txn < *first => None,
+                Some((first, key)) if txn == *first => Some(key),
+                _ => modes.keys().next(),
+            };
+            for (key, &(mode, grant)) in start.into_iter().flat_map(|key| modes.range(key, Bound::Unbounded))
+            {
+                if bytes >= REPORT_BYTES_MAX {
+                    return ClaimPage { next: Some((txn, key.clone())), ..page };
+                }
+                bytes += claim_bytes(key);
+                page.claims.push(((txn, key.clone(), mode), grant));
+            }
+        }
+        page.spans = all.iter().filter_map(|(txn, holder, _)| Some((*txn, holder.spans.clone()?))).collect();
+        page
+    }
+
+    /// The only answer below cluster version 12. Small transactions come first, so that a large one cannot crowd them out.
+    pub fn report(&mut self, partition: PartitionId, term: u64) -> Vec<Claim> {
+        let mut all = self.begin_report(partition, term);
+        all.sort_by_key(|(.., modes)| modes.len());
+        let locks = all.into_iter().flat_map(|(txn, _, modes)| {
+            modes
+                .iter()
+                .take(REPORTED_MAX)
+                .map(move |(key, &(mode, grant))| ((txn, key.clone(), mode), grant))
         });
         let mut bytes = 0;
         let fits = |((_, key, _), _): &Claim| {
-            bytes += key.as_bytes().len() + 80;
+            bytes += claim_bytes(key);
             bytes <= REPORT_BYTES_MAX
         };
         locks.take_while(fits).collect()
@@ -200,7 +312,8 @@ impl HeldLocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{KeyspaceId, NodeId, Timestamp};
+    use crate::txn::KeySpan;
+    use crate::{KeyspaceId, NodeId};
 
     const HERE: PartitionId = PartitionId(1);
 
@@ -237,7 +350,7 @@ mod tests {
     fn a_late_grant_of_the_old_leader_is_refused() {
         let mut held = HeldLocks::default();
         held.granted(txn(1), HERE, grant(3, 0), &[key(1), key(2)], LockMode::Update).expect("is in time");
-        held.lower(txn(1), HERE, &[(key(1), None), (key(2), Some(LockMode::Share))]);
+        held.lower(txn(1), &[(key(1), None), (key(2), Some(LockMode::Share))]);
         assert_eq!(held.report(HERE, 4), [((txn(1), key(2), LockMode::Share), grant(3, 0))]);
         held.granted(txn(1), HERE, grant(3, 0), &[key(3)], LockMode::Update).expect_err("is late");
         held.granted(txn(1), HERE, grant(4, 0), &[key(3)], LockMode::Update).expect("is the new leader's");
@@ -249,24 +362,58 @@ mod tests {
         held.granted(txn(1), HERE, grant(3, 0), &[key(1)], LockMode::Update).expect("is in time");
         held.report(HERE, 4);
         held.granted(txn(2), HERE, grant(4, 1), &[key(2)], LockMode::Update).expect("is in time");
-        held.asks(txn(2), other);
+        held.asks(txn(2), other, || Timestamp(1));
         let released = [1, 2].map(|number| {
             held.committed(txn(number), &[HERE]);
             held.end(txn(number))
         });
-        assert_eq!(released, [[HERE], [other]]);
+        assert_eq!(released, [[(HERE, true)], [(other, false)]]);
+    }
+
+    #[test]
+    fn pages_report_every_lock_that_is_not_revoked() {
+        let mut held = HeldLocks::default();
+        let many: Vec<_> = (0..20_000).map(key).collect();
+        for number in 1..=4 {
+            held.asks(txn(number), HERE, || Timestamp(number));
+            held.granted(txn(number), HERE, grant(1, 0), &many, LockMode::Share).expect("is in time");
+        }
+        let span = KeySpan { first: key(1), last: key(19_999) };
+        let spans = LockSpans { revision: 1, spans: vec![(span, LockMode::Share)] };
+        held.set_spans(txn(3), spans.clone());
+
+        let mut page = held.report_page((HERE, 2), None, Timestamp(2));
+        let mut claims = std::mem::take(&mut page.claims);
+        while let Some(next) = page.next {
+            page = held.report_page((HERE, 2), Some(&next), Timestamp(2));
+            claims.append(&mut page.claims);
+        }
+        let count = |number| claims.iter().filter(|(lock, _)| lock.0 == txn(number)).count();
+        assert_eq!(([1, 2, 3, 4].map(count), page.spans), ([0, 20_000, 1, 20_000], vec![(txn(3), spans)]));
+    }
+
+    #[test]
+    fn pinned_locks_outlast_their_transaction() {
+        let mut held = HeldLocks::default();
+        held.asks(txn(1), HERE, || Timestamp(7));
+        assert_eq!(held.pin(txn(1)), None, "it has no lock yet");
+        held.granted(txn(1), HERE, grant(1, 0), &[key(1)], LockMode::Share).expect("is in time");
+        assert_eq!(held.pin(txn(1)), Some(Timestamp(7)));
+        assert!(held.end(txn(1)).is_empty() && held.has(txn(1)));
+        assert!(held.unpin(txn(1)));
+        assert_eq!(held.end(txn(1)), [(HERE, true)]);
     }
 
     #[test]
     fn reports_are_bounded_and_prefer_small_transactions() {
         let mut held = HeldLocks::default();
-        let many: Vec<_> = (0..2 * REMEMBERED_MAX).map(key).collect();
+        let many: Vec<_> = (0..2 * REPORTED_MAX).map(key).collect();
         for number in 0..10 {
             let keys = if number == 9 { &many[..1] } else { &many };
             held.granted(txn(number), HERE, grant(1, 0), keys, LockMode::Share).expect("is in time");
         }
         let report = held.report(HERE, 2);
         let count = |number| report.iter().filter(|(lock, _)| lock.0 == txn(number)).count();
-        assert_eq!([0, 8, 9].map(count), [REMEMBERED_MAX, 0, 1]);
+        assert_eq!([0, 8, 9].map(count), [REPORTED_MAX, 0, 1]);
     }
 }

@@ -53,6 +53,11 @@ pub struct LockSpans {
 impl LockSpans {
     /// The strongest mode in which they cover a key.
     pub fn mode_of(&self, key: &EncodedKey) -> Option<LockMode> {
-        self.spans.iter().filter(|(span, _)| span.contains(key)).map(|(_, mode)| *mode).max()
+        self.modes_of(key).max()
+    }
+
+    /// All modes in which they cover a key.
+    pub fn modes_of(&self, key: &EncodedKey) -> impl Iterator<Item = LockMode> {
+        self.spans.iter().filter(move |(span, _)| span.contains(key)).map(|(_, mode)| *mode)
     }
 }

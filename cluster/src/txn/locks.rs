@@ -1,9 +1,9 @@
 //! Key locks of one partition, as its leader keeps them.
 //!
-//! A request is granted as soon as no holder's [mode](LockMode) conflicts with it. Waiters are served in the order in which they came. A holder's
-//! coordinator keeps its lease alive.
+//! A request is granted as soon as no holder's [mode](LockMode) conflicts with it. Waiters are served in the order in which they came.
 //!
-//! Locks are not replicated. They only spare transactions a refused commit: the commit checks everything again.
+//! Locks are not replicated. They end at their holder's request, or after a [revocation](super::Revocations). Below cluster version 12
+//! they end with a lease instead, which the holder's node renews.
 //!
 //! A transaction's [spans](LockSpans) stand for a lock on each of their keys. It becomes the holder of such a key when another transaction
 //! waits for that, so queues and deadlock detection know only keys.
@@ -18,7 +18,7 @@ use crate::key_map::KeyMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// How long a lock is held without a word from its holder's coordinator, in milliseconds.
+/// How long a node may be silent before it loses its locks, in milliseconds.
 pub const LOCK_LEASE_MS: u64 = 3_000;
 
 /// Transactions that may wait for locks of one partition; beyond it `overloaded`.
@@ -154,7 +154,7 @@ impl Locks {
         until_ms: u64,
     ) -> Result<Vec<LockEvent>, Error> {
         for (holder, held) in self.spans_blocking(key, txn, mode) {
-            // If another transaction holds the key, the span's transaction has never locked it.
+            // If another transaction holds the key, the span's transaction has never locked it in this mode.
             if self.holders.get_or_default(key).admit(holder, held) {
                 self.keys.entry(holder).or_default().1.get_or_default(key);
             }
@@ -188,7 +188,7 @@ impl Locks {
         }
     }
 
-    /// Takes a lock unless a holder conflicts. Waiters learn of the new holder when they ask again.
+    /// Takes a lock unless a holder conflicts. Waiters learn of the new holder from [`Self::end_waits`].
     pub fn take_free(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
         (self.spans.is_empty() || self.spans_blocking(key, txn, mode).is_empty())
             && self.take_key(key, txn, mode, now_ms)
@@ -197,10 +197,29 @@ impl Locks {
     /// The other transactions whose spans conflict with a new lock, each with its mode.
     fn spans_blocking(&self, key: &EncodedKey, txn: TxnId, mode: LockMode) -> Vec<(TxnId, LockMode)> {
         let others = self.spans.iter().filter(|(holder, _)| **holder != txn);
-        let covering = others.filter_map(|(&holder, spans)| Some((holder, spans.mode_of(key)?)));
+        let covering =
+            others.flat_map(|(&holder, spans)| spans.modes_of(key).map(move |held| (holder, held)));
         covering
             .filter(|&(_, held)| mode.conflicts_with(held) && self.mode_of(key, txn) < Some(mode))
             .collect()
+    }
+
+    /// The transactions that keep another one from a lock.
+    pub fn blockers(&self, key: &EncodedKey, txn: TxnId, mode: LockMode) -> impl Iterator<Item = TxnId> {
+        let holders = self.holders.get(key).into_iter().flat_map(move |all| all.blocking(txn, mode));
+        holders.chain(self.spans_blocking(key, txn, mode).into_iter().map(|(holder, _)| holder))
+    }
+
+    /// Whether a transaction holds a lock or has asked for one.
+    pub fn has(&self, txn: TxnId) -> bool {
+        self.keys.contains_key(&txn)
+    }
+
+    /// All such transactions, each with the time for which nothing was heard of it.
+    pub fn silences_ms(&self, now_ms: u64) -> impl Iterator<Item = (TxnId, u64)> {
+        self.keys
+            .iter()
+            .map(move |(&txn, (alive_ms, _))| (txn, (now_ms + LOCK_LEASE_MS).saturating_sub(*alive_ms)))
     }
 
     fn mode_of(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
@@ -300,8 +319,9 @@ impl Locks {
         self.lower(key, txn, Some(LockMode::Exclusive))
     }
 
-    /// Ends a transaction's wait for a key, and weakens its lock to a mode. None releases the lock.
+    /// Ends a transaction's wait for a key, and weakens its lock to a mode. None releases the lock. The mode of its spans stays.
     pub fn lower(&mut self, key: &EncodedKey, txn: TxnId, to: Option<LockMode>) -> Vec<LockEvent> {
+        let to = to.max(self.spans.get(&txn).and_then(|spans| spans.mode_of(key)));
         let Some(holders) = self.holders.get_mut(key) else { return Vec::new() };
         match (holders.0.iter_mut().find(|(holder, _)| *holder == txn), to) {
             (Some((_, held)), Some(to)) => *held = to.min(*held),
@@ -358,6 +378,14 @@ impl Locks {
         let gone: Vec<TxnId> =
             self.keys.iter().filter(|(_, (alive_ms, _))| *alive_ms < now_ms).map(|(&txn, _)| txn).collect();
         let mut events: Vec<LockEvent> = gone.into_iter().flat_map(|txn| self.release(txn)).collect();
+        events.extend(self.end_waits(now_ms));
+        events
+    }
+
+    /// Ends waits whose time is over, and tells the other waiters of holders that have passed them.
+    pub fn end_waits(&mut self, now_ms: u64) -> Vec<LockEvent> {
+        let contended: Vec<EncodedKey> = self.queues.keys().cloned().collect();
+        let mut events: Vec<LockEvent> = contended.iter().flat_map(|key| self.serve(key)).collect();
         let mut overdue = Vec::new();
         let mut timeouts = Vec::new();
         for (key, queue) in &mut self.queues {
@@ -382,9 +410,12 @@ impl Locks {
 
     /// When something is due next: a wait or a lease is over.
     pub fn next_due_ms(&self) -> Option<u64> {
-        let waits = self.queues.values().flatten().map(Waiter::due_ms);
-        let leases = self.keys.values().map(|(alive_ms, _)| *alive_ms);
-        waits.chain(leases).min()
+        self.keys.values().map(|(alive_ms, _)| *alive_ms).chain(self.next_timeout_ms()).min()
+    }
+
+    /// When the next wait is over.
+    pub fn next_timeout_ms(&self) -> Option<u64> {
+        self.queues.values().flatten().map(Waiter::due_ms).min()
     }
 
     /// Whether any transaction holds a key.

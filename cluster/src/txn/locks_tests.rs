@@ -131,3 +131,24 @@ fn a_span_blocks_its_keys_until_a_later_revision_drops_it() {
     assert_eq!(locks.set_spans(txn(1), spans(1, &[]), 0), [], "a late message");
     assert_eq!(locks.set_spans(txn(1), spans(3, &[]), 0), [granted(2)]);
 }
+
+#[test]
+fn a_weaker_span_blocks_where_the_stronger_one_cannot() {
+    let spans = [Share, Update].map(|mode| (crate::txn::KeySpan::of(&key()), mode)).into();
+    let mut locks = Locks::default();
+    ask(&mut locks, 1, Share);
+    ask(&mut locks, 2, Share);
+    locks.set_spans(txn(1), LockSpans { revision: 1, spans }, 0);
+    assert_eq!(ask(&mut locks, 3, Update), [behind(3, &[2, 1], 0, None)]);
+    assert_eq!(locks.release(txn(2)), [behind(3, &[1], 0, None)]);
+    assert_eq!(locks.lower(&key(), txn(1), None), [], "the spans still cover the key");
+}
+
+#[test]
+fn a_waiter_learns_of_a_holder_that_has_passed_it() {
+    let mut locks = Locks::default();
+    ask(&mut locks, 1, Share);
+    ask(&mut locks, 2, Update);
+    assert!(locks.take_free(&key(), txn(3), Share, 0));
+    assert_eq!(locks.end_waits(1), [behind(2, &[1, 3], 0, None)]);
+}

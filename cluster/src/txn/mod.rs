@@ -9,6 +9,7 @@ mod locks;
 mod names;
 mod range_delete;
 mod request;
+mod revocations;
 mod sql_op;
 mod step;
 mod waits;
@@ -18,7 +19,7 @@ pub use coordinator::{
     Bounds, Coordinator, KNOWN_VALUES_MAX, Plan, SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage,
     SpillRead,
 };
-pub use held_locks::{Claim, Grant, HeldLock, HeldLocks, by_precedence};
+pub use held_locks::{Claim, ClaimCursor, ClaimPage, Grant, HeldLock, HeldLocks, by_precedence};
 pub use lock_request::{
     KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, WhenBusy,
 };
@@ -26,6 +27,7 @@ pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks};
 pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
+pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use sql_op::{Keep, SqlOp};
 pub use step::{
     ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied,

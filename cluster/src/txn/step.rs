@@ -76,6 +76,9 @@ pub enum TxnStep {
         /// The result of forwarded work, which is retained with the outcome. Requires cluster version 9.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         result: Option<Bytes>,
+        /// It relies on locks since then. The leader aborts it if they are [revoked](super::Revocations). Requires cluster version 12.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        locked_since: Option<Timestamp>,
     },
     /// Checks, and holds on to what was read and is to be written until the anchor has decided.
     Prepare(Prepare),

@@ -85,6 +85,11 @@ impl Waits {
         }
     }
 
+    /// Whether a sibling of this transaction is requesting a lock.
+    pub fn has_requester(&self, txn: TxnId) -> bool {
+        self.requesters.contains_key(&txn)
+    }
+
     /// The transaction whose wait holds up this one: a sibling, or itself.
     pub fn waiter_for(&self, txn: TxnId) -> TxnId {
         self.requesters.get(&txn).copied().unwrap_or(txn)

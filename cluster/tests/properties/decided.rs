@@ -184,6 +184,7 @@ fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
         before: None,
         is_replicated: false,
         result: None,
+        locked_since: None,
     };
     let by = txn();
     assert_eq!(
@@ -208,6 +209,7 @@ fn commit(node: u64, effects: Effects) -> TxnStep {
         before: None,
         is_replicated: false,
         result: None,
+        locked_since: None,
     }
 }
 

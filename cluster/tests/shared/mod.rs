@@ -230,6 +230,7 @@ pub(crate) fn steps(
             before: None,
             is_replicated: false,
             result: None,
+            locked_since: None,
         },
     )
 }

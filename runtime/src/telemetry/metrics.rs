@@ -367,6 +367,12 @@ pub const METRICS: &[Metric] = &[
         &["held"],
         "Transactions of exited processes whose locks or prepares a partition released before their lease ended.",
     ),
+    row(
+        "trandb_txn_lock_revocations_total",
+        Counter,
+        &[],
+        "Times that this node has had the locks of an unresponsive node revoked.",
+    ),
     row("trandb_txn_spills_total", Counter, &[], "Transactions that have spilled to disk."),
     row("trandb_txn_staged_commits_total", Counter, &[], "Commits of transactions that have spilled."),
     row("trandb_txn_held", Gauge, &["partition"], "Undecided transactions that hold keys of the partition."),

@@ -22,6 +22,7 @@ mod late_catalog_renewal;
 mod leader_disk_full;
 mod leadership_transfer;
 mod load;
+mod lost_locks;
 mod mixed_election_timeouts;
 mod models;
 mod old_disk_image;
@@ -83,6 +84,7 @@ pub const SCENARIOS: &[Scenario] = &[
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
     exclusion::SCENARIO,
+    lost_locks::SCENARIO,
     ingest::SCENARIO,
     ingest::IMPORTS,
     replication_slot::SCENARIO,

@@ -38,20 +38,32 @@ use tokio::sync::watch;
 use trandb_client::{Client, Condition, Error, Versioned, Written};
 
 pub use register::{REGISTERS, register};
+pub use sql::mutexes::MUTEX_COMMIT;
 pub use sql::rows::ROWS_READY;
 pub(crate) use sql::session::{Failure, Session};
 pub(crate) use sql::tolerate;
 
 /// The names of the workloads that need nodes to listen for SQL.
-pub const SQL: [&str; 4] =
-    [sql::KIND.name, sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name];
+pub const SQL: [&str; 5] = [
+    sql::KIND.name,
+    sql::rows::KIND.name,
+    sql::models::KIND.name,
+    sql::deadlocks::KIND.name,
+    sql::mutexes::KIND.name,
+];
 
 /// The places in [`WORKLOADS`] of those that run without being requested. `models` does not, because its setup takes much of a short run.
-/// `deadlocks` does not, because it writes no data for the storm's checks. The default scenario adds `rows` and `imports` without a random draw.
+/// `deadlocks` does not, because it writes no data for the storm's checks. The default scenario adds `rows`, `mutexes` and `imports` without a random draw.
 pub fn default_places() -> impl Iterator<Item = usize> {
     (0..WORKLOADS.len()).filter(|place| {
-        ![sql::rows::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name, imports::KIND.name]
-            .contains(&WORKLOADS[*place].name)
+        ![
+            sql::rows::KIND.name,
+            sql::models::KIND.name,
+            sql::deadlocks::KIND.name,
+            imports::KIND.name,
+            sql::mutexes::KIND.name,
+        ]
+        .contains(&WORKLOADS[*place].name)
     })
 }
 
@@ -103,6 +115,7 @@ pub const WORKLOADS: &[Kind] = &[
     sql::deadlocks::KIND,
     sql::rows::KIND,
     imports::KIND,
+    sql::mutexes::KIND,
 ];
 
 /// Where the workloads of these names are in [`WORKLOADS`].

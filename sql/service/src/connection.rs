@@ -3,6 +3,7 @@
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use futures_util::task::AtomicWaker;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -55,6 +56,8 @@ pub struct SqlControl {
     pub(crate) activity: Mutex<Activity>,
     /// Makes the running statement fail.
     pub(crate) is_cancelled: Arc<AtomicBool>,
+    /// The task of the running statement. A signal wakes it, because a wait for a lock would not notice that otherwise.
+    pub(crate) statement: AtomicWaker,
     /// Makes the pump roll back and close the connection.
     pub(crate) terminated: CancellationToken,
     /// Authorizes cancel requests.
@@ -69,6 +72,7 @@ impl SqlControl {
             self.terminated.cancel();
         }
         self.is_cancelled.store(true, Ordering::Relaxed);
+        self.statement.wake();
     }
 }
 

@@ -318,8 +318,14 @@ impl Session {
         for (key, mode) in table_keys(table, mode) {
             for steps in 1.. {
                 let open = self.open.as_mut().ok_or_else(without_transaction)?;
-                let (keyspace, step) =
-                    (CATALOG.into(), if wait == Wait::No { Duration::ZERO } else { lock_timeout.step()? });
+                let (keyspace, step) = (
+                    CATALOG.into(),
+                    match wait {
+                        Wait::No => Duration::ZERO,
+                        Wait::AtCommit => lock_timeout.step()?,
+                        Wait::Yes => lock_timeout.wait()?,
+                    },
+                );
                 let values = match open.store.locks.companion.as_mut().filter(|_| is_in_companion) {
                     Some(companion) => {
                         companion.try_lock(&keyspace, from_ref(&key), Lock::Any(mode), step).await?

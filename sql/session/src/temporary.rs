@@ -373,6 +373,10 @@ impl KvTransaction for WithRows {
         }
     }
 
+    fn holds_locks(&mut self, is_final: bool) -> BoxFuture<'_, Result<Option<bool>>> {
+        self.inner.holds_locks(is_final)
+    }
+
     fn join_session(&mut self, transactions: &TransactionList) {
         self.inner.join_session(transactions);
     }

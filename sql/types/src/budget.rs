@@ -26,6 +26,10 @@ pub trait Watch: Send + Sync {
     /// # Errors
     /// `57014` if it was cancelled or its time is up. `53200` if the node lacks the memory.
     fn check(&self, bytes: usize) -> Result<()>;
+    /// Whether a cancellation wakes the statement's task and ends its wait for a lock.
+    fn interrupts_waits(&self) -> bool {
+        false
+    }
     /// The statement has overrun its turn and cannot yield. The other tasks of its thread should move to another one.
     fn step_aside(&self);
 }
@@ -115,6 +119,12 @@ pub fn check_refused() -> Result<()> {
 pub fn check_cancelled() -> Result<()> {
     let refusal = WATCHING.with_borrow(|watching| watching.as_ref()?.watch.check(0).err());
     refusal.filter(|refusal| refusal.state() == state::QUERY_CANCELED).map_or(Ok(()), Err)
+}
+
+/// See [`Watch::interrupts_waits`].
+pub fn interrupts_waits() -> bool {
+    WATCHING
+        .with_borrow(|watching| watching.as_ref().is_some_and(|watching| watching.watch.interrupts_waits()))
 }
 
 #[inline]

@@ -9,7 +9,8 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use trandb_cluster::txn::{
-    Claim, Grant, HeldLock, HeldLocks, LOCK_LEASE_MS, Probed, Waits, by_precedence, describe_cycle,
+    Claim, Grant, HeldLock, HeldLocks, LOCK_LEASE_MS, LockRequest, Probed, Waits, by_precedence,
+    describe_cycle,
 };
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId, TxnId};
@@ -18,14 +19,14 @@ use trandb_cluster::{NodeId, PartitionId, TxnId};
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 
 /// How long a new leader waits for a node's locks. A slower node loses them.
-const GATHER_MAX: Duration = Duration::from_secs(2);
+pub(crate) const GATHER_MAX: Duration = Duration::from_secs(2);
 
 /// What the transactions of a node hold and wait for.
 #[derive(Debug, Default)]
 pub(crate) struct Locking {
     pub(crate) waits: Waits,
-    /// Told when they must give way.
-    victims: BTreeMap<TxnId, oneshot::Sender<String>>,
+    /// The requests that may be waiting, each with the channel that tells it to give way.
+    victims: BTreeMap<TxnId, (Arc<LockRequest>, oneshot::Sender<String>)>,
     /// Where they hold locks or wait for them.
     pub(crate) held: HeldLocks,
 }
@@ -35,10 +36,15 @@ impl Transactions {
         self.locking.lock().expect("no holder of the lock panics")
     }
 
-    pub(crate) fn begin_wait(&self, txn: TxnId) -> oneshot::Receiver<String> {
+    pub(crate) fn begin_wait(&self, request: &Arc<LockRequest>) -> oneshot::Receiver<String> {
         let (sender, receiver) = oneshot::channel();
-        self.locking().victims.insert(txn, sender);
+        self.locking().victims.insert(request.txn, (request.clone(), sender));
         receiver
+    }
+
+    /// The request with which a transaction may be waiting.
+    pub(crate) fn waiting_request(&self, txn: TxnId) -> Option<Arc<LockRequest>> {
+        self.locking().victims.get(&txn).map(|(request, _)| request.clone())
     }
 
     pub(crate) fn end_wait(&self, txn: TxnId) {
@@ -60,7 +66,7 @@ impl Transactions {
             DeadlockCall::Victim(cycle) => {
                 if locking.waits.confirms(&cycle)
                     && let Some(waiter) = cycle.first().map(|victim| locking.waits.waiter_for(*victim))
-                    && let Some(sender) = locking.victims.remove(&waiter)
+                    && let Some((_, sender)) = locking.victims.remove(&waiter)
                 {
                     metrics::counter!("trandb_txn_deadlocks_total").increment(1);
                     // Whoever waited may have its lock just now.
@@ -91,7 +97,7 @@ pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
     }
 }
 
-/// Asks all nodes which locks they hold in a partition that this node has begun to lead.
+/// Asks all nodes which locks they hold in a partition that this node has begun to lead. Only below cluster version 12.
 pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<HeldLock> {
     let others = context.hub.peers().into_keys().filter(|node| *node != context.node);
     let answers = join_all(others.map(|node| claims_of(context, node, partition, term))).await;
@@ -100,19 +106,24 @@ pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, 
     by_precedence(claims)
 }
 
-/// This node's locks in a partition. Those in its predecessors count once this node's map has the partition.
+/// This node's locks in a partition.
 pub(crate) async fn own_claims(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<Claim> {
+    follow_map(context, partition).await;
+    context.transactions.locking().held.report(partition, term)
+}
+
+/// Assigns this node's locks in the predecessors of a partition to it. False if this node's map does not have the partition in time.
+pub(crate) async fn follow_map(context: &NodeContext, partition: PartitionId) -> bool {
     let mut routes = context.routes.subscribe();
     // A node that has just restarted has no map yet, and no locks that would be worth the wait.
-    if !context.transactions.locking().held.is_empty() {
+    let mut is_complete = context.transactions.locking().held.is_empty();
+    if !is_complete {
         let is_known = routes.wait_for(|routes| routes.table.map().contains(partition));
-        // After the timeout they are lost, like those of a node that does not answer.
-        let _ = tokio::time::timeout(GATHER_MAX / 2, is_known).await;
+        is_complete = tokio::time::timeout(GATHER_MAX / 2, is_known).await.is_ok();
     }
     let table = routes.borrow().table.clone();
-    let mut locking = context.transactions.locking();
-    locking.held.follow(table.map());
-    locking.held.report(partition, term)
+    context.transactions.locking().held.follow(table.map());
+    is_complete
 }
 
 /// A node that does not answer has no claims.

@@ -5,13 +5,14 @@ mod exits;
 mod forwarded;
 mod idle;
 mod locking;
+mod revocations;
 mod snapshots;
 
 pub(crate) use commits::RunningCommit;
 pub(crate) use exits::watch_exits;
 pub(crate) use forwarded::PendingCall;
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
-pub(crate) use locking::{find_deadlocks, gather_locks, own_claims};
+pub(crate) use locking::{GATHER_MAX, find_deadlocks, follow_map, gather_locks, own_claims};
 pub(crate) use snapshots::OpenSnapshot;
 
 use crate::mailboxes::SessionMessage;
@@ -29,6 +30,9 @@ const ENDED_MAX: usize = 65_536;
 
 /// Idle coordinators that a node keeps for its next transactions. Further ones stop.
 const SPARE_MAX: usize = 256;
+
+/// After a longer gap between two searches for idle transactions, the process counts as having been frozen.
+const FROZEN_MS_MIN: u64 = 2_000;
 
 /// A coordinator actor, and the state that it owns.
 #[derive(Debug)]
@@ -72,6 +76,7 @@ pub(crate) struct Transactions {
     pub(crate) sql_commits: commits::Commits,
     pub(crate) forwarding: forwarded::Forwarding,
     committing: exits::Committing,
+    pub(crate) revoking: revocations::Revoking,
     names: Mutex<Names>,
     snapshots: Mutex<snapshots::Snapshots>,
     pub(crate) from_peers: std::sync::atomic::AtomicUsize,
@@ -95,6 +100,8 @@ struct State {
     /// Some point in time since which this list has been kept.
     since: Option<Timestamp>,
     open_gauge: Option<Gauge>,
+    /// The uptime of the last search for idle transactions.
+    searched_ms: u64,
 }
 
 impl State {
@@ -227,8 +234,17 @@ impl Transactions {
         self.lock().open.iter().filter(|(_, handle)| is_dead(handle)).map(|(&txn, _)| txn).collect()
     }
 
+    /// Those that have been idle for too long. A transaction is not idle while a sibling waits for a lock, while a commit relies on its
+    /// locks, or while the process is frozen.
     pub(crate) fn idle(&self, now_ms: u64) -> Vec<(TxnId, Handle)> {
-        let state = self.lock();
+        let (mut state, locking) = (self.lock(), self.locking());
+        let was_frozen = now_ms >= std::mem::replace(&mut state.searched_ms, now_ms) + FROZEN_MS_MIN;
+        for (&txn, handle) in &state.open {
+            if was_frozen || locking.waits.has_requester(txn) || locking.held.is_pinned(txn) {
+                handle.idle.answered(now_ms);
+            }
+        }
+
         let idle = state.open.iter().filter(|(_, handle)| handle.idle.over(now_ms).is_some());
         idle.map(|(txn, handle)| (*txn, handle.clone())).collect()
     }

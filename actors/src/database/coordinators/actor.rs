@@ -51,19 +51,17 @@ impl Actor for CoordinatorActor {
             SessionRequest::Op(.., reply) if reply.is_closed() => {}
             SessionRequest::Op(op, request, reply) => {
                 let result = Box::pin(session.run(*op, &request)).await;
-                Session::end_if_lost(&mut slot).await;
-                let _ = reply.send(result);
+                Session::end_if_lost(&mut slot).await.then(|| drop(reply.send(result)));
             }
             SessionRequest::Commit(request, meter, reply) => {
                 let (result, outcome) = metered(meter, Box::pin(session.commit(&request))).await;
-                Session::end(&mut slot, outcome).await;
-                let _ = reply.send(result);
+                Session::end(&mut slot, outcome).await.then(|| drop(reply.send(result)));
             }
             SessionRequest::Abort(reply) => {
                 let outcome = TxnOutcome::Aborted(ABORTED_BY_CLIENT.into());
-                Session::end(&mut slot, Some(outcome.clone())).await;
+                let releases = Session::end(&mut slot, Some(outcome.clone())).await;
                 metrics::counter!("trandb_txn_aborts_total", "cause" => "client").increment(1);
-                let _ = reply.map(|reply| reply.send(outcome));
+                releases.then(|| drop(reply.map(|reply| reply.send(outcome))));
             }
             SessionRequest::Idle => {
                 if let Some(why) = session.timed_out() {

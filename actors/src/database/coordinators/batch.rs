@@ -191,7 +191,7 @@ impl Database {
         let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context().clone(), txn, now));
         let mut core = Coordinator::new(txn, batch.isolation, false, read_at);
         let done = self.do_batch(&mut core, batch, running.as_ref(), origin, doubt, request).await;
-        self.release_locks(txn);
+        self.release_locks(txn).wait().await;
         match done {
             // It may be its own earlier run that makes it fail; what memory is used up by may be it, too.
             Err(error)
@@ -249,7 +249,7 @@ impl Database {
             None => None,
         };
         let wrote = core.has_written();
-        let result = commit::commit(self, core, commit::Origin::Batch { again }, logged, request).await;
+        let result = commit::commit(self, core, commit::Origin::Batch { again }, logged, &[], request).await;
         if let Some(running) = running {
             let outcome = match &result {
                 Ok(at) => Some(TxnOutcome::Committed(*at)),

@@ -1,6 +1,7 @@
 //! Carries out commits: sends the steps that the pure machine [`trandb_cluster::txn::Commit`] asks for, brings it the answers,
 //! and goes on in the background once the client has its own.
 
+use super::commit_locks::CommitLocks;
 use super::staging::Rounds;
 use super::trace::phase;
 use crate::database::{Database, RequestContext};
@@ -98,12 +99,35 @@ pub(super) enum Origin {
 
 /// Commits; answers when. A request's deadline does not end it: what was begun is pursued to a definite end.
 ///
-/// `logged` is the result of forwarded work, which the anchor retains with the outcome.
+/// `logged` is the result of forwarded work, which the anchor retains with the outcome. The commit relies on the locks of the `siblings` too.
 pub(super) async fn commit(
     database: &Database,
     core: &Coordinator,
     origin: Origin,
     logged: Option<Bytes>,
+    siblings: &[TxnId],
+    request: &RequestContext,
+) -> Result<Timestamp, Failed> {
+    let locks = CommitLocks::pin(database, core.txn(), siblings).map_err(Failed::before_decision)?;
+    let options = Options { logged, locked_since: locks.since };
+    let result = commit_with(database, core, origin, options, request).await;
+    if !matches!(result, Err(Failed { aborted: None, .. })) {
+        locks.decided();
+    }
+    result
+}
+
+/// What the anchor's entry carries besides the transaction's keys.
+struct Options {
+    logged: Option<Bytes>,
+    locked_since: Option<Timestamp>,
+}
+
+async fn commit_with(
+    database: &Database,
+    core: &Coordinator,
+    origin: Origin,
+    options: Options,
     request: &RequestContext,
 ) -> Result<Timestamp, Failed> {
     let (began, again) = (Instant::now(), origin == Origin::Batch { again: true });
@@ -121,15 +145,18 @@ pub(super) async fn commit(
         skip_validation(&mut plan);
     }
     if let Origin::Spilled { spill_bytes } = origin {
-        let at = Box::pin(commit_spilled(database, core, (plan, spill_bytes), logged, request)).await?;
+        let at = Box::pin(commit_spilled(database, core, (plan, spill_bytes), options, request)).await?;
         database.context.gauges.committed(CommitKind::Several, began.elapsed());
         return Ok(at);
     }
     let partitions = plan.partitions();
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
-        None => (CommitKind::Read, Ok(core.read_at())),
+        None => {
+            let verified = database.verify_locks(core.txn(), options.locked_since, true, request).await;
+            (CommitKind::Read, verified.map(|()| core.read_at()).map_err(refused))
+        }
         Some(mut commit) => {
-            set_options(&mut commit, database, logged);
+            set_options(&mut commit, database, options);
             if origin == Origin::Session {
                 commit.set_patient();
             }
@@ -149,8 +176,9 @@ pub(super) async fn commit(
     result
 }
 
-fn set_options(commit: &mut Commit, database: &Database, logged: Option<Bytes>) {
-    commit.set_result(logged);
+fn set_options(commit: &mut Commit, database: &Database, options: Options) {
+    commit.set_result(options.logged);
+    commit.set_locked_since(options.locked_since);
     if database.is_job && database.context.write_fence().is_some() {
         commit.mark_replicated();
     }
@@ -161,14 +189,14 @@ async fn commit_spilled(
     database: &Database,
     core: &Coordinator,
     (plan, spill_bytes): (Plan, usize),
-    logged: Option<Bytes>,
+    options: Options,
     request: &RequestContext,
 ) -> Result<Timestamp, Failed> {
     let txn = core.txn();
     let _committing = database.context.transactions.begin_commit(txn);
     let opened = database.open_staging(core).await.map_err(Failed::before_decision)?;
     let mut commit = Commit::staged(txn, plan, opened.anchor, &opened.partitions);
-    set_options(&mut commit, database, logged);
+    set_options(&mut commit, database, options);
 
     let rounds = database.staged_rounds(core, &opened, spill_bytes);
     let at = Run::new(database, txn, commit, request.trace).answer(Some(rounds)).await?;

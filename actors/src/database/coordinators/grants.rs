@@ -17,7 +17,7 @@ use trandb_cluster::txn::{
     WhenBusy,
 };
 use trandb_cluster::wire::Versioned;
-use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp, TxnId};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
 
 /// How much earlier than its caller a waiter gives up, so that the response still arrives in time.
 pub(super) const MARGIN: Duration = Duration::from_millis(50);
@@ -113,7 +113,7 @@ impl Database {
     /// Takes locks in order, and then reads the keys that did not come with a value.
     async fn lock_and_read(
         &self,
-        &LockRequest { txn, floor, .. }: &LockRequest,
+        request: &LockRequest,
         locks: &[KeyLock],
         when_busy: WhenBusy,
         context: &RequestContext,
@@ -123,14 +123,24 @@ impl Database {
             WhenBusy::Skip(count) => (None, count),
             WhenBusy::Stop | WhenBusy::Queue => (None, usize::MAX),
         };
-        let mut reply = LockReply::default();
+        let (txn, floor, mut reply) = (request.txn, request.floor, LockReply::default());
+        let (may_wait, mut probed) =
+            (matches!(request.when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue), Vec::new());
         while missing > 0
             && let rest @ [first, ..] = &locks[reply.keys.len()..]
         {
             let partition = self.partition_of(&first.key).ok_or_else(no_map)?;
             let is_there = |lock: &&KeyLock| self.partition_of(&lock.key) == Some(partition);
             let run = &rest[..1 + rest[1..].iter().take(missing - 1).take_while(is_there).count()];
-            let mut taken = self.take_free(txn, partition, run, floor, context).await;
+            let mut committing = Vec::new();
+            let mut taken = self.take_free(txn, partition, run, floor, &mut committing, context).await;
+            if !committing.is_empty() && !may_wait && !probed.contains(&partition) {
+                // A transaction whose commit has returned must not make a key look busy.
+                probed.push(partition);
+                if Box::pin(self.release_ended(partition, committing, context)).await {
+                    continue;
+                }
+            }
             let waits = matches!(when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue);
             if waits && taken.as_ref().is_ok_and(Vec::is_empty) {
                 // A transaction waits for one lock at a time, so that deadlocks can be found.
@@ -189,12 +199,14 @@ impl Database {
     }
 
     /// Locks the first keys of a partition without waiting for other transactions. None of them if the very first is busy.
+    /// `committing` gets the holders of a [`LockAnswer::Committing`].
     async fn take_free(
         &self,
         txn: TxnId,
         partition: PartitionId,
         locks: &[KeyLock],
         floor: Timestamp,
+        committing: &mut Vec<TxnId>,
         context: &RequestContext,
     ) -> Result<Vec<KeyOutcome>, Error> {
         let outcomes = self.grant_at_once(txn, partition, locks, floor)?;
@@ -215,6 +227,10 @@ impl Database {
         match answer {
             LockAnswer::Granted { count, term, serial } if count <= asked => {
                 Ok(vec![unread(partition, Grant { term, serial }); count])
+            }
+            LockAnswer::Committing(holders) => {
+                *committing = holders;
+                Ok(Vec::new())
             }
             _ => Err(unexpected()),
         }
@@ -237,9 +253,23 @@ impl Database {
         let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
         let ask =
             LockAsk::Lock { key: key.clone(), mode: *mode, within_ms: within.as_millis() as u64, keep_ms };
+        let leader_wait = Duration::from_millis(self.context.live.get().limits.leader_wait_ms);
+        let waiting = async {
+            loop {
+                let asked = Instant::now();
+                match self.lock_call(partition, txn, &ask, context).await {
+                    // The leader has changed, and the call has used up its time for finding the next one in the queue.
+                    Err(error)
+                        if until.is_some()
+                            && error.code == ErrorCode::Unavailable
+                            && asked.elapsed() > leader_wait + MARGIN => {}
+                    answer => return answer,
+                }
+            }
+        };
         let answer = tokio::select! {
             biased;
-            answer = self.lock_call(partition, txn, &ask, context) => answer?,
+            answer = waiting => answer?,
             () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => return Ok(None),
         };
         match answer {
@@ -251,6 +281,7 @@ impl Database {
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
             LockAnswer::TimedOut { .. } | LockAnswer::Done => Ok(None),
+            LockAnswer::Committing(_) => Err(unexpected()),
         }
     }
 

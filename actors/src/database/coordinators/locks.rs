@@ -1,4 +1,4 @@
-//! Locks from the coordinator's side: requested from the nodes that lead their keys, kept alive every second, released at the end.
+//! Locks from the coordinator's side: requested from the nodes that lead their keys, and released at the end.
 
 use super::grants::{MARGIN, no_map};
 use super::trace::phase;
@@ -7,10 +7,14 @@ use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::future::poll_fn;
 use std::slice::from_ref;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{KeyLock, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, LockSpans, WhenBusy};
@@ -18,10 +22,10 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
 
-/// How long a message about locks may take; the lease makes up for what is lost.
+/// How long a message about locks may take. If a release is lost, the leader's next check makes up for it.
 const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 
-/// How long an interrupted request may still be on its way to a leader. If it takes longer, its lock ends with its lease.
+/// How long an interrupted request may still be on its way to a leader. If it takes longer, the leader's next check releases its lock.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
 
 /// Keys of one request to a node. This bounds the size of the response, like that of a read.
@@ -30,28 +34,60 @@ pub(super) const KEYS_MAX: usize = 256;
 /// Keys whose locks are weakened at once.
 const LOWERED_MAX: usize = 1024;
 
-/// Keeps alive what the transactions of this node hold.
+/// How long a request waits for a lock although its statement was cancelled before. Such a statement may be cleaning up.
+const CLEANUP_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Between two attempts to end a cancelled wait, and between two looks at a pinned transaction.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// Follows the partition map, and renews what the transactions of this node hold.
 pub(super) fn keep_locks(context: &Arc<NodeContext>) {
     for (txn, partition, ask) in renewals(context) {
         tell(context, partition, txn, ask);
     }
 }
 
-/// The message that renews each lease. It repeats escalated locks, which a new leader does not gather.
+/// The messages that repeat escalated locks. Below cluster version 12, also those that renew the leases of other locks.
 fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockAsk)> {
     let table = context.routes.borrow().table.clone();
+    let has_leases = context.cluster_version() < ClusterVersion::V12;
     let held = &mut context.transactions.locking().held;
-    held.locate_spans(table.map());
-    let ask = |txn| held.spans(txn).cloned().map_or(LockAsk::Keep, LockAsk::Spans);
-    held.leases().into_iter().map(|(txn, partition)| (txn, partition, ask(txn))).collect()
+    held.follow(table.map());
+    let due = held.leases().filter(|(.., spans)| has_leases || spans.is_some());
+    due.map(|(txn, partition, spans)| (txn, partition, spans.cloned().map_or(LockAsk::Keep, LockAsk::Spans)))
+        .collect()
 }
 
-fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: LockAsk) {
+fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: LockAsk) -> JoinHandle<()> {
     let database = Database::new(context.clone());
     tokio::spawn(async move {
         let request = RequestContext::until(Instant::now() + MESSAGE_MAX);
         let _ = database.lock_call(partition, txn, &ask, &request).await;
-    });
+    })
+}
+
+/// Releases that are on their way to leaders. They go on if this is dropped.
+#[derive(Default)]
+pub(super) struct Releases(Vec<JoinHandle<()>>);
+
+impl Releases {
+    /// Waits until other transactions find the keys free, for at most [`MESSAGE_MAX`].
+    pub(super) async fn wait(self) {
+        for release in self.0 {
+            let _ = release.await;
+        }
+    }
+
+    /// Responds to the client after that wait, without holding up the caller.
+    pub(super) fn then(self, respond: impl FnOnce() + Send + 'static) {
+        if self.0.is_empty() {
+            return respond();
+        }
+        tokio::spawn(async move {
+            self.wait().await;
+            respond();
+        });
+    }
 }
 
 /// Removes a transaction from the graph of waits when its wait ends or is cancelled.
@@ -118,6 +154,7 @@ impl Database {
             partitions.next()?.filter(|first| partitions.all(|other| other == Some(*first)))?
         };
 
+        self.note_request(*txn, partition);
         // The replica serves others between two parts.
         let mut reply = LockReply::default();
         for part in keys.chunks(KEYS_MAX) {
@@ -131,6 +168,11 @@ impl Database {
             }
         }
         self.record_grants(*txn, keys, &reply).is_ok().then_some(reply)
+    }
+
+    /// Must precede a request for a lock, so that the leader's check finds the transaction.
+    fn note_request(&self, txn: TxnId, partition: PartitionId) {
+        self.context.transactions.locking().held.asks(txn, partition, || self.context.lock_time(txn));
     }
 
     async fn lock_at_leaders(
@@ -179,11 +221,11 @@ impl Database {
         loop {
             let partitions: BTreeSet<PartitionId> =
                 request.keys.iter().filter_map(|lock| self.partition_of(&lock.key)).collect();
-            partitions.iter().for_each(|&partition| node.transactions.locking().held.asks(txn, partition));
+            partitions.iter().for_each(|&partition| self.note_request(txn, partition));
             let began = Instant::now();
             let execution = self.execute_locks(executor, &request, context);
             let result = if may_wait {
-                let victim = node.transactions.begin_wait(txn);
+                let victim = node.transactions.begin_wait(&request);
                 let _waiting = Waiting(node, txn);
                 tokio::select! {
                     biased;
@@ -261,6 +303,22 @@ impl Database {
         }
     }
 
+    /// Ends a transaction's wait once its statement is cancelled, so that the request returns as after a timeout. It sets no timer until
+    /// then: the statement's task is woken by the cancellation.
+    pub(super) async fn interrupt_wait(&self, txn: TxnId, is_cancelled: fn() -> bool) -> Infallible {
+        if is_cancelled() {
+            Box::pin(sleep(CLEANUP_WAIT_MAX)).await;
+        }
+        poll_fn(|_| if is_cancelled() { Poll::Ready(()) } else { Poll::Pending }).await;
+        loop {
+            // The request may not have reached its queue yet.
+            if let Some(request) = self.context.transactions.waiting_request(txn) {
+                self.give_up_waits(&request);
+            }
+            Box::pin(sleep(RETRY)).await;
+        }
+    }
+
     fn by_partition<T>(
         &self,
         keys: impl IntoIterator<Item = (EncodedKey, T)>,
@@ -286,9 +344,18 @@ impl Database {
         keys: Vec<(EncodedKey, Option<LockMode>)>,
         request: &RequestContext,
     ) {
+        // A commit whose outcome is unknown may still rely on them.
+        let is_pinned = || self.context.transactions.locking().held.is_pinned(txn);
+        while is_pinned() {
+            if Instant::now() + RETRY >= request.deadline {
+                return;
+            }
+            Box::pin(sleep(RETRY)).await;
+        }
+
         for (partition, keys) in self.by_partition(keys) {
             for keys in keys.chunks(LOWERED_MAX) {
-                self.context().transactions.locking().held.lower(txn, partition, keys);
+                self.context().transactions.locking().held.lower(txn, keys);
                 // It is awaited, so that the next request for one of these locks cannot overtake it.
                 let _ = self.lock_call(partition, txn, &LockAsk::Lower(keys.to_vec()), request).await;
             }
@@ -306,32 +373,37 @@ impl Database {
 
     /// Releases the locks of a transaction whose operation was interrupted. A release can overtake that operation's request for a lock,
     /// so it is sent twice.
-    pub(super) fn release_interrupted_locks(&self, txn: TxnId) {
-        let partitions = self.context().transactions.locking().held.end(txn);
-        for partition in partitions {
+    pub(super) fn release_interrupted_locks(&self, txn: TxnId) -> Releases {
+        let (partitions, mut releases) = (self.forget_holder(txn), Releases::default());
+        for (partition, _) in partitions {
             let context = self.context().clone();
-            tell(&context, partition, txn, LockAsk::Release);
+            releases.0.push(tell(&context, partition, txn, LockAsk::Release));
             tokio::spawn(async move {
-                tokio::time::sleep(IN_FLIGHT_MAX).await;
+                sleep(IN_FLIGHT_MAX).await;
                 tell(&context, partition, txn, LockAsk::Release);
             });
         }
+        releases
     }
 
     /// Gives back all locks of a transaction.
-    pub(super) fn release_locks(&self, txn: TxnId) {
-        let context = self.context();
-        let partitions = {
-            let mut locking = context.transactions.locking();
-            locking.waits.forget_blockers(txn);
-            locking.held.end(txn)
-        };
-        for partition in partitions {
+    pub(super) fn release_locks(&self, txn: TxnId) -> Releases {
+        let (context, mut releases) = (self.context(), Releases::default());
+        for (partition, has_locks) in self.forget_holder(txn) {
             let here = context.replica(partition);
             if here.and_then(|here| here.change_now(|core| core.unlock_at_once(txn))) != Some(true) {
-                tell(context, partition, txn, LockAsk::Release);
+                let release = tell(context, partition, txn, LockAsk::Release);
+                releases.0.extend(has_locks.then_some(release));
             }
         }
+        releases
+    }
+
+    /// See [`HeldLocks::end`](trandb_cluster::txn::HeldLocks::end).
+    fn forget_holder(&self, txn: TxnId) -> Vec<(PartitionId, bool)> {
+        let mut locking = self.context.transactions.locking();
+        locking.waits.forget_blockers(txn);
+        locking.held.end(txn)
     }
 }
 

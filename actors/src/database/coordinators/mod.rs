@@ -10,11 +10,13 @@ mod batch;
 mod batch_ops;
 mod catalog_leases;
 mod commit;
+mod commit_locks;
 mod forward;
 mod grants;
 #[cfg(test)]
 mod isolation_tests;
 mod left;
+mod lock_holders;
 mod lock_ops;
 mod lock_parts;
 mod locks;
@@ -23,6 +25,7 @@ mod outcome;
 mod peers;
 mod queued_lock;
 mod reads;
+mod revoke;
 mod scan;
 mod session;
 mod session_handle;
@@ -95,6 +98,14 @@ impl Actor for CoordinatorsActor {
                 tokio::spawn(async move {
                     reply.send(crate::context::own_claims(&context, partition, term).await)
                 });
+            }
+            CoordinatorsMessage::ClaimPage(call, reply) => {
+                let database = Database::new(context.clone());
+                tokio::spawn(async move { reply.send(database.own_claim_page(&call).await) });
+            }
+            CoordinatorsMessage::EndedHolders(call, reply) => {
+                let database = Database::new(context.clone());
+                tokio::spawn(async move { reply.send(database.own_ended_holders(&call.0).await) });
             }
             CoordinatorsMessage::IsCommitting(txn, reply) => {
                 reply.send(context.transactions.is_committing(txn))

@@ -1,7 +1,7 @@
 //! An open transaction in its coordinator: does its operations one after the other, and ends it.
 
 use super::commit::Origin;
-use super::locks::Siblings;
+use super::locks::{Releases, Siblings};
 use super::queued_lock::QueuedLock;
 use super::spill::Spiller;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
@@ -45,6 +45,8 @@ pub(super) struct Session {
     held: Option<(UserId, Held)>,
     /// See [`SessionTransaction::commit`](trandb_backend::SessionTransaction::commit).
     pub(super) logged_result: Option<Bytes>,
+    /// The transactions whose locks its commit relies on too.
+    pub(super) siblings: Vec<TxnId>,
     /// Held for its effect.
     _snapshot: OpenSnapshot,
 }
@@ -67,6 +69,7 @@ impl Session {
             survives_deadlock: false,
             lost: None,
             logged_result: None,
+            siblings: Vec::new(),
             held: owner.map(|user| (user, context.meters.hold(user))),
             _snapshot: OpenSnapshot::new(context.clone(), core.txn(), core.read_at()),
             database,
@@ -175,23 +178,34 @@ impl Session {
         if !matches!(op, SessionOp::Other(TxnOp::Sql(SqlOp::RollBack | SqlOp::Savepoints(_)))) {
             self.spill(request).await?;
         }
-        let siblings = match op {
-            SessionOp::Lock { wait, .. } | SessionOp::LockRows { wait, .. } => wait.siblings,
+        let wait = match op {
+            SessionOp::Lock { wait, .. } | SessionOp::LockRows { wait, .. } => Some(wait),
             SessionOp::Write(writes) => {
                 let bytes = writes
                     .iter()
                     .map(|write| write.key.len() + write.value.as_ref().map_or(0, |value| value.len()));
                 self.has_room(|| bytes.sum::<usize>() + WRITE_OVERHEAD_BYTES * writes.len())?;
-                &[]
+                None
             }
-            _ => &[],
+            _ => None,
         };
         let result = {
-            let _siblings = Siblings::of(&self.database.context, self.core.txn(), siblings);
+            let (txn, database) = (self.core.txn(), &self.database);
+            let _siblings = wait.and_then(|wait| Siblings::of(&database.context, txn, wait.siblings));
+            let interrupt = async move {
+                match wait.filter(|wait| !wait.limit.is_zero()) {
+                    Some(wait) => database.interrupt_wait(txn, wait.is_cancelled).await,
+                    None => std::future::pending().await,
+                }
+            };
             let mut storage =
                 ClusterStorage { database: &self.database, request, keyspaces: &mut self.keyspaces };
             let was_cancelled = std::mem::replace(&mut self.is_running, true);
-            let result = session_ops::run(&mut storage, &mut self.core, op).await;
+            let result = tokio::select! {
+                biased;
+                result = session_ops::run(&mut storage, &mut self.core, op) => result,
+                never = interrupt => match never {},
+            };
             self.is_running = was_cancelled;
             result
         };
@@ -221,7 +235,15 @@ impl Session {
     ) -> (Result<TxnOutcome, Error>, Option<TxnOutcome>) {
         let result = match self.prepare_commit().await {
             Ok(origin) => {
-                commit::commit(&self.database, &self.core, origin, self.logged_result.clone(), request).await
+                commit::commit(
+                    &self.database,
+                    &self.core,
+                    origin,
+                    self.logged_result.clone(),
+                    &self.siblings,
+                    request,
+                )
+                .await
             }
             Err(error) => Err(commit::Failed { aborted: Some(error.message.clone()), error }),
         };
@@ -252,29 +274,31 @@ impl Session {
     }
 
     /// Ends the transaction in a coordinator's slot, and returns the coordinator to the pool.
-    pub(super) async fn end(slot: &mut Option<Self>, outcome: Option<TxnOutcome>) {
+    pub(super) async fn end(slot: &mut Option<Self>, outcome: Option<TxnOutcome>) -> Releases {
         // Otherwise it could ask for its lock after the release.
         if let Some(session) = slot.as_mut().filter(|session| session.queued.is_some()) {
             let _ = Box::pin(session.stop_queued()).await;
         }
         let Some(Self { database, core, coordinator, idle, is_running, held, .. }) = slot.take() else {
-            return;
+            return Releases::default();
         };
         // Its room is free before its client hears of the end: the next transaction may need it at once.
         drop(held);
         idle.end();
         database.context.transactions.end(core.txn(), outcome);
-        if is_running {
-            database.release_interrupted_locks(core.txn());
-        }
-        database.release_locks(core.txn());
+        let releases = match is_running {
+            true => database.release_interrupted_locks(core.txn()),
+            false => database.release_locks(core.txn()),
+        };
         database.context.transactions.put_spare(coordinator);
+        releases
     }
 
     /// The same if its last operation has lost a conflict.
-    pub(super) async fn end_if_lost(slot: &mut Option<Self>) {
-        if let Some(why) = slot.as_mut().and_then(|session| session.lost.take()) {
-            Box::pin(Self::end(slot, Some(TxnOutcome::Aborted(why)))).await;
+    pub(super) async fn end_if_lost(slot: &mut Option<Self>) -> Releases {
+        match slot.as_mut().and_then(|session| session.lost.take()) {
+            Some(why) => Box::pin(Self::end(slot, Some(TxnOutcome::Aborted(why)))).await,
+            None => Releases::default(),
         }
     }
 

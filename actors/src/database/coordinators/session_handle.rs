@@ -71,11 +71,13 @@ impl SessionHandle {
         }
         let result = session.run_for_session(op, context).await;
         self.has_reused_values = session.core.has_reused_values();
-        Session::end_if_lost(&mut slot).await;
+        let releases = Session::end_if_lost(&mut slot).await;
         if self.handle.is_dead() {
             // Its supervisor may have released its locks before this operation took one.
             Box::pin(Session::end(&mut slot, None)).await;
         }
+        drop(slot);
+        releases.wait().await;
         result
     }
 }
@@ -116,19 +118,36 @@ impl SessionTransaction for SessionHandle {
             let mut slot = self.slot.lock().await;
             if slot.as_ref().is_some_and(|session| session.txn() == self.txn) {
                 self.database.context.gauges.aborted_by_client();
-                Session::end(&mut slot, None).await;
+                let releases = Session::end(&mut slot, None).await;
+                drop(slot);
+                releases.wait().await;
             }
         })
     }
 
-    fn commit(&mut self, result: Option<Bytes>, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+    fn verify_locks(&self, asks_oracle: bool, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let since = self.database.context.transactions.locking().held.locked_since(self.txn);
+            if !self.is_open() {
+                return Err(self.ended());
+            }
+            self.database.verify_locks(self.txn, since, asks_oracle, &context).await
+        })
+    }
+
+    fn commit(
+        &mut self,
+        result: Option<Bytes>,
+        siblings: Vec<TxnId>,
+        context: RequestContext,
+    ) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.database.allow_session(&context)?;
-            if result.is_some()
+            if (result.is_some() || !siblings.is_empty())
                 && let Some(session) =
                     self.slot.lock().await.as_mut().filter(|session| session.txn() == self.txn)
             {
-                session.logged_result = result;
+                (session.logged_result, session.siblings) = (result, siblings);
             }
             self.database.txn_here(&TxnRequest::Commit { txn: self.txn }, &context).await.map(drop)
         })

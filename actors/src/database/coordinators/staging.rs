@@ -71,7 +71,7 @@ struct Reading {
 
 impl Database {
     /// Lets the spilled commits of a keyspace take turns, because their spans would block each other. The turn is the lock of the empty
-    /// key. Like any lock it only avoids a conflict, so the commit goes on after an error.
+    /// key. It only avoids a conflict, so the commit goes on after an error.
     async fn await_staging_turn(&self, core: &Coordinator) {
         let mut written = core.spilled_extents();
         written.retain(|_, (_, has_writes)| *has_writes);

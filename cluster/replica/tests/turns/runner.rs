@@ -214,7 +214,7 @@ impl Runner {
         }
         self.at(id).orphans.extend(effects.orphans.iter().map(|orphan| orphan.txn));
         if let Some(term) = effects.gather_locks {
-            self.at(id).inputs.push(Input::LocksGathered { term, locks: Vec::new() });
+            self.at(id).inputs.push(Input::LocksGathered { term, locks: Vec::new(), spans: Vec::new() });
             text += &self.turn(id);
         }
         if let Some(number) = effects.number {

@@ -167,6 +167,7 @@ impl Commands {
                 before: None,
                 is_replicated: false,
                 result: None,
+                locked_since: None,
             },
             (6..9, _) => {
                 let txn =
@@ -191,6 +192,7 @@ impl Commands {
                 before: None,
                 is_replicated: false,
                 result: None,
+                locked_since: None,
             },
         }
     }

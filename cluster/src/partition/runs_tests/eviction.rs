@@ -127,6 +127,7 @@ fn evicted_outcomes_are_found_packed_and_forgotten_like_those_in_memory() {
         before: None,
         is_replicated: false,
         result: None,
+        locked_since: None,
     };
 
     for round in 1..=ROUNDS {

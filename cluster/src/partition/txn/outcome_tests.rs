@@ -75,6 +75,7 @@ fn commit(txn: TxnId) -> TxnStep {
         before: None,
         is_replicated: false,
         result: None,
+        locked_since: None,
     }
 }
 

@@ -382,7 +382,7 @@ impl Coordinator {
         if self.savepoints.is_empty() { Ok(()) } else { self.check_mut(key).map(drop) }
     }
 
-    /// A key was locked, and its newest version was read at `at`. Locks can be lost, so the commit checks what the mode promises.
+    /// A key was locked, and its newest version was read at `at`. Writers without a lock do not wait, so the commit checks what the mode promises.
     ///
     /// # Errors
     /// As of [`Self::saw`].

@@ -6,6 +6,7 @@ pub(super) mod deadlocks;
 mod documents;
 mod migrations;
 pub(super) mod models;
+pub(super) mod mutexes;
 pub(super) mod rows;
 pub(super) mod session;
 

@@ -24,4 +24,4 @@ pub use epoch::CatalogEpoch;
 pub use fault::Fault;
 pub use load::SortedLoad;
 pub use publishers::{CopyOutput, PublisherConnection, Publishers, TextRow};
-pub use transaction::{KvTransaction, lock_latest, scan_each};
+pub use transaction::{KvTransaction, lock_latest, lost_locks, scan_each};

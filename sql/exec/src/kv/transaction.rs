@@ -11,7 +11,7 @@ use trandb_sql_catalog::store::{
     Reading, Snapshot, Taken, TransactionList, Values,
 };
 use trandb_sql_expr::pushdown::{Answers, Fragment};
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// An open transaction.
 pub trait KvTransaction: Send + Sync {
@@ -54,7 +54,12 @@ pub trait KvTransaction: Send + Sync {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::internal("this transaction cannot release locks early"))))
     }
+    /// Whether it still has its locks. That may be out of date, unless `is_final`, which costs a round trip. None below cluster version 12.
+    fn holds_locks(&mut self, _is_final: bool) -> BoxFuture<'_, Result<Option<bool>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
     /// Makes it one of a session's transactions, before its first request. While one of them waits for a lock, they all count as waiting.
+    /// None of them commits a write after another one has lost its locks.
     fn join_session(&mut self, _: &TransactionList) {}
     /// Applies a savepoint operation or a commit-time condition.
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>>;
@@ -183,6 +188,15 @@ pub trait KvTransaction: Send + Sync {
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
     /// Rolls the transaction back.
     fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
+/// The error of a transaction that has lost its locks.
+pub fn lost_locks() -> SqlError {
+    SqlError::new(
+        state::SERIALIZATION_FAILURE,
+        "could not serialize access: the transaction has lost its locks",
+    )
+    .detail("The session's node was unreachable, or the transaction was idle for too long.")
 }
 
 /// [`KvTransaction::lock_ahead`] for a store that gains nothing by it. It spares a statement on one free row its snapshot, and takes

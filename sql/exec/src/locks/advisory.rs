@@ -3,13 +3,14 @@
 //! One key-value transaction, the *holder*, has all advisory locks of a session, so they never conflict with each other. It lasts as long as
 //! there are any. The session counts the acquisitions of each lock, and keeps its [keys](super::advisory_keys) in the strongest mode in use.
 //!
-//! A lock expires when its node is silent for some seconds. So statements, at most twice a second, and commits take their locks again. If
-//! another session has one, they fail.
+//! The holder loses all locks when its node is silent for some seconds. Every commit of the session relies on them, so it fails then. The
+//! next statement reports the loss.
 //!
-//! **Caveat:** a session does not notice that another one took its expired lock and has released it again.
+//! **Caveat:** below cluster version 12, statements and commits take the locks again instead. They do not notice that another session has
+//! taken one and released it.
 
 use super::advisory_keys::{Numbers, Scope};
-use crate::kv::{CatalogEpoch, Database, KvTransaction};
+use crate::kv::{CatalogEpoch, Database, KvTransaction, lost_locks};
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
@@ -80,7 +81,7 @@ fn lowered(numbers: &[i64], scope: Scope, to: Option<AdvisoryMode>) -> Lowered {
 struct State {
     holder: Option<Box<dyn KvTransaction>>,
     held: BTreeMap<Numbers, Held>,
-    /// The epoch in which all locks were last known to be held.
+    /// The epoch in which all locks were last taken again, below cluster version 12.
     verified: CatalogEpoch,
     /// The open transaction has lost one of its locks.
     has_lost_transaction_lock: bool,
@@ -103,7 +104,7 @@ impl State {
         if after == before { Vec::new() } else { lowered(numbers, scope, after) }
     }
 
-    /// Weakens keys, and ends the holder after the last lock. Unlike that end, the release has taken effect when this returns.
+    /// Weakens keys, and ends the holder after the last lock.
     async fn unlock(&mut self, keys: Lowered) {
         if let Some(holder) = &mut self.holder {
             for keys in keys.chunks(KEYS_AT_ONCE) {
@@ -131,22 +132,24 @@ impl State {
         self.unlock(keys).await;
     }
 
-    /// Takes all locks again. Fails once if some turn out to be lost.
-    async fn verify(&mut self) -> Result<()> {
+    /// Fails once if locks turn out to be lost. `is_final` is as of [`KvTransaction::holds_locks`].
+    async fn verify(&mut self, is_final: bool) -> Result<()> {
         let Some(holder) = &mut self.holder else { return Ok(()) };
-        let all = self.held.iter().flat_map(|(numbers, held)| held.keys(numbers)).collect();
-        if are_held(&mut **holder, all).await? {
+        let missing = match holder.holds_locks(is_final).await? {
+            Some(true) => Vec::new(),
+            Some(false) => self.held.keys().cloned().collect(),
+            None => missing_locks(&mut **holder, &self.held).await?,
+        };
+        if missing.is_empty() {
             return Ok(());
         }
-
-        let mut missing = Vec::new();
-        for (numbers, held) in &self.held {
-            if !are_held(&mut **holder, held.keys(numbers)).await? {
-                missing.push(numbers.clone());
-            }
-        }
         self.lose(&missing).await;
-        if missing.is_empty() { Ok(()) } else { Err(lost()) }
+        Err(self.loss())
+    }
+
+    /// The error for lost locks. Only a transaction that has lost its own can succeed when it is retried.
+    fn loss(&self) -> SqlError {
+        if self.has_lost_transaction_lock { lost_locks() } else { lost() }
     }
 }
 
@@ -177,11 +180,28 @@ pub struct SessionLocks {
 
 fn lost() -> SqlError {
     SqlError::new(state::LOCK_NOT_AVAILABLE, "an advisory lock of this session was lost")
-        .detail("The lock expired while the session's node was unreachable.")
+        .detail("The session's node was unreachable.")
         .hint("Writes fail until the session takes the lock again or releases it.")
 }
 
-/// Takes locks again without waiting. False if another transaction holds one, or if this one has ended.
+/// The locks that cannot be taken again. Only below cluster version 12.
+async fn missing_locks(
+    holder: &mut dyn KvTransaction,
+    locks: &BTreeMap<Numbers, Held>,
+) -> Result<Vec<Numbers>> {
+    let all = locks.iter().flat_map(|(numbers, held)| held.keys(numbers)).collect();
+    let mut missing = Vec::new();
+    if !are_held(holder, all).await? {
+        for (numbers, held) in locks {
+            if !are_held(holder, held.keys(numbers)).await? {
+                missing.push(numbers.clone());
+            }
+        }
+    }
+    Ok(missing)
+}
+
+/// Takes locks again without waiting, which only cluster versions below 12 need. False if another transaction holds one, or if this one has ended.
 pub(super) async fn are_held(store: &mut dyn KvTransaction, locks: Vec<(Bytes, LockMode)>) -> Result<bool> {
     let mut by_mode: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
     locks.into_iter().for_each(|(key, mode)| by_mode.entry(mode).or_default().push(key));
@@ -303,17 +323,17 @@ impl Locks {
     }
 
     /// Fails if a transaction-level lock is lost.
-    pub(super) async fn require_transaction_level(&self) -> Result<()> {
+    pub(super) async fn require_transaction_level(&self, is_final: bool) -> Result<()> {
         let mut all = self.state.lock().await;
-        all.verify().await?;
-        if all.has_lost_transaction_lock { Err(lost()) } else { Ok(()) }
+        all.verify(is_final).await?;
+        if all.has_lost_transaction_lock { Err(lost_locks()) } else { Ok(()) }
     }
 
     /// Fails once if locks turn out to be lost.
     pub async fn verify(&self, database: &dyn Database) -> Result<()> {
         let (epoch, mut all) = (database.catalog_epoch(), self.state.lock().await);
-        if !all.verified.covers(epoch) {
-            all.verify().await?;
+        if database.has_version_12() || !all.verified.covers(epoch) {
+            all.verify(false).await?;
             all.verified = epoch;
         }
         Ok(())
@@ -324,7 +344,7 @@ impl Locks {
         self.verify(database).await?;
         let all = self.state.lock().await;
         let is_lost = all.has_lost_transaction_lock || all.held.values().any(|held| held.is_lost);
-        if is_lost { Err(lost()) } else { Ok(()) }
+        if is_lost { Err(all.loss()) } else { Ok(()) }
     }
 
     /// Whether there are any.

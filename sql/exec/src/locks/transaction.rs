@@ -2,12 +2,12 @@
 
 use super::advisory::are_held;
 use super::{Locks, Numbers, table_keys};
-use crate::kv::KvTransaction;
+use crate::kv::{KvTransaction, lost_locks};
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_catalog::row_version::checksum;
 use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed, ListedLock, LockTarget};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::LockMode as TableMode;
 
 /// How many unchanged rows a transaction lists. `ON CONFLICT DO NOTHING` waits for the others as if they were changed.
@@ -132,10 +132,10 @@ impl TransactionLocks {
         }
     }
 
-    /// Fails if a lock has expired, and another transaction has it now.
+    /// Fails if a lock is known to be lost. From cluster version 12 on this sends nothing, and the commit has the last word.
     pub async fn require_held(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
         if !self.advisory.is_empty() {
-            Box::pin(self.session.require_transaction_level()).await?;
+            Box::pin(self.session.require_transaction_level(false)).await?;
         }
         for (&(table, mode), held) in
             self.tables.iter().filter(|((_, mode), _)| *mode >= TableMode::RowExclusive)
@@ -144,10 +144,26 @@ impl TransactionLocks {
                 Some(companion) if held.depth.is_none() => &mut **companion,
                 _ => &mut *store,
             };
-            if !are_held(holder, table_keys(table, mode)).await? {
-                let message = "could not serialize access: a table lock was lost";
-                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+            let is_held = match holder.holds_locks(false).await? {
+                Some(is_held) => is_held,
+                None => are_held(holder, table_keys(table, mode)).await?,
+            };
+            if !is_held {
+                return Err(lost_locks());
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if the locks that its siblings hold for it are lost. It stands in for the commit of a transaction without writes.
+    pub async fn confirm(&mut self) -> Result<()> {
+        if !self.advisory.is_empty() {
+            Box::pin(self.session.require_transaction_level(true)).await?;
+        }
+        if let Some(companion) = &mut self.companion
+            && companion.holds_locks(true).await? == Some(false)
+        {
+            return Err(lost_locks());
         }
         Ok(())
     }

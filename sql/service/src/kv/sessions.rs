@@ -8,9 +8,12 @@ use crate::activity;
 use crate::connection::{SessionMessage, SqlControl};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
+use futures_util::task::AtomicWaker;
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -142,6 +145,7 @@ impl Sessions {
         let entry = Arc::new(SqlControl {
             activity: Mutex::new(activity),
             is_cancelled: session.is_cancelled.clone(),
+            statement: AtomicWaker::new(),
             terminated: CancellationToken::new(),
             secret,
             user_name: session.user_name_source(),
@@ -174,6 +178,17 @@ impl Registered {
     /// Cancelled by `pg_terminate_backend`.
     pub(crate) fn terminated(&self) -> &CancellationToken {
         &self.entry.terminated
+    }
+
+    /// Runs a statement whose task is woken when the session gets a signal.
+    pub(crate) fn interruptible<F: Future + Unpin>(
+        &self,
+        mut statement: F,
+    ) -> impl Future<Output = F::Output> + Unpin {
+        poll_fn(move |context| {
+            self.entry.statement.register(context.waker());
+            Pin::new(&mut statement).poll(context)
+        })
     }
 }
 

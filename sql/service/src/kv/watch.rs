@@ -55,6 +55,10 @@ impl Watch for Limits {
         self.backend.check_memory(bytes as u64).map_err(out_of_memory)
     }
 
+    fn interrupts_waits(&self) -> bool {
+        self.is_cancelled.is_some()
+    }
+
     fn step_aside(&self) {
         trandb_runtime::workers::step_aside();
     }

@@ -250,7 +250,7 @@ impl Runner {
                     until,
                     receiver
                 ));
-                let mut statement = limits.run(statement);
+                let mut statement = self.registered.interruptible(limits.run(statement));
                 loop {
                     if let Some(result) = self.timer.limit(next_check, &mut statement).await {
                         break result;

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::store::{
     AutomaticWrites, ListedLock, Lock, LockAhead, LockTarget, LockTimeout, LockedAhead, Put, Reading, Taken,
-    Values,
+    Values, is_temporary,
 };
 use trandb_sql_exec::kv::{KvTransaction, lock_latest};
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
@@ -184,8 +184,11 @@ impl WriteBuffer {
         self.has_one_statement && self.waiting.len() == 1
     }
 
-    /// Writes what waits, together with the commit where that is possible.
+    /// Writes what waits, together with the commit where that is possible. Without writes, no commit validates the locks of its siblings.
     async fn write_last(&mut self) -> Result<()> {
+        if self.written.iter().all(|keyspace| is_temporary(keyspace)) {
+            self.locks.confirm().await?;
+        }
         if self.is_one_write() {
             let done = self.inner.write_autocommit(self.waiting[0].0.clone()).await?;
             if let Some(done) = done {
@@ -351,10 +354,10 @@ impl WriteBuffer {
         let mut lock_timeout = self.lock_timeout;
         let mut listed: Option<ListedLock> = None;
         loop {
-            let step = lock_timeout.step()?;
+            let wait = lock_timeout.wait()?;
             let values = match std::mem::take(&mut self.has_waited) {
                 true => None,
-                false => self.inner.try_lock(keyspace, keys, lock, step).await?,
+                false => self.inner.try_lock(keyspace, keys, lock, wait).await?,
             };
             if self.is_cancelled.load(Ordering::Relaxed) {
                 return Err(SqlError::canceled());

@@ -6,6 +6,8 @@ use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::task::AtomicWaker;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -40,6 +42,8 @@ struct RemoteOrigin {
     is_cancelled: Arc<AtomicBool>,
     /// The cancellation is not the client's, so the client must not receive its error.
     is_unreachable: AtomicBool,
+    /// Woken by a cancellation, which a wait for a lock would not notice otherwise.
+    statement: AtomicWaker,
 }
 
 impl RemoteOrigin {
@@ -51,6 +55,9 @@ impl RemoteOrigin {
         self.is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
         let continues = answer.unwrap_or(false);
         self.is_cancelled.fetch_or(!continues, Ordering::SeqCst);
+        if !continues {
+            self.statement.wake();
+        }
         continues
     }
 }
@@ -128,16 +135,22 @@ pub(in crate::database::coordinators) fn serve(
         began: Instant::now(),
         is_cancelled: Arc::default(),
         is_unreachable: AtomicBool::new(false),
+        statement: AtomicWaker::new(),
     });
     tokio::spawn(async move {
         let (_permit, _reporter) = (permit, Reporter::start(origin.clone()));
         let answer = match work {
             Work::Statement(request) => {
                 let work = origin.context.sql.run_forwarded(request, origin.clone());
-                let result = match trace.filter(|trace| trace.sampled) {
-                    Some(trace) => traced(work, trace, origin.context.node).await,
-                    None => work.await,
+                let mut work: BoxFuture<'_, _> = match trace.filter(|trace| trace.sampled) {
+                    Some(trace) => Box::pin(traced(work, trace, origin.context.node)),
+                    None => work,
                 };
+                let result = poll_fn(|context| {
+                    origin.statement.register(context.waker());
+                    work.as_mut().poll(context)
+                });
+                let result = result.await;
                 result.map(Forwarded::Statement)
             }
             Work::Batch { batch, user, from, within_ms } => {

@@ -16,7 +16,7 @@ static KEY_BYTES: [[Bytes; 1]; 2] =
     [[Bytes::from_static(KEYS[0].as_bytes())], [Bytes::from_static(KEYS[1].as_bytes())]];
 static FIRST: &[Bytes] = &KEY_BYTES[0];
 static SECOND: &[Bytes] = &KEY_BYTES[1];
-const NO_WAIT: LockWait<'static> = LockWait { limit: Duration::ZERO, siblings: &[] };
+const NO_WAIT: LockWait<'static> = LockWait { limit: Duration::ZERO, siblings: &[], is_cancelled: || false };
 
 struct Session {
     memory: Memory,

@@ -2,19 +2,22 @@
 
 use super::{Transaction, values};
 use crate::kv::errors::translated;
+use crate::kv::store::REQUEST_MAX;
 use bytes::Bytes;
-use std::convert::Infallible;
 use std::slice::from_ref;
 use std::time::Duration;
 use trandb_backend::{KeyLocks, LockWait, SessionOp, SessionReply};
-use trandb_cluster::txn::{self, Keep, TxnOp, TxnRequest};
-use trandb_cluster::{NodeId, Timestamp, TxnId};
+use trandb_cluster::txn::{self, Keep};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{ErrorCode, NodeId, Timestamp, TxnId};
+use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::lock_latest;
 use trandb_sql::store::{CATALOG, Lock, LockAhead, LockMode, LockTimeout, LockedAhead, Reading, Values};
 use trandb_sql::{Result, SqlError};
 
-/// The interval of [`Transaction::keep_siblings`].
-const KEEP_SIBLINGS: Duration = Duration::from_secs(1);
+fn is_cancelled() -> bool {
+    check_cancelled().is_err()
+}
 
 pub(super) fn key_mode(mode: LockMode) -> txn::LockMode {
     match mode {
@@ -43,18 +46,21 @@ impl Transaction {
         others.map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) }).collect()
     }
 
-    /// Keeps these transactions, which hold the session's advisory and table locks, from timing out during a long commit.
-    pub(super) async fn keep_siblings(&self, siblings: Vec<TxnId>) -> Infallible {
-        loop {
-            tokio::time::sleep(KEEP_SIBLINGS).await;
-            for &txn in &siblings {
-                // If one has ended, the renewal of the catalog lease or the next statement reports that.
-                drop(
-                    self.source
-                        .txn(TxnRequest::Op { txn, op: TxnOp::Writes(Vec::new()) }, KEEP_SIBLINGS)
-                        .await,
-                );
-            }
+    /// Whether lost locks are revoked. Otherwise a transaction has to request them again to find out.
+    fn revokes_locks(&self) -> bool {
+        self.source.backend.cluster_version() >= ClusterVersion::V12
+    }
+
+    /// See [`KvTransaction::holds_locks`](trandb_sql::kv::KvTransaction::holds_locks).
+    pub(super) async fn verify_locks(&self, is_final: bool) -> Result<Option<bool>> {
+        if !self.revokes_locks() {
+            return Ok(None);
+        }
+        let Some(txn) = &self.txn else { return Ok(Some(true)) };
+        match self.source.ask(REQUEST_MAX, |context| txn.verify_locks(is_final, context)).await {
+            Ok(()) => Ok(Some(true)),
+            Err(error) if error.code == ErrorCode::Conflict => Ok(Some(false)),
+            Err(error) => Err(translated(error)),
         }
     }
 
@@ -66,8 +72,8 @@ impl Transaction {
         limit: Duration,
     ) -> Result<Option<Values>> {
         let siblings = self.siblings();
-        // Advisory and table locks are requested again to find out whether they are still held.
-        let (wait, verifies) = (LockWait { limit, siblings: &siblings }, keyspace == CATALOG);
+        let wait = LockWait { limit, siblings: &siblings, is_cancelled };
+        let verifies = keyspace == CATALOG && !self.revokes_locks();
         self.has_locked = true;
         let op = SessionOp::Lock { locks: key_locks(keyspace, keys, lock), wait, verifies };
         match self.run(op).await.map_err(translated)? {
@@ -103,7 +109,7 @@ impl Transaction {
             }
             LockAhead::Rows { keyspace, keys, mode, filter, wait, tries_latest } => {
                 siblings = self.siblings();
-                let wait = LockWait { limit: wait.min(LockTimeout::STEP), siblings: &siblings };
+                let wait = LockWait { limit: wait.min(LockTimeout::STEP), siblings: &siblings, is_cancelled };
                 SessionOp::LockRows {
                     locks: key_locks(keyspace, keys, Lock::Present(mode)),
                     wait,

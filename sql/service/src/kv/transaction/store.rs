@@ -7,7 +7,7 @@ use crate::kv::forwarded::logged_result;
 use crate::kv::pushdown;
 use crate::kv::store::{PAUSE, REQUEST_MAX};
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, Either, select};
+use futures_util::future::BoxFuture;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -16,7 +16,7 @@ use trandb_cluster::ErrorCode;
 use trandb_cluster::command::{Write, WriteOutcome};
 use trandb_cluster::txn::{SqlOp, TxnOp};
 use trandb_cluster::wire::ScanRequest;
-use trandb_sql::kv::KvTransaction;
+use trandb_sql::kv::{KvTransaction, lost_locks};
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{
     Amendment, Isolation, Lease, Lock, LockAhead, LockMode, LockedAhead, Page, Put, Range, Reading, Snapshot,
@@ -88,6 +88,10 @@ impl KvTransaction for Transaction {
             let locks = locks.into_iter().map(|(key, to)| (named(keyspace, key), to.map(key_mode))).collect();
             self.ask(TxnOp::Sql(SqlOp::Unlock(locks))).await.map(drop).map_err(translated)
         })
+    }
+
+    fn holds_locks(&mut self, is_final: bool) -> BoxFuture<'_, Result<Option<bool>>> {
+        Box::pin(self.verify_locks(is_final))
     }
 
     fn join_session(&mut self, transactions: &TransactionList) {
@@ -257,6 +261,10 @@ impl KvTransaction for Transaction {
             if self.txn.is_some() || self.begin.read_only || self.source.worker.is_some() {
                 return Ok(None);
             }
+            // Only a commit validates the session's advisory and table locks.
+            if !self.siblings().is_empty() {
+                return Ok(None);
+            }
             let Put { keyspace, key, value, is_new } = put;
             let write = self.source.one(&keyspace, key, value, condition(is_new))?;
             let before = self.lease.as_ref().map(|lease| lease_end(lease.verified_at));
@@ -277,14 +285,16 @@ impl KvTransaction for Transaction {
 
     fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let Some(mut txn) = self.txn.take() else { return Ok(()) };
-            // Without writes, it needs validation only if it has relied on a lock.
-            let relies_on_locks =
+            let Some(txn) = &self.txn else { return Ok(()) };
+            // Without writes, its keys need validation only if it has relied on their values.
+            let relies_on_values =
                 self.has_locked && self.begin.isolation == Isolation::Serializable || txn.has_reused_values();
-            if self.written == 0 && !relies_on_locks {
-                txn.abort().await;
-                return Ok(());
+            if self.written == 0 && !relies_on_values {
+                let holds = if self.has_locked { Box::pin(self.verify_locks(true)).await } else { Ok(None) };
+                self.abort().await;
+                return if holds? == Some(false) { Err(lost_locks()) } else { Ok(()) };
             }
+            let Some(mut txn) = self.txn.take() else { return Ok(()) };
             let result = match self.source.worker {
                 None => None,
                 Some(_) if self.written == 0 => Some(Bytes::new()),
@@ -299,15 +309,7 @@ impl KvTransaction for Transaction {
             let context = self.source.user.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
             let siblings = self.siblings();
             let done = loop {
-                let commit = txn.commit(result.clone(), context);
-                let done = match siblings.is_empty() {
-                    true => commit.await,
-                    false => match select(commit, Box::pin(self.keep_siblings(siblings.clone()))).await {
-                        Either::Left((done, _)) => done,
-                        Either::Right((never, _)) => match never {},
-                    },
-                };
-                match done {
+                match txn.commit(result.clone(), siblings.clone(), context).await {
                     Err(error)
                         if error.code == ErrorCode::Unavailable
                             && Instant::now() + PAUSE < context.deadline =>

@@ -1,0 +1,107 @@
+//! The locks that a commit relies on: those of its transaction, and those of the siblings in its SQL session.
+//!
+//! They stay until the commit is decided, even if their transactions end. If its outcome is unknown, it could still be decided later, so
+//! they stay until the system group has revoked them for this commit.
+
+use crate::context::Known;
+use crate::database::{Database, RequestContext};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use trandb_cluster::limits::TXN_LIFE_MS_MAX;
+use trandb_cluster::txn::{LOCKS_REVOKED, Revocation};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, Timestamp, TxnId};
+
+/// Between two attempts to revoke a commit.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// See the [module](self). Unless [`Self::decided`] is called, the outcome counts as unknown.
+pub(super) struct CommitLocks<'a> {
+    database: &'a Database,
+    txn: TxnId,
+    pinned: Vec<TxnId>,
+    /// The time since which it has relied on locks. None without any, and below cluster version 12.
+    pub(super) since: Option<Timestamp>,
+}
+
+impl<'a> CommitLocks<'a> {
+    /// # Errors
+    /// `conflict` if a sibling has ended, and with it its locks.
+    pub(super) fn pin(database: &'a Database, txn: TxnId, siblings: &[TxnId]) -> Result<Self, Error> {
+        let transactions = &database.context.transactions;
+        let mut locks = Self { database, txn, pinned: Vec::new(), since: None };
+        for &holder in siblings.iter().chain([&txn]) {
+            if let Some(since) = transactions.locking().held.pin(holder) {
+                locks.pinned.push(holder);
+                locks.since = Some(locks.since.map_or(since, |earliest| earliest.min(since)));
+            }
+        }
+        locks.since = locks.since.filter(|_| database.context.cluster_version() >= ClusterVersion::V12);
+
+        if siblings.iter().any(|&sibling| !matches!(transactions.find(sibling), Known::Open(_))) {
+            locks.decided();
+            return Err(Error::conflict("the session has lost its advisory or table locks"));
+        }
+        Ok(locks)
+    }
+
+    /// The transaction has committed, or never will.
+    pub(super) fn decided(mut self) {
+        self.since = None;
+    }
+}
+
+impl Drop for CommitLocks<'_> {
+    fn drop(&mut self) {
+        let pinned = std::mem::take(&mut self.pinned);
+        let Some(since) = self.since else { return self.database.unpin(&pinned) };
+        // The commit may end with the runtime.
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        let (database, revocation) = (self.database.clone(), Revocation::Commit(self.txn, since));
+        runtime.spawn(async move {
+            let too_old = Instant::now() + Duration::from_millis(TXN_LIFE_MS_MAX);
+            while database.revoke(revocation).await.is_err() && Instant::now() < too_old {
+                if database.context.is_stopping() {
+                    return;
+                }
+                sleep(RETRY).await;
+            }
+            database.unpin(&pinned);
+        });
+    }
+}
+
+impl Database {
+    fn unpin(&self, holders: &[TxnId]) {
+        for &holder in holders {
+            let has_ended = self.context.transactions.locking().held.unpin(holder);
+            if has_ended {
+                self.release_locks(holder);
+            }
+        }
+    }
+
+    /// Validates the locks of a transaction that needs no log entry. `asks_oracle` makes sure that this node knows all revocations.
+    ///
+    /// # Errors
+    /// `conflict` if they are revoked, `unavailable` without a timestamp.
+    pub(super) async fn verify_locks(
+        &self,
+        txn: TxnId,
+        since: Option<Timestamp>,
+        asks_oracle: bool,
+        request: &RequestContext,
+    ) -> Result<(), Error> {
+        let Some(since) = since.filter(|_| self.context.cluster_version() >= ClusterVersion::V12) else {
+            return Ok(());
+        };
+        if asks_oracle && self.timestamp_now().is_none() {
+            Box::pin(self.timestamp(request)).await?;
+        }
+        if self.context.revocations().covers(txn, since) {
+            Err(Error::conflict(LOCKS_REVOKED))
+        } else {
+            Ok(())
+        }
+    }
+}
