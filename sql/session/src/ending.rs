@@ -62,8 +62,8 @@ impl Session {
             modified_rows,
             ..
         } = open;
-        let mut tables = std::mem::take(&mut store.locks.tables);
         let settled = store.prepare_commit(&keyspaces.dropped).await;
+        let mut tables = std::mem::take(&mut store.locks.tables);
         // What stood alone runs again after a conflict.
         let new = if is_implicit { Vec::new() } else { store.take_new() };
         let done = match settled {

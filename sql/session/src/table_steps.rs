@@ -185,7 +185,10 @@ impl Session {
         }
         .await;
         match written {
-            Ok(Some(newer)) => store.commit().await.map(|()| self.shared.changed(Arc::new(newer))),
+            Ok(Some(newer)) => {
+                store.leave_session();
+                store.commit().await.map(|()| self.shared.changed(Arc::new(newer)))
+            }
             other => {
                 store.abort().await;
                 other.map(drop)

@@ -144,7 +144,10 @@ pub fn fill_next<'f>(
         let mut store = database.begin(Begin::default()).await?;
         store.join_session(session);
         match fill_locked(&mut *store, table, index, work, environment, functions).await {
-            Ok(next) => store.commit().await.map(|()| next),
+            Ok(next) => {
+                store.leave_session();
+                store.commit().await.map(|()| next)
+            }
             Err(error) => {
                 store.abort().await;
                 database.sleep(PAUSE_MICROS).await;

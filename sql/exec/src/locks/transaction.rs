@@ -2,10 +2,11 @@
 
 use super::advisory::are_held;
 use super::{HeldTables, Locks, Numbers};
+use crate::kv::lost_locks;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::row_version::checksum;
 use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::Result;
 
 /// How many unchanged rows a transaction lists. `ON CONFLICT DO NOTHING` waits for the others as if they were changed.
 const UNCHANGED_ROWS_MAX: usize = 256;
@@ -84,17 +85,29 @@ impl TransactionLocks {
         }
     }
 
-    /// Fails if a lock has expired, and another transaction has it now.
+    /// Fails if a lock is known to be lost. From cluster version 12 on this sends nothing, and the commit has the last word.
     pub async fn require_held(&mut self) -> Result<()> {
         if !self.advisory.is_empty() {
-            Box::pin(self.session.require_transaction_level()).await?;
+            Box::pin(self.session.require_transaction_level(false)).await?;
         }
         let keys = self.tables.grants().flat_map(|grant| grant.keys.clone()).collect();
+        let Some(companion) = &mut self.tables.companion else { return Ok(()) };
+        let is_held = match companion.holds_locks(false).await? {
+            Some(is_held) => is_held,
+            None => are_held(&mut **companion, keys).await?,
+        };
+        if is_held { Ok(()) } else { Err(lost_locks()) }
+    }
+
+    /// Fails if the locks that its siblings hold for it are lost. It stands in for the commit of a transaction without writes.
+    pub async fn confirm(&mut self) -> Result<()> {
+        if !self.advisory.is_empty() {
+            Box::pin(self.session.require_transaction_level(true)).await?;
+        }
         if let Some(companion) = &mut self.tables.companion
-            && !are_held(&mut **companion, keys).await?
+            && companion.holds_locks(true).await? == Some(false)
         {
-            let message = "could not serialize access: a table lock was lost";
-            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+            return Err(lost_locks());
         }
         Ok(())
     }

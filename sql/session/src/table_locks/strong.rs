@@ -194,7 +194,11 @@ impl Session {
         let (keyspace, mut lock_timeout) = (CATALOG.into(), self.settings.known().lock_timeout);
         for steps in 1.. {
             let open = self.open.as_mut().ok_or_else(without_transaction)?;
-            let step = if wait == Wait::No { Duration::ZERO } else { lock_timeout.step()? };
+            let step = match wait {
+                Wait::No => Duration::ZERO,
+                Wait::AtCommit => lock_timeout.step()?,
+                Wait::Yes => lock_timeout.wait()?,
+            };
             let locked = match (&mut store, &mut open.store.locks.tables.companion) {
                 (Some(store), _) => store.try_lock(&keyspace, keys, Lock::Any(mode), step).await?,
                 (None, Some(companion)) => companion.try_lock(&keyspace, keys, Lock::Any(mode), step).await?,

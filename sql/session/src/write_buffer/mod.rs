@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_catalog::store::{
     AutomaticWrites, ListedLock, Lock, LockAhead, LockTarget, LockTimeout, LockedAhead, Put, Reading, Taken,
-    Values, table_of_keyspace,
+    Values, is_temporary, table_of_keyspace,
 };
 use trandb_sql_exec::kv::{KvTransaction, lock_latest};
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
@@ -157,6 +157,10 @@ impl WriteBuffer {
     /// Writes what waits, unless the commit can do that. Closes those among keyspaces that are dropped after it whose rows were written to
     /// another place: see [`KvTransaction::close`].
     pub(super) async fn prepare_commit(&mut self, dropped: &[String]) -> Result<()> {
+        // Without writes, no commit validates the locks of its siblings.
+        if self.written.iter().all(|keyspace| is_temporary(keyspace)) {
+            self.locks.confirm().await?;
+        }
         for keyspace in dropped.iter().filter(|name| self.read_whole.contains(&***name)) {
             self.inner.close(keyspace).await?;
         }
@@ -359,10 +363,10 @@ impl WriteBuffer {
         let mut lock_timeout = self.lock_timeout;
         let mut listed: Option<ListedLock> = None;
         loop {
-            let step = lock_timeout.step()?;
+            let wait = lock_timeout.wait()?;
             let values = match std::mem::take(&mut self.has_waited) {
                 true => None,
-                false => self.inner.try_lock(keyspace, keys, lock, step).await?,
+                false => self.inner.try_lock(keyspace, keys, lock, wait).await?,
             };
             if self.is_cancelled.load(Ordering::Relaxed) {
                 return Err(SqlError::canceled());
