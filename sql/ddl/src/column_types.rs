@@ -12,6 +12,7 @@ use trandb_sql_catalog::catalog::{Column, Dependent, ObjectId, Table};
 use trandb_sql_catalog::store::Reading;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_expr::functions::{CastKind, can_cast};
+use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{
     Binder, ColumnId, Stored, function_ids, is_valid, of_row, with_absolute_times,
 };
@@ -61,6 +62,30 @@ fn is_wider(column: &Column, ty: Type, modifier: Modifier) -> bool {
         || matches!((from, ty), (Type::Varchar, Type::Text))
 }
 
+/// The expressions whose results a table stores, or has checked for its rows.
+fn stored_expressions(table: &Table) -> impl Iterator<Item = &str> {
+    let columns = table.columns.iter().filter(|column| !column.is_dropped);
+    let checks = table.checks.iter().map(|check| check.expression.as_str());
+    columns.filter_map(|column| column.generated.as_deref()).chain(checks)
+}
+
+/// Removes what cannot affect the result of an expression: the declared lengths of its inputs, and the difference between `varchar` and `text`.
+fn erase_lengths(expr: &mut Expr) {
+    expr.for_each_child_mut(&mut erase_lengths);
+    if expr.ty == Type::Varchar {
+        expr.ty = Type::Text;
+    } else if expr.ty.element() == Some(Type::Varchar) {
+        expr.ty = Type::Array(&Type::Text);
+    }
+    match &expr.kind {
+        Kind::Cast { expr: operand, .. } if operand.ty == expr.ty && expr.modifier == Modifier::NONE => {
+            *expr = (**operand).clone();
+        }
+        Kind::Cast { .. } => {}
+        _ => expr.modifier = Modifier::NONE,
+    }
+}
+
 impl Schema<'_> {
     /// Changes the types of columns in a table and its descendants.
     pub(super) async fn change_types(
@@ -85,7 +110,7 @@ impl Schema<'_> {
         if converted.is_empty() { Ok(()) } else { self.check_converted_keys(&converted).await }
     }
 
-    /// Changes one table, and returns the columns whose values were converted. Every `USING` clause reads the old row.
+    /// Changes one table, and returns the columns whose values were computed again. Every `USING` clause reads the old row.
     async fn convert_columns(&mut self, before: Table, changes: &[TypeChange<'_>]) -> Result<Vec<u32>> {
         let (mut table, mut changed, mut sources) = (before.clone(), BTreeSet::new(), Vec::new());
         for change in changes {
@@ -125,20 +150,42 @@ impl Schema<'_> {
                 self.check_generated(&table, column)?;
             }
         }
-        self.change_index_expression_types(&before, &mut table, !sources.is_empty())?;
+        let is_rewritten = !sources.is_empty() || self.changes_stored_expression(&before, &table)?;
+        self.change_index_expression_types(&before, &mut table, is_rewritten)?;
         super::index::update_spatial_classes(&mut table);
         let mut indexes = std::mem::take(&mut table.indexes);
         indexes.iter_mut().try_for_each(|index| self.set_key_orders(&table, index))?;
         table.indexes = indexes;
         table.all_indexes().try_for_each(|index| check_index(&table, index))?;
         table.statistics_objects.iter().try_for_each(|object| self.check_statistics_keys(&table, object))?;
-        if !sources.is_empty() {
+        let mut converted: Vec<u32> = sources.iter().map(|(place, _)| before.columns[*place].id).collect();
+        if is_rewritten {
+            let generated =
+                table.columns.iter().filter(|column| column.is_visible() && column.generated.is_some());
+            converted.extend(generated.map(|column| column.id));
             self.rewrite_table(&before, &mut table, &sources).await?;
             let unchecked = Table { checks: Vec::new(), indexes: Vec::new(), ..table.clone() };
             self.check_new_rules(&unchecked, &table, Reading::Checked).await?;
         }
         self.put_table(table);
-        Ok(sources.iter().map(|(place, _)| before.columns[*place].id).collect())
+        Ok(converted)
+    }
+
+    /// Whether a generated column, a check, or an index's expression or predicate may give other results for the same stored values.
+    fn changes_stored_expression(&self, before: &Table, table: &Table) -> Result<bool> {
+        let meaning = |table: &Table, text: &str| {
+            let mut expr = of_row(table, text, None, self.environment)?;
+            erase_lengths(&mut expr);
+            Ok::<_, SqlError>(expr)
+        };
+        for (old, new) in stored_expressions(before).zip(stored_expressions(table)) {
+            if let Ok(old) = meaning(before, old)
+                && old != meaning(table, new)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Looks for another overload if a function of a check or an index does not take a column's new type.
