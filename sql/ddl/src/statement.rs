@@ -16,6 +16,8 @@ pub struct Fill {
     pub holds: Option<MaterializedView>,
     /// False for `REFRESH`, which does not report the number of rows.
     pub is_new: bool,
+    /// It is a materialized view that still has its old rows, and gets only the difference.
+    pub keeps_rows: bool,
 }
 
 impl Schema<'_> {
@@ -27,8 +29,8 @@ impl Schema<'_> {
                     self.create_continuous(create).await
                 }
                 Ddl::CreateTableAs(create) => return self.create_table_as(create).await,
-                Ddl::Refresh { name, with_data } => {
-                    return self.begin_refresh(name, *with_data).await.map(Some);
+                Ddl::Refresh { name, with_data, is_concurrent } => {
+                    return self.begin_refresh(name, *with_data, *is_concurrent).await.map(Some);
                 }
                 Ddl::CreateTable(create) => self.create_table(create).await,
                 Ddl::AlterTable(alter) => self.alter_table(alter).await,
@@ -124,15 +126,21 @@ impl Schema<'_> {
         }
     }
 
-    async fn begin_refresh(&mut self, name: &ast::QualifiedName, with_data: bool) -> Result<Fill> {
-        let held = self.refresh(name).await?;
+    async fn begin_refresh(
+        &mut self,
+        name: &ast::QualifiedName,
+        with_data: bool,
+        is_concurrent: bool,
+    ) -> Result<Fill> {
+        let (view, held) = self.view_to_refresh(name)?;
+        let keeps_rows = is_concurrent && with_data && held.is_there;
+        if !keeps_rows {
+            // It is an ordinary table until it has its rows.
+            self.empty(&view, None).await?;
+        }
         let query = with_data.then(|| self.as_statement(&held.query).map(Box::new)).transpose()?;
-        Ok(Fill {
-            table: name.clone(),
-            query,
-            holds: Some(MaterializedView { is_there: with_data, ..held }),
-            is_new: false,
-        })
+        let holds = (!keeps_rows).then_some(MaterializedView { is_there: with_data, ..held });
+        Ok(Fill { table: name.clone(), query, holds, is_new: false, keeps_rows })
     }
 
     fn as_statement(&self, stored: &str) -> Result<ast::Query> {
@@ -165,7 +173,7 @@ impl Schema<'_> {
             qualifiers: vec![ast::Ident::quoted(self.catalog.schema_name(schema))],
             last: table.name.last.clone(),
         };
-        Ok(Some(Fill { table, query: with_data.then_some(query), holds, is_new: true }))
+        Ok(Some(Fill { table, query: with_data.then_some(query), holds, is_new: true, keeps_rows: false }))
     }
 
     /// Whether a new table takes a name by which its own query may read another relation.

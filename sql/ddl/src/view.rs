@@ -203,11 +203,14 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Empties a materialized view, and answers what it is to hold.
+    /// Finds the materialized view of a `REFRESH`.
     ///
     /// # Errors
     /// `0A000` for something else.
-    pub(crate) async fn refresh(&mut self, name: &ast::QualifiedName) -> Result<MaterializedView> {
+    pub(crate) fn view_to_refresh(
+        &self,
+        name: &ast::QualifiedName,
+    ) -> Result<(Arc<Table>, MaterializedView)> {
         let found = self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path)?;
         let table = match found {
             Relation::Table(table) if table.continuous.is_some() => {
@@ -221,9 +224,7 @@ impl Schema<'_> {
             }
         };
         let held = table.holds.clone().unwrap_or_else(|| unreachable!("it was just looked at"));
-        // It is an ordinary table until it has its rows.
-        self.empty(&table, None).await?;
-        Ok(*held)
+        Ok((table, *held))
     }
 
     /// Makes a table a materialized view.

@@ -337,7 +337,7 @@ impl Session {
     }
 
     async fn fill(&mut self, tag: String, fill: Fill) -> Result<Answer> {
-        let Fill { table, query, holds, is_new } = fill;
+        let Fill { table, query, holds, is_new, keeps_rows } = fill;
         let mut answer = Answer::Done(tag);
         match query {
             Some(query) if is_new => answer = self.insert_query(query, &table).await?,
@@ -345,7 +345,10 @@ impl Session {
                 let Environment { catalog, path, .. } = self.environment(self.open_catalog()?);
                 let outer = self
                     .act_as_owner_of(catalog.relation(&catalog.object_name(&table)?, &path)?.id(), &catalog);
-                let filled = self.insert_query(query, &table).await;
+                let filled = match keeps_rows {
+                    true => Box::pin(self.refresh_in_place(&query, &table)).await,
+                    false => self.insert_query(query, &table).await.map(drop),
+                };
                 self.acting = outer;
                 filled?;
             }

@@ -52,6 +52,7 @@ mod placement;
 mod planning;
 mod plpgsql;
 mod prepared;
+mod refresh;
 mod renamed_roles;
 mod roles;
 mod routines;

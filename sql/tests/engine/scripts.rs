@@ -59,6 +59,7 @@ scripts! {
     collated_database collations
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
+    concurrent_refresh whole_rows widening write_order
 }
 
 #[test]

@@ -419,9 +419,12 @@ impl<'p> Operator<'p> {
                     Sorted::Merged(merge) => return Ok(State::Merge(merge)),
                 }
             }
-            Plan::With { rows, .. } if exec.written.is_none() && !rows.changes().is_empty() => {
+            Plan::With { rows, runs_last, .. }
+                if exec.written.is_none() && (*runs_last || !rows.changes().is_empty()) =>
+            {
                 Box::pin(run_query(plan, outer, exec)).await?
             }
+            Plan::With { input, runs_last: true, .. } => return Ok(self.begin_input(input).state),
             Plan::With { id, rows, input, .. } => {
                 if rows.reaches(1) {
                     exec.forget_subqueries(input);

@@ -1,7 +1,7 @@
 //! Message digests, with those of `pgcrypto`, and the generators of `uuid-ossp`.
 
 use super::bytes::bytes_at;
-use super::{Environment, Function, f, int_at, invalid, text_at, volatile};
+use super::{ANY, Environment, Function, f, int_at, invalid, local, text_at, volatile};
 use hmac::digest::common::BlockSizeUser;
 use hmac::{KeyInit, Mac, SimpleHmac};
 use md5::{Digest, Md5};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::lookup3;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{Bytea, Int4, Int8, Text, Uuid};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Value, pack};
 
 /// Intervals of 100 ns from 1582-10-15, the epoch of UUIDs, to 2000-01-01.
 const UUID_EPOCH: i64 = 131_659_776_000_000_000;
@@ -82,6 +82,13 @@ fn namespace(number: u128) -> Result<Value> {
     uuid(0x6ba7_b810_9dad_11d1_80b4_00c0_4fd4_30c8 | number << 96, 1)
 }
 
+/// Differs for any two rows that are not identical, whether or not their types have an equality.
+fn row_digest(args: &[Value], _: &Environment) -> Result<Value> {
+    let mut bytes = Vec::new();
+    pack(args, &mut bytes);
+    Ok(hash::<Sha256>(&bytes, None))
+}
+
 pub(super) const FUNCTIONS: &[Function] = &[
     f("md5", &[Text], Text, md5),
     f("digest", &[Text, Text], Bytea, named_hash),
@@ -89,6 +96,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("md5", &[Bytea], Text, md5),
     f("digest", &[Bytea, Text], Bytea, named_hash),
     f("hmac", &[Bytea, Bytea, Text], Bytea, named_hash),
+    local(f("::row_digest", &[ANY], Bytea, row_digest)),
     f("sha224", &[Bytea], Bytea, |args, _| Ok(hash::<Sha224>(bytes_at(args, 0), None))),
     f("sha256", &[Bytea], Bytea, |args, _| Ok(hash::<Sha256>(bytes_at(args, 0), None))),
     f("sha384", &[Bytea], Bytea, |args, _| Ok(hash::<Sha384>(bytes_at(args, 0), None))),

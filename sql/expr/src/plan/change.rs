@@ -86,7 +86,8 @@ pub fn has_overlap(plan: &Plan, main: Option<&Change>) -> bool {
         change.is_read_by(plan)
             || main.is_some_and(|main| main.exprs().iter().any(|expr| change.is_read_in(expr)))
     };
-    if changes.iter().any(is_read_later) {
+    let is_main_read_later = |main: &Change| plan.late_ctes().iter().any(|(_, rows)| main.is_read_by(rows));
+    if changes.iter().any(is_read_later) || main.is_some_and(is_main_read_later) {
         return true;
     }
     changes.extend(main);

@@ -146,6 +146,17 @@ impl Expr {
         })
     }
 
+    /// Whether it or one of its subqueries calls a user's volatile function.
+    pub fn calls_volatile_routine(&self) -> bool {
+        self.any(&mut |expr| match &expr.kind {
+            Kind::Subplan(subplan) if let SubplanKind::Routine(call) = &subplan.what => {
+                call.routine.volatility == Volatility::Volatile
+            }
+            Kind::Rows(call) => call.is_volatile(),
+            _ => expr.subplan().is_some_and(Plan::calls_volatile_routine),
+        })
+    }
+
     /// Whether it may change the database or the session.
     pub fn has_effects(&self) -> bool {
         self.any(&mut |expr| match &expr.kind {

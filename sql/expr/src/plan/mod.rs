@@ -152,6 +152,8 @@ pub enum Plan {
         input: Box<Plan>,
         /// Declared `MATERIALIZED`, so never inlined.
         is_materialized: bool,
+        /// The main statement does not need them, so they are made after it, outermost first.
+        runs_last: bool,
     },
     /// Rows that are made elsewhere.
     Named {

@@ -91,6 +91,16 @@ impl Plan {
         }
     }
 
+    /// The CTEs that run after the main statement, in their order.
+    pub fn late_ctes(&self) -> Vec<(usize, &Self)> {
+        match self {
+            Self::With { id, rows, input, runs_last, .. } => {
+                runs_last.then_some((*id, &**rows)).into_iter().chain(input.late_ctes()).collect()
+            }
+            _ => self.inputs().flat_map(Self::late_ctes).collect(),
+        }
+    }
+
     /// The number of times that it reads a CTE.
     pub fn cte_references(&self, cte: usize) -> usize {
         let (exprs, inputs) = match self {
@@ -127,6 +137,14 @@ impl Plan {
             || matches!(self, Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_volatile()))
             || exprs.into_iter().any(Expr::is_volatile)
             || plans.into_iter().any(|(plan, _)| plan.is_volatile())
+    }
+
+    /// Whether it may call a user's volatile function for each row. Such a function sees the statement's writes so far.
+    pub fn calls_volatile_routine(&self) -> bool {
+        let (exprs, plans) = self.parts();
+        matches!(self, Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_volatile()) && self.reaches(1))
+            || exprs.into_iter().any(Expr::calls_volatile_routine)
+            || plans.into_iter().any(|(plan, _)| plan.calls_volatile_routine())
     }
 
     /// Calls `visit` for every node, inputs first. It does not enter subqueries.

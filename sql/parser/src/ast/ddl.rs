@@ -185,6 +185,7 @@ pub enum Ddl {
     Refresh {
         name: QualifiedName,
         with_data: bool,
+        is_concurrent: bool,
     },
 }
 

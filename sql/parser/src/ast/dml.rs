@@ -12,13 +12,24 @@ pub struct Dml {
     pub alias: Option<Ident>,
     pub kind: DmlKind,
     pub returning: Option<Vec<SelectItem>>,
+    /// It is a part of `REFRESH`, and may change a materialized view. No text parses to this.
+    pub is_refresh: bool,
 }
 
 impl Dml {
     /// Returns `INSERT INTO table query`.
     pub fn insert(table: QualifiedName, query: Box<Query>) -> Self {
         let kind = DmlKind::Insert(Insert { source: Some(query), ..Insert::default() });
-        Self { with: None, table, only: false, current_of: None, alias: None, kind, returning: None }
+        Self {
+            with: None,
+            table,
+            only: false,
+            current_of: None,
+            alias: None,
+            kind,
+            returning: None,
+            is_refresh: false,
+        }
     }
 
     pub fn command(&self) -> &'static str {

@@ -156,11 +156,11 @@ impl Lowering<'_> {
         Ok(Ddl::Comment { object, text: node.child(LITERAL).map(string).transpose()? })
     }
 
-    /// Readers are never blocked, so `CONCURRENTLY` changes nothing.
     pub(super) fn refresh(&mut self, node: Node<'_>) -> Result<Ddl> {
         Ok(Ddl::Refresh {
             name: self.name(node.required(node.child(VIEW_REF))?)?,
             with_data: !node.has(WITH_NO_DATA),
+            is_concurrent: node.has(CONCURRENTLY_KW),
         })
     }
 }

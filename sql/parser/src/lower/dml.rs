@@ -49,7 +49,16 @@ impl Lowering<'_> {
             .nodes()
             .any(|part| matches!(part.kind(), RELATION_NAME | TABLE_RELATION_NAME) && part.has(ONLY_KW));
         let current_of = self.optional(node, WHERE_CURRENT_OF, Self::inner_ident)?;
-        Ok(Dml { with, only, current_of, table: node.required(table)?, alias, kind, returning })
+        Ok(Dml {
+            with,
+            only,
+            current_of,
+            table: node.required(table)?,
+            alias,
+            kind,
+            returning,
+            is_refresh: false,
+        })
     }
 
     fn insert(&mut self, node: Node<'_>, clauses: &[Node<'_>]) -> Result<Insert> {

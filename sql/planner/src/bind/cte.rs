@@ -1,67 +1,15 @@
 //! `WITH` and `WITH RECURSIVE`.
 
+use super::cte_plan::{Cte, with_ctes};
 use super::from::rename;
 use super::scope::columns;
 use super::search_cycle::with_carried_columns;
 use super::{Binder, Field, NamedQuery, Query, Scope, settle};
 use std::rc::Rc;
-use trandb_sql_expr::plan::{Expr, Plan, SetOperation};
+use trandb_sql_expr::plan::{Plan, SetOperation};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CteBody, QueryBody, SetOperator};
-use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::Value;
-
-/// A query of a `WITH` clause.
-pub(super) struct Cte {
-    id: usize,
-    rows: Plan,
-    is_materialized: bool,
-}
-
-/// Runs the queries of a `WITH` clause before a plan. A volatile `SELECT` is left out if neither the plan nor `outside` reads it.
-pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &mut [&mut Expr]) -> Plan {
-    ctes.into_iter().rfold(plan, |mut input, Cte { id, mut rows, is_materialized }| {
-        let is_read =
-            || input.cte_references(id) > 0 || outside.iter().any(|expr| expr.cte_references(id) > 0);
-        if rows.is_volatile() && rows.changes().is_empty() && !is_read() {
-            return input;
-        }
-        if super::locking_cte::stream(id, &rows, &mut input, outside) {
-            return input;
-        }
-        // A recursive query may end only through its reader's `LIMIT`, so this cannot be left to the optimizer.
-        let may_stream = matches!(rows, Plan::Recursive { .. })
-            && !is_materialized
-            && outside.is_empty()
-            && !rows.is_volatile();
-        if may_stream && input.cte_references(id) == 1 && input.inline_cte(id, &mut rows) {
-            return input;
-        }
-        if rows.is_volatile()
-            && rows.changes().is_empty()
-            && outside.is_empty()
-            && input.cte_references(id) == 1
-            && reads_on_demand(&input, id) == Some(true)
-        {
-            // `OFFSET 0` keeps the reader's predicates out of the CTE.
-            let skip = Some(Expr::value(Value::Int(0), Type::Int8));
-            input.inline_cte(id, &mut Plan::Limit { input: Box::new(rows), count: None, skip });
-            return input;
-        }
-        Plan::With { id, rows: Box::new(rows), input: Box::new(input), is_materialized }
-    })
-}
-
-/// Whether it matters to a plan that a volatile CTE computes each row only when it is read. None unless the CTE is its only input.
-fn reads_on_demand(plan: &Plan, cte: usize) -> Option<bool> {
-    match plan {
-        Plan::Named { id, .. } => (*id == cte).then_some(false),
-        Plan::Limit { input, .. } => reads_on_demand(input, cte).map(|_| true),
-        Plan::Filter { input, .. } | Plan::Project { input, .. } => reads_on_demand(input, cte)
-            .map(|matters| matters || plan.parts().0.into_iter().any(Expr::observes_effects)),
-        _ => None,
-    }
-}
+use trandb_sql_types::types::Modifier;
 
 impl Binder<'_> {
     /// Binds the queries of a `WITH` clause, and adds them to the scope.

@@ -186,6 +186,8 @@ impl Binder<'_> {
         (constraint, using_alias): (&JoinCondition, Option<&Ident>),
         scope: &Scope<'_>,
     ) -> Result<Query> {
+        let left = if kind.preserves_right() { self.mark_rows(left) } else { left };
+        let right = if kind.preserves_left() { self.mark_rows(right) } else { right };
         let (left_width, right_width) = (left.fields.len(), right.fields.len());
         let twice = right
             .fields

@@ -217,7 +217,13 @@ impl Binder<'_> {
         let all = Plan::Append { first: Box::new(real), second: Box::new(series.project(gap)) };
         let sorted = all.sort(layout.key().chain([layout.is_real.clone()]).map(SortKey::ascending).collect());
         let filled = Plan::Distinct { input: Box::new(sorted), on: layout.key().collect() };
-        Plan::With { id, rows: Box::new(groups), input: Box::new(filled), is_materialized: false }
+        Plan::With {
+            id,
+            rows: Box::new(groups),
+            input: Box::new(filled),
+            is_materialized: false,
+            runs_last: false,
+        }
     }
 
     /// Computes each call of `locf` and `interpolate` in a column of its own, so that window functions can use it.

@@ -29,6 +29,7 @@ mod column_name;
 mod column_refs;
 pub mod continuous;
 mod cte;
+mod cte_plan;
 mod deparse;
 pub mod dependencies;
 mod domains;
@@ -59,6 +60,7 @@ mod records;
 mod references;
 mod relation;
 pub mod routines;
+mod row_markers;
 mod scope;
 mod search_cycle;
 mod select;
@@ -129,6 +131,7 @@ pub struct Binder<'a> {
     /// The text has got a meaning of release 7e9e899.
     has_legacy_form: Cell<bool>,
     reads_xmin: Cell<bool>,
+    row_markers: Cell<row_markers::RowMarkers>,
     /// The statement calls a function of gap filling.
     has_gapfill: Cell<bool>,
     /// It reads only the stored rows of continuous aggregates, as a refresh does.
@@ -175,6 +178,7 @@ impl<'a> Binder<'a> {
             reading: Cell::default(),
             has_legacy_form: Cell::new(false),
             reads_xmin: Cell::new(false),
+            row_markers: Cell::default(),
             has_gapfill: Cell::new(false),
             is_materialized_only: false,
             body: routines::Body::default(),

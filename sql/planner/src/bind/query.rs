@@ -1,6 +1,6 @@
 //! Queries: `WITH`, sets of them, and what is sorted and counted at their end. `select.rs` has what stands in between.
 
-pub(super) use super::cte::with_ctes;
+use super::cte_plan::with_ctes;
 use super::{Binder, Field, NamedQuery, Query, Scope, scope};
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -59,7 +59,7 @@ impl Binder<'_> {
         parent: Option<&Scope<'_>>,
         named: &Rc<Vec<NamedQuery>>,
     ) -> Result<Query> {
-        self.or_as_release(|| self.query_clauses(query, parent, named))
+        self.with_row_markers(|| self.or_as_release(|| self.query_clauses(query, parent, named)))
     }
 
     fn query_clauses(

@@ -54,7 +54,8 @@ impl Binder<'_> {
             return Some(row);
         }
 
-        // The row that an outer join makes up is NULL itself. No real row of a table is all NULL, if its hidden key counts.
+        // The row that an outer join makes up is NULL itself. No real row is all NULL, if its key or its marker counts.
+        self.require_row_marker(all().map(|(_, field)| field));
         let branches =
             vec![(Expr::all(all().map(column).map(is_null).collect())?, Expr::value(Value::Null, ty))];
         Some(Expr::new(Kind::Case { branches, otherwise: Some(Box::new(row)) }, ty))

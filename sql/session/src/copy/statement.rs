@@ -252,6 +252,7 @@ fn returned_rows(dml: &ast::Dml, binder: &Binder<'_>) -> Result<Query> {
         rows,
         input: Box::new(Plan::Named { id, width: fields.len() }),
         is_materialized: true,
+        runs_last: false,
     };
     Ok(settle(Query { plan, fields }))
 }

@@ -3,7 +3,7 @@
 use super::find::{Candidate, LOCKED_AT_ONCE, lock_candidates};
 use super::part::{Part, assigned};
 use super::recheck::{is_absent, is_touched, recheck_target};
-use super::source::may_read_tables;
+use super::source::{begin_row_by_row, is_row_by_row, may_read_tables};
 use super::writer::Locked;
 use crate::exec::queue::{Queue, Queued};
 use crate::exec::{Exec, Operator, Outer};
@@ -30,6 +30,8 @@ struct Decided {
     changes: Vec<(Decision, Row)>,
     /// The rows of the target that they change.
     matched: BTreeSet<(ObjectId, Bytes)>,
+    /// A volatile function sees the earlier changes, so each is made at once.
+    is_observed: bool,
 }
 
 /// A row of the plan.
@@ -47,14 +49,21 @@ pub(super) async fn merge(
     clauses: &[MergeClause],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
+    let is_row_by_row = is_row_by_row(found);
+    // Subqueries and stable functions must not find the changes.
+    if is_row_by_row || part.change.exprs().into_iter().any(may_read_tables) {
+        exec.hide_own_writes();
+    }
+    if is_row_by_row {
+        exec.pending().touched.get_or_insert_default();
+        let mut source = begin_row_by_row(part.change, found, exec);
+        while let Some(rows) = source.next(exec).await? {
+            merge_rows(part, rows, (condition, clauses), exec).await?;
+        }
+        return Ok(());
+    }
+
     let mut queue = Queue::of_rows(&mut Operator::new(found, Outer::default()), exec).await?;
-
-    // Subqueries and functions must not find the changes, so with these all is decided first.
-    let decides_first = part.change.exprs().into_iter().any(may_read_tables);
-    // The conditions of a batch are evaluated before its actions.
-    let is_singly = clauses.iter().flat_map(|clause| &clause.condition).any(Expr::has_effects);
-
-    let mut decided = Decided::default();
     while !queue.is_empty() {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while rows.len() < LOCKED_AT_ONCE
@@ -65,20 +74,34 @@ pub(super) async fn merge(
             rows.append(&mut more);
         }
         exec.pause(rows.len()).await?;
-        let mut rows = rows.into_iter();
-        while rows.len() > 0 {
-            let batch = rows.by_ref().take(if is_singly { 1 } else { usize::MAX }).collect();
-            decide_batch(part, batch, (condition, clauses), &mut decided, exec).await?;
-        }
-
-        if decides_first {
-            exec.charge(bytes)?;
-        } else if !queue.is_empty() {
+        if !queue.is_empty() {
             exec.pending().touched.get_or_insert_default();
-            apply(part, std::mem::take(&mut decided), exec).await?;
         }
+        merge_rows(part, rows, (condition, clauses), exec).await?;
     }
-    apply(part, decided, exec).await
+    Ok(())
+}
+
+/// Decides and makes the changes for a batch of the plan's rows.
+async fn merge_rows(
+    part: &mut Part<'_>,
+    rows: Vec<Row>,
+    (condition, clauses): (&Expr, &[MergeClause]),
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    // The conditions of a batch are evaluated before its actions.
+    let is_singly = clauses.iter().flat_map(|clause| &clause.condition).any(Expr::has_effects);
+    let is_observed = part.change.exprs().into_iter().any(Expr::calls_volatile_routine);
+    if is_observed {
+        exec.pending().touched.get_or_insert_default();
+    }
+
+    let (mut rows, mut decided) = (rows.into_iter(), Decided { is_observed, ..Decided::default() });
+    while rows.len() > 0 {
+        let batch = rows.by_ref().take(if is_singly { 1 } else { usize::MAX }).collect();
+        decide_batch(part, batch, (condition, clauses), &mut decided, exec).await?;
+    }
+    apply(part, decided.changes, exec).await
 }
 
 /// Chooses the actions for source rows, and locks the target's rows that they change. If such a row has gone or no longer matches by
@@ -153,6 +176,9 @@ async fn decide_batch(
             return Err(matched_twice());
         }
         decided.changes.push((decision, found));
+        if decided.is_observed {
+            apply(part, std::mem::take(&mut decided.changes), exec).await?;
+        }
     }
     failure.map_or(Ok(()), Err)
 }
@@ -162,9 +188,9 @@ fn matched_twice() -> SqlError {
         .hint("Ensure that not more than one source row matches any one target row.")
 }
 
-async fn apply(part: &mut Part<'_>, decided: Decided, exec: &mut Exec<'_>) -> Result<()> {
+async fn apply(part: &mut Part<'_>, changes: Vec<(Decision, Row)>, exec: &mut Exec<'_>) -> Result<()> {
     let mut deleted: BTreeMap<Arc<str>, Vec<Bytes>> = BTreeMap::new();
-    for (decision, _) in &decided.changes {
+    for (decision, _) in &changes {
         if let Decision::Delete(old) = decision {
             deleted.entry(old.member.table().rows.keyspace.clone()).or_default().push(old.row.key.clone());
         }
@@ -175,7 +201,7 @@ async fn apply(part: &mut Part<'_>, decided: Decided, exec: &mut Exec<'_>) -> Re
         }
     }
 
-    for (decision, found) in decided.changes {
+    for (decision, found) in changes {
         match decision {
             Decision::Update(old, row) => part.update(old, row, &found, exec).await?,
             Decision::Delete(old) => part.delete(old, found, exec).await?,

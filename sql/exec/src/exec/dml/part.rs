@@ -8,7 +8,7 @@ use crate::exec::spill::Gathering;
 use crate::exec::{BATCH, Exec};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::store::LockMode;
-use trandb_sql_expr::plan::{Assignments, Change, Expr, Kind, Plan, SubplanKind, TargetKind};
+use trandb_sql_expr::plan::{Assignments, Change, Expr, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value};
 
@@ -76,8 +76,7 @@ impl<'a> Part<'a> {
         let mut rows = ToChange::find(found, LockMode::Update, self, exec).await?;
         // A volatile function sees the rows that the statement has changed already. Subqueries and other functions must not.
         let needs_database = assignments.iter().any(|(_, expr)| expr.needs_database());
-        let is_volatile =
-            needs_database && assignments.iter().any(|(_, expr)| expr.any(&mut is_volatile_call));
+        let is_volatile = needs_database && assignments.iter().any(|(_, expr)| expr.calls_volatile_routine());
         if is_volatile {
             exec.hide_own_writes();
         } else if needs_database {
@@ -181,11 +180,6 @@ impl<'a> Part<'a> {
         }
         exec.bound_queues().await
     }
-}
-
-fn is_volatile_call(expr: &Expr) -> bool {
-    matches!(&expr.kind, Kind::Subplan(subplan) if matches!(subplan.what, SubplanKind::Routine(_)))
-        && expr.is_volatile()
 }
 
 /// Returns a row with its new values, which are computed from `found`.

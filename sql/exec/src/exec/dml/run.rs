@@ -31,11 +31,22 @@ pub fn run<'f>(change: &'f Change, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Resu
 /// Runs a query whose `WITH` changes rows.
 pub(crate) async fn run_query(plan: &Plan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
     begin(has_overlap(plan, None), exec);
-    let done = exec.collect(plan, outer).await;
+    let done = match exec.collect(plan, outer).await {
+        Ok(rows) => run_late_ctes(plan, exec).await.map(|()| rows),
+        failed => failed,
+    };
     let rows = finish(done, exec).await?;
     // The caller counts them again.
     exec.release(weight(&rows));
     Ok(rows)
+}
+
+/// Runs the CTEs that the main statement has not needed.
+async fn run_late_ctes(plan: &Plan, exec: &mut Exec<'_>) -> Result<()> {
+    for (id, rows) in plan.late_ctes() {
+        Box::pin(exec.name_rows_of(id, rows, &Outer::default())).await?;
+    }
+    Ok(())
 }
 
 /// Runs one of the changes of a statement. Its foreign keys and `AFTER` triggers wait for the end of the statement.
@@ -108,5 +119,6 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     for event in events.iter().rev() {
         Box::pin(part.writer.firing.after_statement(&part.writer.members.root, *event, exec)).await?;
     }
+    run_late_ctes(change.source(), exec).await?;
     Ok(part.changed)
 }

@@ -1,4 +1,4 @@
-//! Runs the query that gives an `INSERT` its rows. It must not find the new rows, but its volatile functions must.
+//! Runs the query that gives an `INSERT` or a `MERGE` its rows. It must not find the new rows, but its volatile functions must.
 
 use crate::exec::{Exec, Operator, Outer};
 use trandb_sql_catalog::catalog::Volatility;
@@ -12,14 +12,14 @@ fn has_expr(plan: &Plan, is_wanted: fn(&Expr) -> bool) -> bool {
     has_node(plan, &|node| node.parts().0.into_iter().any(|expr| expr.any(&mut |part| is_wanted(part))))
 }
 
-fn calls(expr: &Expr, volatility: Volatility) -> bool {
+fn calls_stable(expr: &Expr) -> bool {
     let Kind::Subplan(subplan) = &expr.kind else { return false };
-    matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility == volatility)
+    matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility == Volatility::Stable)
 }
 
 /// Whether it is, or may contain, a call of a function that reads at the statement's snapshot.
 fn may_read_snapshot(expr: &Expr) -> bool {
-    calls(expr, Volatility::Stable)
+    calls_stable(expr)
         || expr.subplan().is_some()
         || matches!(&expr.kind, Kind::Rows(call) if matches!(call.source, RowsSource::Routine(_)))
 }
@@ -33,11 +33,9 @@ pub(super) fn may_read_tables(expr: &Expr) -> bool {
     })
 }
 
-/// Whether each row must be inserted before the next one is computed.
+/// Whether each row must be written before the next one is computed.
 pub(super) fn is_row_by_row(source: &Plan) -> bool {
-    !matches!(source, Plan::Values(rows) if rows.len() == 1)
-        && has_expr(source, |expr| calls(expr, Volatility::Volatile))
-        && source.changes().is_empty()
+    !matches!(source, Plan::Values(rows) if rows.len() == 1) && source.calls_volatile_routine()
 }
 
 /// Begins a source that [is evaluated row by row](is_row_by_row).

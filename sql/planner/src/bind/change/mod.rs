@@ -20,8 +20,8 @@ pub use views::{check_updatable, updatability, view_as_table};
 use super::select::refuse_aggregates;
 use super::{Binder, Field, Scope};
 use target::{Draft, Target};
-use trandb_sql_catalog::catalog::TriggerEvent;
-use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, has_overlap};
+use trandb_sql_catalog::catalog::{Relation, TriggerEvent};
+use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, TargetKind, has_overlap};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Dml, DmlKind, JoinTree};
 
@@ -31,7 +31,7 @@ impl Binder<'_> {
     /// # Errors
     /// Those of names, types and privileges.
     pub fn change(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
-        self.or_as_release(|| self.change_clauses(dml))
+        self.with_row_markers(|| self.or_as_release(|| self.change_clauses(dml)))
     }
 
     fn change_clauses(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
@@ -44,8 +44,12 @@ impl Binder<'_> {
             DmlKind::Delete { .. } => Some(TriggerEvent::Delete),
             DmlKind::Merge(_) => None,
         };
-        let target =
-            self.named_relation(&dml.table).and_then(|relation| self.target(relation, dml.only, event));
+        let target = self.named_relation(&dml.table).and_then(|relation| match &relation {
+            Relation::Table(table) if dml.is_refresh => {
+                Ok(Target { table: table.clone(), kind: TargetKind::Table, base: None, relation })
+            }
+            _ => self.target(relation, dml.only, event),
+        });
         let target = target.map_err(|error| error.at_offset(super::offset(dml.table.span())))?;
         self.mention_relation(&dml.table, target.table.id);
         let alias = dml.alias.as_ref().map_or(&target.table.name, |alias| &alias.name);
@@ -63,7 +67,7 @@ impl Binder<'_> {
 
         let mut change = self.resolve_target(&target, draft)?;
         let source = change.source_mut().take();
-        let source = super::query::with_ctes(with, source, &mut change.exprs_mut());
+        let source = super::cte_plan::with_ctes(with, source, &mut change.exprs_mut());
         *change.source_mut() = source;
         change.has_overlap = has_overlap(change.source(), Some(&change));
         Ok((change, fields))

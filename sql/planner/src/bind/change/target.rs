@@ -217,6 +217,7 @@ impl Binder<'_> {
                 for clause in clauses {
                     if let MergeAction::Insert(values) = &mut clause.action {
                         self.add_defaults(&target.table, &[], values)?;
+                        values.sort_by_key(|(place, _)| *place);
                     }
                 }
             }

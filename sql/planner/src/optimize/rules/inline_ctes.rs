@@ -7,7 +7,7 @@ use trandb_sql_expr::plan::Plan;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     plan.visit_up(&mut |node| {
-        let Plan::With { id, rows, input, is_materialized } = node else { return };
+        let Plan::With { id, rows, input, is_materialized, .. } = node else { return };
         if rows.is_volatile() || context.outside.iter().any(|expr| expr.cte_references(*id) > 0) {
             return;
         }

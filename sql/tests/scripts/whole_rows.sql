@@ -1,0 +1,35 @@
+-- On the nullable side of an outer join, a matched row of NULLs is a row.
+CREATE TABLE people (id int);
+CREATE TABLE profiles (id int, bio text);
+INSERT INTO people VALUES (1), (2), (3);
+INSERT INTO profiles VALUES (1, NULL), (2, 'two');
+CREATE VIEW bios AS SELECT bio FROM profiles WHERE id = 1;
+SELECT id, row_to_json(p), p::text, p IS NULL FROM people LEFT JOIN LATERAL (SELECT bio FROM profiles WHERE id = people.id) p ON true ORDER BY id;
+SELECT count(p), json_agg(p ORDER BY id)::jsonb FROM people LEFT JOIN LATERAL (SELECT bio FROM profiles WHERE id = people.id) p ON true;
+SELECT id, to_jsonb(b.*) FROM people LEFT JOIN bios b ON id = 1 ORDER BY id;
+SELECT id, to_jsonb(b) FROM bios b RIGHT JOIN people ON id = 1 ORDER BY id;
+SELECT * FROM people LEFT JOIN bios b ON id = 1 WHERE b::text = '()';
+WITH c AS MATERIALIZED (TABLE bios) SELECT id, c::text FROM people LEFT JOIN c ON id = 1 ORDER BY id;
+SELECT id, v::text FROM people LEFT JOIN (VALUES (NULL::int, NULL::int)) v ON id = 1 ORDER BY id;
+SELECT id, r::text FROM people LEFT JOIN json_to_recordset('[{}]') r (a int, b int) ON id = 1 ORDER BY id;
+SELECT id, n FROM people LEFT JOIN unnest(ARRAY[NULL::int]) n ON id = 1 ORDER BY id;
+SELECT a::text, b::text FROM bios a FULL JOIN bios b ON a.bio = b.bio ORDER BY 1, 2;
+SELECT bio, a::text, b::text FROM bios a FULL JOIN bios b USING (bio) ORDER BY 2, 3;
+SELECT * FROM bios a NATURAL LEFT JOIN bios b WHERE b::text IS NULL;
+SELECT id, a::text, b::text FROM people LEFT JOIN (bios a LEFT JOIN bios b ON false) ON id = 1 ORDER BY id;
+SELECT id, j::text FROM people LEFT JOIN (bios a LEFT JOIN profiles p ON false) j (x, y, z) ON true ORDER BY id;
+SELECT j::text FROM (bios a FULL JOIN bios b ON a.bio = b.bio) j;
+SELECT id, (SELECT b::text) FROM people LEFT JOIN bios b ON id = 1 ORDER BY id;
+SELECT id, t FROM people LEFT JOIN bios b ON id = 1, LATERAL (SELECT b::text AS t) s ORDER BY id;
+SELECT b::text, count(*) FROM people LEFT JOIN bios b ON id = 1 GROUP BY b ORDER BY 1;
+SELECT s::text FROM (SELECT b.* FROM people LEFT JOIN bios b ON false) s;
+SELECT id, b::text FROM people LEFT JOIN bios b ON id = 1 ORDER BY id FOR UPDATE OF people;
+-- In stored definitions and in changes.
+CREATE VIEW cards AS SELECT id, to_jsonb(b) AS card FROM people LEFT JOIN bios b ON id = 1;
+TABLE cards ORDER BY id;
+CREATE FUNCTION card(wanted int) RETURNS jsonb LANGUAGE sql RETURN (SELECT to_jsonb(b) FROM people LEFT JOIN bios b ON id = 1 WHERE id = wanted);
+SELECT card(1), card(2);
+UPDATE profiles SET bio = b::text FROM people LEFT JOIN bios b ON people.id = 1 WHERE people.id = profiles.id;
+TABLE profiles ORDER BY id;
+INSERT INTO profiles VALUES (NULL, NULL);
+SELECT people.id, p::text FROM people LEFT JOIN profiles p ON people.id = 1 AND p.id IS NULL ORDER BY 1;
