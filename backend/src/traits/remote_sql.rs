@@ -14,7 +14,17 @@ pub trait RemoteSql {
     /// The partitions that can have keys of a range, and who leads them, as far as that is known.
     fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error>;
 
-    /// Runs a SQL plan fragment on another node: see [`SqlService::run_fragment`](crate::SqlService::run_fragment).
+    /// The node that leads the partition of a key, as far as that is known.
+    fn leader_of_key(&self, _keyspace: &str, _key: &[u8]) -> Option<NodeId> {
+        None
+    }
+
+    /// Whether the leaders of these keyspaces are on several nodes, and are not about to be gathered on one.
+    fn are_leaders_spread(&self, _keyspaces: &mut dyn Iterator<Item = &str>) -> bool {
+        false
+    }
+
+    /// Runs a SQL plan fragment, or a request for a sequence, on another node: see [`SqlService::run_fragment`](crate::SqlService::run_fragment).
     fn fragment(
         &self,
         node: NodeId,

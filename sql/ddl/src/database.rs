@@ -26,6 +26,19 @@ fn set_option(
         database.placement.extend(value.map(|value| (name.clone(), value)));
         return Ok(());
     }
+    if name == "sequence_order" {
+        database.has_strict_sequences = match value.as_deref().map(str::to_lowercase).as_deref() {
+            Some("strict") => true,
+            Some("auto" | "default") | None => false,
+            Some(other) => {
+                let message = format!("invalid value for option \"sequence_order\": {other}");
+                return Err(
+                    SqlError::new(state::INVALID_PARAMETER_VALUE, message).hint("Use auto or strict.")
+                );
+            }
+        };
+        return Ok(());
+    }
     let Some(value) = value else { return Ok(()) };
     let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
     match (name.as_str(), value.to_lowercase().as_str()) {
@@ -66,6 +79,7 @@ impl Schema<'_> {
         self.require_createdb("create database")?;
         let mut database = DatabaseAccess::default();
         options.iter().try_for_each(|option| set_option(&mut database, option))?;
+        self.check_sequence_order(&database)?;
         set_database_locale(&mut database, options)?;
         if !database.placement.is_empty() {
             self.database.check_policy(&PolicyOptions::of(&database.placement))?;
@@ -105,6 +119,15 @@ impl Schema<'_> {
         Ok(())
     }
 
+    fn check_sequence_order(&self, database: &DatabaseAccess) -> Result<()> {
+        if database.has_strict_sequences && !self.database.has_version_12() {
+            let error =
+                SqlError::new(state::FEATURE_NOT_SUPPORTED, "sequence_order needs cluster version 12");
+            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
+        }
+        Ok(())
+    }
+
     fn require_createdb(&mut self, action: &str) -> Result<()> {
         let editor = self.editor();
         editor.require(editor.rights().creates_databases, &format!("permission denied to {action}"))
@@ -134,7 +157,11 @@ impl Schema<'_> {
             if !is_policy_option(option)
                 && !matches!(
                     &*option.name,
-                    "allow_connections" | "connection_limit" | "is_template" | "tablespace"
+                    "allow_connections"
+                        | "connection_limit"
+                        | "is_template"
+                        | "tablespace"
+                        | "sequence_order"
                 )
             {
                 return Err(SqlError::new(
@@ -154,7 +181,8 @@ impl Schema<'_> {
             PolicyOptions::of(&editor.database_access(key).placement),
             PolicyOptions::of(&database.placement),
         );
-        editor.put_database(key, database);
+        self.check_sequence_order(&database)?;
+        self.editor().put_database(key, database);
         let Some(before) = before else { return Ok(()) };
         // Removing an option must work even where the policy cannot be met.
         let adds_value = new.clone().inherit(&old) != old;

@@ -90,6 +90,12 @@ impl Schema<'_> {
         table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
         self.replace_batches(table).await?;
         self.copy_rows(before, table, new).await?;
+        for (_, source) in new {
+            // The next value may be drawn on another node.
+            if let Source::Sequence(sequence) = source {
+                self.sequences.release(sequence, self.database).await?;
+            }
+        }
         // What an index has says where the rows were.
         for place in 0..table.indexes.len() {
             let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;

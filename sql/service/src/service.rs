@@ -1,12 +1,15 @@
 //! Serves the calls of the key-value node.
 
 use crate::engine::SqlEngine;
+use crate::kv::counters::SEQUENCE_REQUEST;
 use crate::kv::sessions::Sessions;
+use crate::kv::store::{Source, User};
 use crate::kv::{external, pushdown};
 use crate::options::SqlOptions;
 use crate::{activity, copied_rows, job_list, policies};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
 use trandb_backend::{
     Activity, Backend, CatalogSnapshot, DatabaseCopy, Origin, RequestContext, SessionRequest, SqlPolicy,
@@ -15,6 +18,7 @@ use trandb_backend::{
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
 use trandb_cluster::jobs::JobView;
+use trandb_sql::session::Shared;
 
 /// The SQL service of the node that has these sessions.
 #[inline(never)]
@@ -28,6 +32,26 @@ struct Service {
     options: SqlOptions,
 }
 
+impl Service {
+    /// The caller has checked its user's privileges on the sequence.
+    fn serve_sequence(
+        &self,
+        backend: Arc<dyn Backend>,
+        request: Bytes,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        // The renewal returns the unused values later.
+        self.sessions.note_use();
+        let user = User { signed: context.user, from: context.from.unwrap_or(Ipv4Addr::UNSPECIFIED.into()) };
+        let source = Source::new(backend, user, self.options.clone());
+        let shared = Shared::new(Arc::new(source), self.sessions.of_node.clone(), 0);
+        Box::pin(async move {
+            let response = shared.sequences.serve(&request, &*shared.database).await;
+            response.map_err(|error| Error::unavailable(error.to_string()))
+        })
+    }
+}
+
 impl SqlService for Service {
     fn run_fragment(
         &self,
@@ -35,6 +59,9 @@ impl SqlService for Service {
         fragment: Bytes,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        if fragment.starts_with(SEQUENCE_REQUEST) {
+            return self.serve_sequence(backend, fragment.slice(SEQUENCE_REQUEST.len()..), context);
+        }
         Box::pin(async move { pushdown::run_fragment(backend, &fragment, context).await })
     }
 

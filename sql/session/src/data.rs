@@ -67,6 +67,7 @@ impl Session {
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
         if !matches!(statement, Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_)) {
+            self.given.expire_reserves();
             return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
         }
         let may_wait = self.may_wait_for_pause()?;
@@ -182,6 +183,9 @@ impl Session {
     ) -> Result<Executed> {
         let (plans, environment) = (&*ready.plans, &ready.environment);
         let summary = &plans.summary;
+        if summary.reads_tables {
+            self.given.expire_reserves();
+        }
         self.note_unlocked_tables(plans, &ready.planned, &environment.catalog);
         let execution = super::advisor::Execution { prepared, plans, params, environment };
         let watched = match plans.watch {
@@ -228,6 +232,9 @@ impl Session {
     /// Takes a new snapshot, unless the statement shares that of its function's caller.
     pub(super) async fn begin_statement(&mut self) -> Result<()> {
         self.nesting.targets = None;
+        if !self.is_nested() {
+            self.given.discard_reserves();
+        }
         self.transaction().has_run = true;
         if self.nesting.is_read_only { Ok(()) } else { self.transaction().store.begin_statement().await }
     }

@@ -79,6 +79,12 @@ impl Session {
             };
             self.follow_zone();
             self.routines.environments.clear();
+            if is_outermost
+                && let Some(giving_back) =
+                    self.shared.sequences.end_statement(&mut self.given, &*self.shared.database)
+            {
+                giving_back.await;
+            }
             self.query.take_if(|_| is_outermost);
             // Within a block, a plain statement can change the role only through the settings.
             let is_plain =

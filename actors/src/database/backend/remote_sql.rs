@@ -5,12 +5,35 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_backend::{Activity, ForwardedStatement, Leader, RemoteSql, RequestContext, SessionRequest};
 use trandb_cluster::access::{Need, SignedIn};
+use trandb_cluster::placement::Spread;
 use trandb_cluster::wire::ScanRequest;
-use trandb_cluster::{Error, NodeId, PartitionId};
+use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId};
 
 impl RemoteSql for Database {
     fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         Database::placed(self, scan)
+    }
+
+    /// Needs no right: it reads no data.
+    fn leader_of_key(&self, keyspace: &str, key: &[u8]) -> Option<NodeId> {
+        let routes = self.routes.borrow();
+        let key = EncodedKey::from_parts(routes.table.keyspace(Some(keyspace)).ok()?, key);
+        routes.leader(routes.table.map().partition_of(&key)?)
+    }
+
+    /// Needs no right: it reads no data.
+    fn are_leaders_spread(&self, keyspaces: &mut dyn Iterator<Item = &str>) -> bool {
+        let system = self.context.system();
+        let layout = &system.layout;
+        if system.colocates() && layout.colocation.spread == Spread::No && !layout.regions.has_policies() {
+            return false;
+        }
+
+        let routes = self.routes.borrow().clone();
+        let keyspaces = keyspaces.filter_map(|name| routes.table.keyspace(Some(name)).ok());
+        let mut leaders =
+            keyspaces.flat_map(|id| routes.table.map().partitions_of(id)).filter_map(|id| routes.leader(id));
+        leaders.next().is_some_and(|first| leaders.any(|other| other != first))
     }
 
     fn fragment(

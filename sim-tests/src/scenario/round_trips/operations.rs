@@ -189,10 +189,11 @@ pub(super) const OPERATIONS: &[Operation] = &[
     write("new-order", Work::Sql(&["SELECT sell({k})"]), 26.0),
     operation("hot-row", Work::Contended(&[INCREMENT]), (1, 1), 2.7),
     // Whole transaction blocks.
+    // The insert draws its ID at the leader, before it can lock the key.
     Operation {
         traffic: Some((15, 1)),
         uses_sequence: true,
-        ..operation("orm", Work::Sql(ORM), (1, 5), 7.0)
+        ..operation("orm", Work::Sql(ORM), (1, 6), 7.0)
     },
     Operation { traffic: Some((18, 1)), ..operation("tpc-b", Work::Sql(TRANSFER), (1, 7), 6.7) },
     operation("block-hot-row", Work::Contended(&["BEGIN", INCREMENT, "COMMIT"]), (1, 2), 2.7),

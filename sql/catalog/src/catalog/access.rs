@@ -124,6 +124,9 @@ pub struct DatabaseAccess {
     /// The options of its placement policy. They need cluster version 11.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub placement: Vec<(String, String)>,
+    /// `sequence_order = strict`. It needs cluster version 12.
+    #[serde(skip_serializing_if = "super::is_default")]
+    pub has_strict_sequences: bool,
 }
 
 /// The OID and SQL attributes of a user or role of the cluster. See `privileges/directory.rs`.
@@ -369,6 +372,12 @@ impl Catalog {
             Some(AccessData::Database(database)) => database.clone(),
             _ => DatabaseAccess::default(),
         }
+    }
+
+    /// Whether the sequences of the current database rise in real time even if it is spread.
+    pub fn has_strict_sequences(&self) -> bool {
+        let record = self.access_data(AccessRecord::id_for_database(self.own_database_key()));
+        matches!(record, Some(AccessData::Database(database)) if database.has_strict_sequences)
     }
 
     /// The objects and access records of all databases.

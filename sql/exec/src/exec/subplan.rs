@@ -98,6 +98,7 @@ impl Exec<'_> {
                 let Value::Float(seconds) = self.compute(&args[0], row, outer).await? else {
                     return Ok(Value::Null);
                 };
+                self.given().expire_reserves();
                 let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;
                 while left > 0 {
                     self.check()?;
@@ -119,6 +120,7 @@ impl Exec<'_> {
             }
             SubplanKind::Lock { function, args } => {
                 let args = self.compute_all(args, row, outer).await?;
+                self.given().expire_reserves();
                 Box::pin(self.lock_function(*function, &args)).await?
             }
         })
@@ -217,22 +219,11 @@ impl Exec<'_> {
         self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
         match function {
             SequenceFunction::Next | SequenceFunction::Default => {
-                if self.given().is_pinned(id) {
-                    self.store.0.require_own_session()?;
-                }
-                let catalog_version = self.environment.catalog.version;
-                let number = match self.given().take_spare(id, catalog_version) {
-                    Some(spare) => spare,
-                    None => {
-                        // The session may have drawn its last value on another node.
-                        let given = self.given();
-                        let last = given.last_of(id).filter(|_| given.has_forwarded);
-                        if last.is_some_and(|last| self.sequences.skip_past(&sequence, last)) {
-                            self.given().note_skip(id);
-                        }
-                        self.sequences.next(&sequence, self.defaults_left, &*self.database).await?
-                    }
-                };
+                let (given, catalog) = (self.store.0.given(), &self.environment.catalog);
+                let number = self
+                    .sequences
+                    .draw(&sequence, self.defaults_left, given, catalog, &*self.database)
+                    .await?;
                 self.given().drew(id, number);
                 Ok(Value::Int(number))
             }
@@ -241,6 +232,7 @@ impl Exec<'_> {
                 let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
                 self.store.0.require_own_session()?;
                 self.given().discard_spares();
+                self.given().discard_reserves();
                 let is_called = args.get(2).is_none_or(Value::is_true);
                 self.sequences.set(&sequence, *number, is_called, &*self.database).await?;
                 if is_called {

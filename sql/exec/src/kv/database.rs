@@ -58,6 +58,10 @@ pub trait Transactions: Send + Sync {
     fn is_remote(&self, _keyspace: &str, _keys: &[Bytes]) -> bool {
         false
     }
+    /// Whether the leaders of these keyspaces are on several nodes, other than during a failover or a move.
+    fn are_leaders_spread(&self, _keyspaces: &mut dyn Iterator<Item = &str>) -> bool {
+        false
+    }
     /// The measured round-trip time to a keyspace whose leader is in another region; otherwise zero.
     fn latency(&self, _keyspace: &str) -> Duration {
         Duration::ZERO
@@ -168,6 +172,17 @@ pub trait Counters: Send + Sync {
     }
     /// Starts an addition in the background. The future returns the sum, or None if the addition was refused or its outcome is unknown.
     fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>>;
+    /// Passes a request to [`Sequences::serve`](crate::sequences::Sequences::serve) on the node that leads a counter. None unless that is another
+    /// node. The future returns None if the request has failed, and may still have taken effect.
+    fn ask_counter_leader(
+        &self,
+        _key: &Bytes,
+        _request: &dyn Fn() -> Bytes,
+    ) -> Option<BoxFuture<'static, Option<Bytes>>> {
+        None
+    }
+    /// Logs that the sequences of a database have changed their mode.
+    fn log_sequence_order(&self, _database: &str, _mode: &str, _reason: &str) {}
 }
 
 /// An addition to a counter that cannot take effect once its guard has been changed and the counter then set.

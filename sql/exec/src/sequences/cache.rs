@@ -7,23 +7,29 @@
 //! | busy, and faster than [`PREFETCH_INTERVAL_MS_MAX`] | the next block is prefetched, and grows with the rate |
 //!
 //! Positions are values of the sequence's counter.
+//!
+//! In strict order, a held value is used only if the node holds all values from it up to the counter, as read during the same call. Then no
+//! other node has returned a later one. This holds whichever node draws, so a failover needs no handover.
 
 use super::numbers::{length, remaining};
 use crate::kv::CatalogEpoch;
 use futures_util::future::{BoxFuture, Shared};
+use futures_util::lock::Mutex;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Sequence};
 
 /// The block of a busy sequence, unless it is prefetched.
 const BLOCK_MIN: i64 = 32;
 
 /// The largest block. A crash loses up to one and a half of them.
-const BLOCK_MAX: i64 = 4096;
+pub(super) const BLOCK_MAX: i64 = 4096;
 
 /// A prefetched block should last this long.
 const BLOCK_MS: u64 = 1000;
 
 /// A sequence is busy after so many allocations without a pause.
-const BUSY_AFTER: u32 = 8;
+pub(super) const BUSY_AFTER: u32 = 8;
 
 /// The pause after which it is no longer busy.
 const PAUSE_MS: u64 = 10_000;
@@ -37,6 +43,9 @@ pub(super) const BLOCKS_FROM: u64 = 1000;
 /// With fewer values left, its blocks are neither prefetched nor larger than [`BLOCK_MIN`].
 const PREFETCH_FROM: u64 = 1_000_000;
 
+/// How many prefetched blocks a session waits for, if others use them up, before it allocates its own.
+const WAITS_MAX: usize = 2;
+
 /// The separate blocks that a node keeps. The values of further ones are lost.
 const BLOCKS_MAX: usize = 16;
 
@@ -44,10 +53,33 @@ const BLOCKS_MAX: usize = 16;
 pub(super) type Version = (ObjectId, Option<i64>);
 
 /// The positions from `next` up to `end`, which is excluded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Block {
     pub(super) next: i64,
     pub(super) end: i64,
+}
+
+/// Values that a statement has taken together. It may give back those that it does not use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Grant {
+    /// Random, so that a late return is not taken for that of another grant.
+    pub(super) id: u64,
+    pub(super) block: Block,
+}
+
+/// The progress of a session's request for values.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Draw {
+    /// How many values its statement expects to need.
+    pub(super) wanted: usize,
+    /// No node may have returned a later value.
+    pub(super) is_strict: bool,
+    /// The counter, if it was read since the request began.
+    pub(super) counter: Option<i64>,
+    /// The prefetches that it has waited for.
+    pub(super) waits: usize,
+    /// It has waited for its turn to allocate a block.
+    pub(super) has_queued: bool,
 }
 
 /// A block that is being allocated in the background. None if that fails.
@@ -57,6 +89,7 @@ pub(super) type Prefetch = Shared<BoxFuture<'static, Option<Block>>>;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Allocation {
     pub(super) count: i64,
+    is_strict: bool,
     version: Version,
     /// [`Cache::last`] when it began.
     last: Option<i64>,
@@ -68,6 +101,10 @@ pub(super) enum Step {
     Take(i64),
     /// Read the generation, and pass it to [`Cache::verify`].
     Verify,
+    /// Read the counter into [`Draw::counter`].
+    ReadCounter,
+    /// Lock this until the request ends. In strict order, concurrent allocations would invalidate each other's blocks.
+    Queue(Arc<Mutex<()>>),
     /// Wait, and pass the result to [`Cache::prefetched`].
     Wait(Prefetch),
     /// Allocate, and pass the result to [`Cache::allocated`].
@@ -86,6 +123,10 @@ pub(super) struct Cache {
     pub(super) prefetch: Option<Prefetch>,
     /// The position of the latest value that was handed out.
     last: Option<i64>,
+    /// The latest grant.
+    grant: Option<Grant>,
+    /// See [`Step::Queue`].
+    queue: Arc<Mutex<()>>,
     /// The size of the last prefetched block.
     size: i64,
     /// The allocations without a pause, and when the last one began.
@@ -115,14 +156,8 @@ impl Cache {
         (self.version.1, self.verified) = (Some(generation), epoch);
     }
 
-    /// The next step of a statement that expects to need `wanted` values, this one included.
-    pub(super) fn step(
-        &mut self,
-        sequence: &Sequence,
-        wanted: usize,
-        now: CatalogEpoch,
-        may_wait: bool,
-    ) -> Step {
+    /// The next step of a request.
+    pub(super) fn step(&mut self, sequence: &Sequence, draw: Draw, now: CatalogEpoch) -> Step {
         if self.is_idle(now.at_ms) {
             (self.size, self.counted, self.counted_from_ms) = (0, 0, now.at_ms);
         }
@@ -132,9 +167,23 @@ impl Cache {
         self.used_at_ms = now.at_ms;
 
         // A single value comes straight from the counter, whatever the generation.
-        let count = self.count(sequence, wanted);
+        let count = self.count(sequence, draw.wanted);
         if (count > 1 || self.has_values()) && !self.verified.covers(now) {
             return Step::Verify;
+        }
+
+        let may_wait = draw.waits < WAITS_MAX;
+        if draw.is_strict
+            && let Some(tail) = self.tail()
+        {
+            let Some(counter) = draw.counter else { return Step::ReadCounter };
+            // The node's own prefetch may have moved the counter.
+            if let Some(prefetch) =
+                self.prefetch.as_ref().filter(|_| may_wait && self.precedes(tail.end, counter))
+            {
+                return Step::Wait(prefetch.clone());
+            }
+            self.discard_overtaken(counter);
         }
 
         if let Some(position) = self.take() {
@@ -144,8 +193,49 @@ impl Cache {
         if let Some(prefetch) = self.prefetch.as_ref().filter(|_| may_wait) {
             return Step::Wait(prefetch.clone());
         }
+        if draw.is_strict && count > 1 && !draw.has_queued {
+            return Step::Queue(self.queue.clone());
+        }
         self.begin_allocation(now.at_ms);
-        Step::Allocate(Allocation { count, version: self.version, last: self.last })
+        Step::Allocate(Allocation {
+            count,
+            is_strict: draw.is_strict,
+            version: self.version,
+            last: self.last,
+        })
+    }
+
+    /// Discards the blocks that do not reach the counter. Another node may have returned the values between.
+    fn discard_overtaken(&mut self, counter: i64) {
+        let overtaken = self.blocks.partition_point(|held| self.precedes(held.end, counter));
+        if overtaken > 0 {
+            self.blocks.drain(..overtaken);
+            self.size = 0;
+        }
+    }
+
+    /// Takes the values that directly follow the one just taken, for a total of at most `count`.
+    pub(super) fn grant(&mut self, id: u64, first: i64, count: usize) -> Grant {
+        let (increment, is_latest) = (self.increment, self.last == Some(first));
+        let mut block = Block { next: first, end: first + increment };
+        if let Some(held) = self.blocks.first_mut().filter(|held| is_latest && held.next == block.end) {
+            let more = ((held.end - held.next) / increment).min(count as i64 - 1);
+            held.next += more * increment;
+            block.end = held.next;
+            self.blocks.retain(|held| held.next != held.end);
+            self.last = Some(block.end - increment);
+            self.counted += more as u64;
+        }
+        *self.grant.insert(Grant { id, block })
+    }
+
+    /// Keeps the rest of a grant again, unless a later value was taken since.
+    pub(super) fn give_back(&mut self, unused: Grant) {
+        let is_same = |grant: &mut Grant| (grant.id, grant.block.end) == (unused.id, unused.block.end);
+        if self.grant.take_if(is_same).is_some() && self.last == Some(unused.block.end - self.increment) {
+            self.last = Some(unused.block.next - self.increment);
+            self.keep(unused.block);
+        }
     }
 
     fn count(&self, sequence: &Sequence, wanted: usize) -> i64 {
@@ -182,6 +272,10 @@ impl Cache {
         let is_passed = self.last != allocation.last && !self.is_ahead(block);
         if is_passed || allocation.count > 1 && self.version != allocation.version {
             return block.next;
+        }
+
+        if allocation.is_strict {
+            self.discard_overtaken(block.next);
         }
 
         // The session has not verified the generation for a single value, so it cannot take a held one instead.
@@ -221,10 +315,10 @@ impl Cache {
         }
     }
 
-    /// Discards the values up to a position, also those of a prefetch. Returns whether it held any.
-    pub(super) fn skip_past(&mut self, position: i64) -> bool {
+    /// Discards the values up to a position, also those of a prefetch.
+    pub(super) fn skip_past(&mut self, position: i64) {
         if !self.has_values() || self.last.is_some_and(|last| !self.precedes(last, position)) {
-            return false;
+            return;
         }
         self.last = Some(position);
         let passed = self.blocks.partition_point(|held| !self.precedes(position, held.next));
@@ -233,7 +327,6 @@ impl Cache {
             self.blocks.drain(..passed);
             (self.size, self.streak) = (0, 0);
         }
-        passed > 0
     }
 
     fn precedes(&self, one: i64, other: i64) -> bool {

@@ -1,14 +1,14 @@
 //! The values that a session has drawn from sequences, also in statements that ran on other nodes.
 
+use super::cache::Grant;
+use super::reserve::Reserve;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Sequence};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The values of a forwarded attempt that the next one can reuse. Further ones are lost.
 const DRAWN_MAX: usize = 4096;
-
-/// After so many discarded blocks, a session draws from a sequence only on its own node.
-const SKIPS_MAX: usize = 2;
 
 /// The numbers that one session was given last.
 #[derive(Debug, Default)]
@@ -21,16 +21,16 @@ pub struct Given {
     spares: BTreeMap<ObjectId, VecDeque<i64>>,
     /// The version of the catalog in that attempt. A later one may have restarted their sequences.
     spares_version: i64,
-    /// A sequence for each time that a node has discarded values because this session was ahead of them.
-    pub skips: Vec<ObjectId>,
-    /// A statement of the session has run on another node, so its values may be ahead of this node's.
-    pub has_forwarded: bool,
+    /// Those of the running statement.
+    reserves: BTreeMap<ObjectId, Reserve>,
+    /// The session may have drawn values on another node, which are ahead of this node's.
+    pub has_used_other_nodes: bool,
 }
 
 impl Given {
     /// The state for a forwarded statement, from that of its session.
-    pub fn of_origin(values: &[(ObjectId, i64)], skips: Vec<ObjectId>) -> Self {
-        let mut given = Self { drawn: Some(Vec::new()), skips, has_forwarded: true, ..Self::default() };
+    pub fn of_origin(values: &[(ObjectId, i64)]) -> Self {
+        let mut given = Self { drawn: Some(Vec::new()), has_used_other_nodes: true, ..Self::default() };
         values.iter().for_each(|&(id, number)| given.gave(id, number));
         given
     }
@@ -86,25 +86,46 @@ impl Given {
         self.spares.clear();
     }
 
-    pub(crate) fn take_spare(&mut self, id: ObjectId, catalog_version: i64) -> Option<i64> {
+    pub(super) fn take_spare(&mut self, id: ObjectId, catalog_version: i64) -> Option<i64> {
         if catalog_version != self.spares_version {
             self.discard_spares();
         }
         self.spares.get_mut(&id)?.pop_front()
     }
 
-    pub(crate) fn note_skip(&mut self, id: ObjectId) {
-        if !self.is_pinned(id) {
-            self.skips.push(id);
+    /// The position of the next value that the statement has taken ahead.
+    pub(super) fn take_reserved(&mut self, sequence: &Sequence) -> Option<i64> {
+        self.reserves
+            .get_mut(&sequence.id)
+            .filter(|reserve| reserve.sequence.changed == sequence.changed)?
+            .take()
+    }
+
+    /// The reserve for this definition of a sequence.
+    pub(super) fn reserve(&mut self, sequence: &Arc<Sequence>) -> &mut Reserve {
+        let reserve = self.reserves.entry(sequence.id).or_insert_with(|| Reserve::new(sequence.clone()));
+        if reserve.sequence.changed != sequence.changed {
+            *reserve = Reserve::new(sequence.clone());
         }
+        reserve
     }
 
-    /// Whether alternating between nodes has wasted too many values of a sequence.
-    pub(crate) fn is_pinned(&self, id: ObjectId) -> bool {
-        self.skips.iter().filter(|skipped| **skipped == id).count() >= SKIPS_MAX
+    /// Precedes anything by which the statement could notice the later values of other sessions.
+    pub fn expire_reserves(&mut self) {
+        self.reserves.values_mut().for_each(Reserve::expire);
     }
 
-    pub(crate) fn last_of(&self, id: ObjectId) -> Option<i64> {
+    /// Drops the values that were taken ahead. They leave a gap.
+    pub fn discard_reserves(&mut self) {
+        self.reserves.clear();
+    }
+
+    pub(super) fn take_unused(&mut self) -> Vec<(Arc<Sequence>, Grant)> {
+        let reserves = std::mem::take(&mut self.reserves).into_values();
+        reserves.filter_map(|reserve| Some((reserve.sequence, reserve.unused?))).collect()
+    }
+
+    pub(super) fn last_of(&self, id: ObjectId) -> Option<i64> {
         self.by_sequence.get(&id).copied()
     }
 

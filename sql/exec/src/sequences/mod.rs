@@ -1,9 +1,11 @@
 //! Sequences. They stand outside of transactions: a value is never returned twice, and one that is not used is lost.
 //!
 //! The state of a sequence is a counter in the catalog's keyspace: the distance of the next value from [`Sequence::origin`]. A node takes single
-//! values from it, and blocks of values while the sequence is busy ([`cache`]). So values from different nodes are not in the order of time, and
-//! some are skipped when a node crashes. After a pause and before it stops, a node returns its unused values unless another node has
-//! allocated later ones.
+//! values from it, and blocks of values while the sequence is busy ([`cache`]). So some are skipped when a node crashes. After a pause and before
+//! it stops, a node returns its unused values unless another node has allocated later ones.
+//!
+//! In strict [`order`], values rise in real time: all nodes draw from the cache of the counter's leader ([`remote`]), and a statement with many
+//! rows takes its values together ([`reserve`]). Otherwise each node draws from its own cache.
 //!
 //! `setval` raises the sequence's generation and expires the catalog copies of all nodes. A node uses a block only while its copy of the
 //! generation is valid, like that of the catalog, and renews both together.
@@ -11,27 +13,35 @@
 mod cache;
 mod given;
 mod numbers;
+mod order;
+mod remote;
+mod reserve;
 
 pub use given::Given;
+pub(crate) use order::Order;
 
 use crate::kv::{CatalogEpoch, Database, GuardedAdd};
 use crate::row_ids::RowIds;
 use bytes::Bytes;
-use cache::{BLOCKS_FROM, Block, Cache, Step};
+use cache::{BLOCKS_FROM, Block, Cache, Draw, Grant, Step};
 use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Either, select};
 use numbers::{length, number_at, value_before, within};
+use order::Orders;
+use remote::{Request, Response, ask_leader};
+use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Sequence};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Sequence, TEMPORARY};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
-/// How many prefetched blocks a session waits for, if others use them up, before it allocates its own.
-const WAITS_MAX: usize = 2;
+/// How long a session waits for the allocations of others, before it makes its own beside them.
+const QUEUE_MICROS_MAX: u64 = 1_000_000;
 
 /// The generations that are renewed in the background: those of the most recently used sequences. Sessions read the others.
 const RENEWED_MAX: usize = 128;
@@ -58,10 +68,15 @@ pub fn generation_key(sequence: &Sequence) -> Bytes {
     format!("sequence/{}/generation", sequence.id).into()
 }
 
+/// As in PostgreSQL, `CACHE` above 1 gives up the order between sessions. A temporary sequence has only one session.
+fn may_be_strict(sequence: &Sequence) -> bool {
+    sequence.cache == 1 && sequence.schema != TEMPORARY
+}
+
 /// Where a sequence stands.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Position {
-    /// No node has returned a later value. Exact unless another node holds a block.
+    /// No node has returned a later value. Exact unless other nodes hold blocks of their own.
     pub last_value: i64,
     /// False if `last_value` is the next value.
     pub is_called: bool,
@@ -88,6 +103,7 @@ pub struct Sequences {
     caches: Mutex<BTreeMap<ObjectId, Cache>>,
     /// The [set of counters](crate::kv::Counters::counters_id) that the caches are from. It changes under their lock.
     counters_id: AtomicU32,
+    pub(crate) orders: Orders,
     pub row_ids: RowIds,
 }
 
@@ -112,14 +128,71 @@ impl Sequences {
         self.caches().get_mut(&sequence.id).filter(|cache| cache.version.0 == sequence.changed).and_then(work)
     }
 
-    /// The next value, for a statement that expects to need `wanted` values, this one included.
+    /// `nextval`. `expected` is the number of rows that still need their defaults, this one included, if that is known.
+    pub(crate) async fn draw(
+        &self,
+        sequence: &Arc<Sequence>,
+        expected: usize,
+        given: &mut Given,
+        catalog: &Catalog,
+        database: &dyn Database,
+    ) -> Result<i64> {
+        if let Some(spare) = given.take_spare(sequence.id, catalog.version) {
+            return Ok(spare);
+        }
+        let position = if let Some(position) = given.take_reserved(sequence) {
+            position
+        } else if may_be_strict(sequence) && self.orders.of(catalog, database).involves_other_nodes() {
+            given.has_used_other_nodes = true;
+            let reserve = given.reserve(sequence);
+            let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
+            reserve.refill(Box::pin(self.grant(sequence, unused, count, database)).await?)
+        } else {
+            if let Some(last) = given.last_of(sequence.id).filter(|_| given.has_used_other_nodes) {
+                self.skip_past(sequence, last);
+            }
+            return self.next(sequence, expected, database).await;
+        };
+        within(sequence, number_at(sequence, position))
+    }
+
+    /// Gives back the values that a session's statement has taken and not used. None if there are none.
+    pub fn end_statement<'f>(
+        &'f self,
+        given: &mut Given,
+        database: &'f dyn Database,
+    ) -> Option<BoxFuture<'f, ()>> {
+        let unused = given.take_unused();
+        if unused.is_empty() {
+            return None;
+        }
+        Some(Box::pin(async move {
+            for (sequence, grant) in unused {
+                self.give_back(&sequence, grant, database).await;
+            }
+        }))
+    }
+
+    /// This node's next value, for a statement that expects to need `wanted` values, this one included.
     ///
     /// # Errors
     /// `2200H` at the end of a sequence that does not cycle, and those of the database.
     pub async fn next(&self, sequence: &Sequence, wanted: usize, database: &dyn Database) -> Result<i64> {
+        let grant = self.take(sequence, Draw { wanted, ..Draw::default() }, database).await?;
+        within(sequence, number_at(sequence, grant.block.next))
+    }
+
+    /// Takes a value from this node's cache. In strict order, it takes as many of the wanted ones as the cache has.
+    async fn take(&self, sequence: &Sequence, mut draw: Draw, database: &dyn Database) -> Result<Grant> {
         self.follow_counters(database);
-        let (epoch, mut generation, mut waits) = (database.catalog_epoch(), None, 0);
-        let position = loop {
+        let (epoch, mut generation, mut _turn) = (database.catalog_epoch(), None, None);
+        let count = if draw.is_strict { draw.wanted } else { 1 };
+        let single = |next: i64| Grant { id: 0, block: Block { next, end: next + sequence.increment } };
+        let grant = |cache: &mut Cache, first: i64| match count {
+            ..2 => single(first),
+            _ => cache.grant(database.random(), first, count),
+        };
+        loop {
             let step = {
                 let mut caches = self.caches();
                 let cache = caches.entry(sequence.id).or_insert_with(|| Cache::new(sequence));
@@ -129,38 +202,55 @@ impl Sequences {
                 if let Some(generation) = generation {
                     cache.verify(generation, epoch);
                 }
-                let step = cache.step(sequence, wanted, epoch, waits < WAITS_MAX);
-                if let Step::Take(_) = step {
-                    prefetch(cache, sequence, epoch.at_ms, database);
+                match cache.step(sequence, draw, epoch) {
+                    Step::Take(position) => {
+                        let taken = grant(cache, position);
+                        prefetch(cache, sequence, epoch.at_ms, database);
+                        return Ok(taken);
+                    }
+                    step => step,
                 }
-                step
             };
 
             match step {
-                Step::Take(position) => break position,
+                Step::Take(_) => unreachable!("it has returned above"),
                 Step::Verify => generation = Some(database.number(generation_key(sequence)).await?),
+                Step::ReadCounter => draw.counter = Some(database.number(counter_key(sequence)).await?),
+                Step::Queue(queue) => {
+                    if let Either::Left((turn, _)) =
+                        select(queue.lock_owned(), database.sleep(QUEUE_MICROS_MAX)).await
+                    {
+                        _turn = Some(turn);
+                    }
+                    draw.has_queued = true;
+                }
                 Step::Wait(prefetch) => {
                     self.finish_prefetch(sequence, prefetch).await;
-                    waits += 1;
+                    draw.waits += 1;
                 }
                 Step::Allocate(allocation) => {
                     let width = sequence.increment * allocation.count;
                     let end = database.allocate(counter_key(sequence), width).await?;
                     let block = Block { next: end - width, end };
-                    let position =
-                        self.with_cache(sequence, |cache| Some(cache.allocated(allocation, block)));
-                    break position.unwrap_or(block.next);
+                    let taken = self.with_cache(sequence, |cache| {
+                        let first = cache.allocated(allocation, block);
+                        Some(if allocation.count > 1 { grant(cache, first) } else { single(first) })
+                    });
+                    return Ok(taken.unwrap_or_else(|| single(block.next)));
                 }
             }
-        };
-        within(sequence, number_at(sequence, position))
+        }
     }
 
-    /// Discards this node's values up to one that a session has drawn on another node. Returns whether there were any.
-    pub(crate) fn skip_past(&self, sequence: &Sequence, number: i64) -> bool {
+    /// Discards this node's values up to one that a session has drawn on another node, so that the session does not see the sequence go back.
+    fn skip_past(&self, sequence: &Sequence, number: i64) {
         let position = i64::try_from(i128::from(number) - i128::from(sequence.origin())).ok();
-        let skip = |position| self.with_cache(sequence, |cache| Some(cache.skip_past(position)));
-        position.filter(|_| !sequence.cycles).and_then(skip).unwrap_or(false)
+        if let Some(position) = position.filter(|_| !sequence.cycles) {
+            self.with_cache(sequence, |cache| {
+                cache.skip_past(position);
+                Some(())
+            });
+        }
     }
 
     async fn finish_prefetch(&self, sequence: &Sequence, prefetch: cache::Prefetch) {
@@ -201,6 +291,7 @@ impl Sequences {
     /// # Errors
     /// Those of the database.
     pub async fn release_idle(&self, catalog: &Catalog, database: &dyn Database) -> Result<()> {
+        self.orders.forget_dropped(catalog);
         let (now_ms, mut idle) = (database.catalog_epoch().at_ms, Vec::new());
         self.caches().retain(|id, cache| {
             let is_idle = cache.is_idle(now_ms);
@@ -210,7 +301,7 @@ impl Sequences {
             !is_idle || cache.has_values()
         });
         for sequence in idle {
-            self.release(sequence, database).await?;
+            self.release_here(sequence, database).await?;
         }
         Ok(())
     }
@@ -223,17 +314,23 @@ impl Sequences {
         let cached: Vec<ObjectId> = self.caches().keys().copied().collect();
         for id in cached {
             if let Some(sequence) = catalog.sequence(id) {
-                self.release(sequence, database).await?;
+                self.release_here(sequence, database).await?;
             }
         }
         Ok(())
     }
 
-    /// Moves the counter back to this node's first unused value, unless another node has allocated later ones.
+    /// Returns the unused values of this node and of the counter's leader.
     ///
     /// # Errors
     /// Those of the database.
     pub async fn release(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
+        ask_leader(sequence, Request::Release, database).await;
+        self.release_here(sequence, database).await
+    }
+
+    /// Moves the counter back to this node's first unused value, unless another node has allocated later ones.
+    async fn release_here(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
         self.follow_counters(database);
         self.settle(sequence).await;
         if !database.can_add_guarded() || self.with_cache(sequence, |cache| cache.tail()).is_none() {
@@ -304,6 +401,16 @@ impl Sequences {
     /// # Errors
     /// Those of the database.
     pub async fn position(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
+        if self.with_cache(sequence, |cache| cache.has_values().then_some(())).is_none()
+            && let Some(Response::Position(position)) =
+                ask_leader(sequence, Request::Position, database).await
+        {
+            return Ok(position);
+        }
+        self.position_here(sequence, database).await
+    }
+
+    async fn position_here(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
         self.follow_counters(database);
         self.settle(sequence).await;
         let counter = database.number(counter_key(sequence)).await?;

@@ -32,6 +32,7 @@ mod replication_slots;
 mod roles;
 mod routines;
 mod rows;
+pub(crate) mod sequence_order;
 mod shared_dependencies;
 mod spatial;
 mod standard;
@@ -101,6 +102,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         jobs::TABLES,
         subscriptions::TABLES,
         continuous::TABLES,
+        sequence_order::TABLES,
     ]
     .into_iter()
     .flatten()

@@ -19,6 +19,12 @@ const ATTEMPTS_MAX: usize = 4;
 /// After this time it counts as failed. If it still takes effect, it leaves a gap.
 const GUARDED_ADD_MAX: Duration = Duration::from_secs(5);
 
+/// How long the leader of a counter may take to answer. The caller then uses the counter itself.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Precedes a request for a sequence, which travels like a plan fragment. No MessagePack value begins with it. It needs cluster version 12.
+pub(crate) const SEQUENCE_REQUEST: &[u8] = &[0xc1];
+
 impl Source {
     /// The guard is read between the counter's read and its conditional write. So the addition cannot follow a write to the counter that
     /// follows a change of the guard.
@@ -68,5 +74,21 @@ impl Counters for Source {
         let source = self.clone();
         let task = tokio::spawn(async move { timeout(GUARDED_ADD_MAX, source.compare_and_add(add)).await });
         Box::pin(async move { task.await.ok()?.ok()?.ok()? })
+    }
+
+    fn ask_counter_leader(
+        &self,
+        key: &Bytes,
+        request: &dyn Fn() -> Bytes,
+    ) -> Option<BoxFuture<'static, Option<Bytes>>> {
+        let leader =
+            self.backend.leader_of_key(CATALOG, key).filter(|leader| *leader != self.backend.node())?;
+        let request = [SEQUENCE_REQUEST, &request()[..]].concat().into();
+        let answer = self.backend.fragment(leader, request, self.user.context(LEADER_WAIT_MAX));
+        Some(Box::pin(async move { answer.await.ok() }))
+    }
+
+    fn log_sequence_order(&self, database: &str, mode: &str, reason: &str) {
+        tracing::info!(database, mode, reason, "the order of sequence values has changed");
     }
 }

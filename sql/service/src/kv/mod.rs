@@ -2,7 +2,7 @@
 
 mod autocommit;
 mod batch_scan;
-mod counters;
+pub(crate) mod counters;
 pub(crate) mod errors;
 pub(crate) mod external;
 pub(crate) mod forwarded;

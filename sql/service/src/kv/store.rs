@@ -275,6 +275,10 @@ impl Transactions for Source {
         !self.backend.leads(keyspace, keys)
     }
 
+    fn are_leaders_spread(&self, keyspaces: &mut dyn Iterator<Item = &str>) -> bool {
+        self.backend.are_leaders_spread(keyspaces)
+    }
+
     fn latency(&self, keyspace: &str) -> Duration {
         self.backend.latency(keyspace)
     }

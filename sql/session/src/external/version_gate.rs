@@ -4,7 +4,7 @@ use super::CatalogSnapshot;
 use crate::routines::quoted_statements;
 use bytes::Bytes;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Object;
+use trandb_sql_catalog::catalog::{AccessData, Object};
 use trandb_sql_exec::kv::catalog::key_of;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{
@@ -16,7 +16,16 @@ impl CatalogSnapshot {
     pub fn later_feature(&self, version: u32, keys: &[Bytes]) -> Option<(String, u32)> {
         let of_version_8 = (version < 8).then(|| self.version_8_feature(keys)).flatten();
         let of_version_11 = (version < 11).then(|| self.version_11_feature(keys)).flatten();
-        of_version_11.map(|feature| (feature, 11)).or(of_version_8.map(|feature| (feature, 8)))
+        let of_version_12 = (version < 12).then(|| self.version_12_feature(keys)).flatten();
+        [(of_version_12, 12), (of_version_11, 11), (of_version_8, 8)]
+            .into_iter()
+            .find_map(|(feature, version)| Some((feature?, version)))
+    }
+
+    fn version_12_feature(&self, keys: &[Bytes]) -> Option<String> {
+        let mut ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
+        let is_strict = |id| matches!(self.0.access_data(id), Some(AccessData::Database(database)) if database.has_strict_sequences);
+        ids.any(is_strict).then(|| "the option sequence_order".to_owned())
     }
 
     fn version_11_feature(&self, keys: &[Bytes]) -> Option<String> {

@@ -51,8 +51,8 @@ pub struct Request {
     sequences: SequenceValues,
     /// Values that an earlier attempt has drawn.
     spares: SequenceValues,
-    /// See [`Given::skips`](trandb_sql_exec::sequences::Given::skips).
-    skips: Vec<ObjectId>,
+    /// Always empty. The fields are positional, and earlier releases have this one.
+    unused: Vec<ObjectId>,
 }
 
 /// The result of a [`Request`], and its effects on the session.
@@ -63,7 +63,8 @@ pub struct Report {
     notices: Vec<(String, SqlError)>,
     /// The changed results of `currval`. After an attempt without effect, all values that it has drawn.
     sequences: SequenceValues,
-    skips: Vec<ObjectId>,
+    /// See [`Request::unused`].
+    unused: Vec<ObjectId>,
     settings: Changes,
     /// Channels and payloads. The origin sends them, because it outlives a worker that fails right after its commit.
     notifications: Vec<(String, String)>,

@@ -180,7 +180,7 @@ impl Session {
             columns: candidate.fields.iter().map(|field| field.ty.oid()).collect(),
             sequences: self.given.changes_since(&[]),
             spares: self.given.spares(candidate.catalog_version),
-            skips: self.given.skips.clone(),
+            unused: Vec::new(),
         })
     }
 
@@ -191,11 +191,12 @@ impl Session {
         report: Report,
     ) -> BoxFuture<'f, Received> {
         Box::pin(async move {
-            let Report { outcome, notices, sequences, skips, settings, notifications, now } = report;
-            (self.given.skips, self.given.has_forwarded) = (skips, true);
+            let Report { outcome, notices, sequences, settings, notifications, now, .. } = report;
+            self.given.has_used_other_nodes = true;
             let result = match outcome {
                 Outcome::Conflict => {
-                    self.given.set_spares(sequences, candidate.catalog_version);
+                    // The next attempt follows the winner, which may have drawn later values.
+                    self.given.discard_spares();
                     return Received::Conflict;
                 }
                 Outcome::Declined { is_permanent } => {

@@ -97,11 +97,10 @@ impl Session {
         keeper: Option<Arc<dyn ResultKeeper>>,
     ) -> BoxFuture<'_, Report> {
         Box::pin(async move {
-            let Request {
-                pid, text, types, params, catalog_version, columns, sequences, spares, skips, ..
-            } = request;
+            let Request { pid, text, types, params, catalog_version, columns, sequences, spares, .. } =
+                request;
             self.connection = pid;
-            self.given = Given::of_origin(&sequences, skips);
+            self.given = Given::of_origin(&sequences);
             self.given.set_spares(spares, catalog_version);
             self.follow_zone();
             let settings = self.settings.clone();
@@ -156,7 +155,7 @@ impl Session {
             outcome,
             notices: Vec::new(),
             sequences: Vec::new(),
-            skips: self.given.skips.clone(),
+            unused: Vec::new(),
             settings: Vec::new(),
             notifications: Vec::new(),
             now: self.shared.database.now(),

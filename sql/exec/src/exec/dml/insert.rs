@@ -164,6 +164,7 @@ async fn upsert(
             (Outcome::Locked(existing), Some(assignments)) => (existing, assignments),
             _ => return Ok(()),
         };
+    exec.given().expire_reserves();
     if is_touched(member.table(), &existing, exec).await? {
         return Err(SqlError::new(state::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
             .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));

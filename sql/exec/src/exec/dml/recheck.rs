@@ -53,6 +53,7 @@ pub(super) async fn newest_versions(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
+    exec.given().expire_reserves();
     if values.iter().flatten().any(|row| has_pointers(row)) {
         Box::pin(load_like_seen(layout, seen, &mut values, how.0, exec)).await?;
     }
