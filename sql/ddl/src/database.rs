@@ -4,7 +4,7 @@ use super::Schema;
 use super::collation::{refresh_version, set_database_locale};
 use super::placement::is_policy_option;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{DatabaseAccess, Object, Schema as Named};
+use trandb_sql_catalog::catalog::{Correction, DatabaseAccess, Object, Schema as Named};
 use trandb_sql_catalog::store::PolicyOptions;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
@@ -67,6 +67,9 @@ impl Schema<'_> {
         let mut database = DatabaseAccess::default();
         options.iter().try_for_each(|option| set_option(&mut database, option))?;
         set_database_locale(&mut database, options)?;
+        if self.database.has_version_12() {
+            database.corrections = Correction::ALL.into();
+        }
         if !database.placement.is_empty() {
             self.database.check_policy(&PolicyOptions::of(&database.placement))?;
         }

@@ -4,13 +4,15 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, Table, UserType};
+use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_planner::bind::{Stored, is_valid, map_definitions, with_absolute_times, with_new_names};
+use trandb_sql_planner::bind::{
+    Stored, map_definitions, with_absolute_times, with_new_labels, with_new_names,
+};
 use trandb_sql_types::parse::token::{Token, tokens};
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::{Array, Value};
+use trandb_sql_types::value::{from_text, to_text};
 
 fn is_symbol(tokens: &[Token<'_>], at: Option<usize>, symbols: &[&str]) -> bool {
     at.and_then(|at| tokens.get(at)).is_some_and(|token| symbols.contains(&token.text))
@@ -99,32 +101,29 @@ fn hides_row(before: &Table, after: &Table) -> bool {
 }
 
 /// The objects that must be stored again after a statement has changed the catalog of `before` into `after`.
-pub fn follow_renames(
-    before: &Environment,
-    after: &Catalog,
-    changed: &BTreeSet<ObjectId>,
-    environment_of: impl Fn(Catalog) -> Environment,
-) -> Vec<Object> {
-    let (mut renamed, mut affects_all, mut label) = (BTreeSet::new(), false, None);
+pub fn follow_renames(before: &Environment, after: &Catalog, changed: &BTreeSet<ObjectId>) -> Vec<Object> {
+    let (mut renamed, mut affects_all, mut relabeled_enum) = (BTreeSet::new(), false, None);
     for pair in changed.iter().filter_map(|id| before.catalog.object(*id).zip(after.object(*id))) {
         match pair {
             (Object::Schema(old), Object::Schema(new)) => affects_all |= old.name != new.name,
             (old, new) if old.qualified_name() != new.qualified_name() => drop(renamed.insert(old.id())),
-            (Object::Type(old), Object::Type(new)) => {
-                label = label.or_else(|| RenamedLabel::find(old, new, before, &environment_of))
+            (Object::Type(old), Object::Type(new))
+                if old.labels.iter().any(|(number, label)| new.labels.get(number) != Some(label)) =>
+            {
+                relabeled_enum = Some(old.id)
             }
             _ => {}
         }
     }
-    if renamed.is_empty() && !affects_all && label.is_none() {
+    if renamed.is_empty() && !affects_all && relabeled_enum.is_none() {
         return Vec::new();
     }
 
-    let rewrite = |object: &Object| match &label {
-        Some(label) => before
+    let rewrite = |object: &Object| match relabeled_enum {
+        Some(id) => before
             .catalog
             .object(object.id())
-            .and_then(|old| Some(label.follow(old)).filter(|new| new != old)),
+            .and_then(|old| Some(relabeled(old, id, before, after)).filter(|new| new != old)),
         None if affects_all
             || object
                 .dependencies()
@@ -137,7 +136,7 @@ pub fn follow_renames(
         }
         None => None,
     };
-    let candidates: Vec<&Object> = if affects_all || label.is_some() {
+    let candidates: Vec<&Object> = if affects_all || relabeled_enum.is_some() {
         after.objects().collect()
     } else {
         let users =
@@ -148,105 +147,38 @@ pub fn follow_renames(
     candidates.into_iter().filter_map(|object| rewrite(object).filter(|new| new != object)).collect()
 }
 
-/// A label that `ALTER TYPE … RENAME VALUE` has changed.
-struct RenamedLabel<'a> {
-    /// The OIDs of the type and of its array type.
-    types: [u32; 2],
-    old: String,
-    new: String,
-    before: &'a Environment,
-    /// As `before`, but the type has both labels.
-    both: Environment,
-}
-
-impl<'a> RenamedLabel<'a> {
-    fn find(
-        old: &UserType,
-        new: &UserType,
-        before: &'a Environment,
-        environment_of: &impl Fn(Catalog) -> Environment,
-    ) -> Option<Self> {
-        let renamed = |(number, label)| Some((label, new.labels.get(number).filter(|now| *now != label)?));
-        let (from, to) = old.labels.iter().find_map(renamed)?;
-
-        let mut both = old.clone();
-        both.labels.insert(both.room(None).ok()?, to.clone());
-        let mut catalog = (*before.catalog).clone();
-        catalog.put(Object::Type(Arc::new(both)));
-
-        let types = [old.id, old.array_id];
-        Some(Self { types, old: from.clone(), new: to.clone(), before, both: environment_of(catalog) })
-    }
-
-    fn follow(&self, object: &Object) -> Object {
-        let mut object = map_definitions(object, &self.before.catalog, |_, text, kind| {
-            Some(self.in_definition(object, text, kind))
-        });
-        if let Object::Table(table) = &mut object {
-            let table = Arc::make_mut(table);
-            if let Some(parent) = table.partition_parent().and_then(|id| self.before.catalog.table(id)) {
-                let has_type = |at| self.types.contains(&parent.partition_type(at).oid());
-                let renamed = |at, text: &String| {
-                    Ok(self.in_value(text).filter(|_| has_type(at)).unwrap_or_else(|| text.clone()))
-                };
-                table.bound = table.bound.as_ref().and_then(|bound| bound.try_map(renamed).ok());
-            }
-            for column in table.columns.iter_mut().filter(|column| self.types.contains(&column.type_id)) {
-                if let Some(renamed) = column.missing.as_deref().and_then(|text| self.in_value(text)) {
-                    column.missing = Some(renamed);
-                }
-                // Statistics list labels as text. The next `ANALYZE` replaces them.
-                if let Some(statistics) = &mut table.statistics {
-                    Arc::make_mut(statistics).columns.retain(|known| known.column != column.id);
-                }
+/// Returns an object of `before` with the enum labels of `after`, in its definitions and in the values that it stores as text.
+fn relabeled(old: &Object, enum_id: ObjectId, before: &Environment, after: &Catalog) -> Object {
+    let in_text = |text: &str, kind: Stored<'_>| with_new_labels(text, kind, before, after);
+    let mut object = map_definitions(old, &before.catalog, |_, text, kind| Some(in_text(text, kind)));
+    // A literal that is the default of a parameter has only that parameter's type.
+    if let (Object::Function(old), Object::Function(new)) = (old, &mut object) {
+        for (old, new) in old.declared.iter().zip(&mut Arc::make_mut(new).declared) {
+            if let Some((ty, _)) = before.catalog.declared_type(old.ty).filter(|(ty, _)| !ty.is_polymorphic())
+            {
+                new.default = old.default.as_deref().map(|text| in_text(text, Stored::Default(ty)));
             }
         }
-        object
     }
 
-    /// Renames the label in the literals of this type. Only there does the new label bind with `both` and fail to bind with `before`.
-    fn in_definition(&self, object: &Object, text: &str, kind: Stored<'_>) -> String {
-        let tokens: Vec<Token<'_>> = tokens(text).collect();
-        // From the end, so that the offsets of earlier tokens stay valid.
-        let mut rewritten = text.to_owned();
-        for token in tokens.iter().rev() {
-            let Some(renamed) = token.string().and_then(|value| self.in_value(&value)) else { continue };
-            let literal = format!("'{}'", renamed.replace('\'', "''"));
-            let std::ops::Range { start, end } = token.range();
-            let probe = format!("{}{literal}{}", &text[..start], &text[end..]);
-            if !is_valid(&probe, kind, self.before) && self.binds_with_both(object, &probe, kind) {
-                rewritten.replace_range(start..end, &literal);
-            }
-        }
-        rewritten
-    }
+    let Object::Table(table) = &mut object else { return object };
+    let table = Arc::make_mut(table);
+    let has_label = |ty: Type| ty.contains(&|ty| matches!(ty, Type::Enum(_)) && ty.oid() == enum_id);
+    let in_value = |text: &String, ty: Type| {
+        let value = has_label(ty).then(|| from_text(text, ty).ok()).flatten();
+        value.zip(after.type_of(ty.oid())).map_or_else(|| text.clone(), |(value, ty)| to_text(&value, ty))
+    };
 
-    fn binds_with_both(&self, object: &Object, text: &str, kind: Stored<'_>) -> bool {
-        let catalog = &self.both.catalog;
-        let type_of = |ty: Type| catalog.type_of(ty.oid()).unwrap_or(ty);
-        let values =
-            catalog.user_type(object.id()).and_then(|own| Some(Arc::new(own.domain()?.value_table(catalog))));
-        let kind =
-            match catalog.table(object.id()).or(values.as_ref()).map_or(kind, |table| kind.on_table(table)) {
-                Stored::Generated(table, ty) => Stored::Generated(table, type_of(ty)),
-                Stored::Default(ty) => Stored::Default(type_of(ty)),
-                other => other,
-            };
-        is_valid(text, kind, &self.both)
+    if let Some(parent) = table.partition_parent().and_then(|id| before.catalog.table(id)) {
+        let renamed = |at, text: &String| Ok(in_value(text, parent.partition_type(at)));
+        table.bound = table.bound.as_ref().and_then(|bound| bound.try_map(renamed).ok());
     }
-
-    /// The text of a value or of an array with the new label. None if it does not contain the old one.
-    fn in_value(&self, text: &str) -> Option<String> {
-        if text == self.old {
-            return Some(self.new.clone());
+    for column in table.columns.iter_mut().filter(|column| has_label(column.ty())) {
+        column.missing = column.missing.as_ref().map(|text| in_value(text, column.ty()));
+        // Statistics list labels as text. The next `ANALYZE` replaces them.
+        if let Some(statistics) = &mut table.statistics {
+            Arc::make_mut(statistics).columns.retain(|known| known.column != column.id);
         }
-        let (mut array, old) = (Array::from_text(text, Type::Text).ok()?, Value::text(&*self.old));
-        if !array.elements.contains(&old) {
-            return None;
-        }
-        for element in array.elements.iter_mut().filter(|element| **element == old) {
-            *element = Value::text(&*self.new);
-        }
-        Some(array.to_text(Type::Text))
     }
+    object
 }

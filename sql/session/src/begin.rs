@@ -83,12 +83,9 @@ impl Session {
         let mut store = self.shared.database.begin(Begin { at, isolation, ..begin }).await?;
         if has_past_catalog {
             // An index that was made later has no entries of then.
-            catalog = Arc::new(
-                Box::pin(load(&mut *store, &catalog))
-                    .await?
-                    .with_temporary_of(&catalog)
-                    .with_access_of(&catalog),
-            );
+            let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut *store, &catalog)).await?));
+            catalog =
+                Arc::new(Arc::unwrap_or_clone(past).with_temporary_of(&catalog).with_access_of(&catalog));
         }
         if begin.once.is_none() || !self.temporary.is_empty() {
             store = self.temporary.store(store, self.shared.statement_bytes_max);

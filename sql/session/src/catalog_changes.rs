@@ -71,6 +71,10 @@ impl Session {
             .iter()
             .filter_map(|id| open.catalog.object(*id))
             .for_each(|object| merged.put(object.clone()));
+        // It may have computed values with the other meaning of a function.
+        if open.changes_schema() && open.catalog.semantics() != merged.semantics() {
+            return Err(concurrent_change());
+        }
         merged.version += i64::from(open.changes_schema());
         open.catalog = Arc::new(merged);
         self.follow(committed).await
@@ -106,7 +110,9 @@ impl Session {
         if bump_version(&mut *open.store).await? != open.catalog.version {
             return Err(concurrent_change());
         }
-        for &id in open.changed.iter() {
+        let recorded = Arc::make_mut(&mut open.catalog).record_corrections();
+        let changed = Vec::from_iter(open.changed.iter().copied().chain(recorded));
+        for &id in &changed {
             let mut object = open.catalog.object(id).cloned();
             if !self.shared.database.is_upgraded() {
                 object = object.map(|object| object.with_dependencies(None));
@@ -115,7 +121,6 @@ impl Session {
                 write_object(&mut *open.store, id, object.as_ref()).await?;
             }
         }
-        let changed = Vec::from_iter(open.changed.iter().copied());
         let tagged = log_change(&mut *open.store, &*self.shared.database, &open.written_by, changed).await?;
         Arc::make_mut(&mut open.catalog).tagged = tagged;
         Ok(())

@@ -179,7 +179,7 @@ impl Shared {
         if version != Some(known.version) {
             return self.check_at_snapshot(epoch).await;
         }
-        let current = (known, at);
+        let current = (self.with_corrections(known), at);
         self.copy().install(&current, epoch);
         Ok(current)
     }
@@ -199,14 +199,23 @@ impl Shared {
         let at = store.read_at();
         store.abort().await;
 
-        let current = (found?, at);
+        let current = (self.with_corrections(found?), at);
         self.copy().install(&current, epoch);
         Ok(current)
+    }
+
+    /// Completes a committed catalog: see [`Catalog::imply_corrections`].
+    pub(super) fn with_corrections(&self, mut catalog: Arc<Catalog>) -> Arc<Catalog> {
+        if !catalog.has_implied_corrections() && self.database.has_version_12() {
+            Arc::make_mut(&mut catalog).imply_corrections();
+        }
+        catalog
     }
 
     /// A session of this node has changed the catalog. Another node may have changed it since, so the next use checks the version.
     pub fn changed(&self, catalog: Arc<Catalog>) {
         let catalog = if catalog.database.is_some() { Arc::new(catalog.of_database(None)) } else { catalog };
+        let catalog = self.with_corrections(catalog);
         let mut copy = self.copy();
         if catalog.version > copy.catalog.version {
             *copy = CatalogCopy { catalog, verified: None, check: None };

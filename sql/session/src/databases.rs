@@ -33,7 +33,7 @@ impl Shared {
         let Some(name) = database else { return catalog };
         let mut views = self.of_node.databases.lock().unwrap_or_else(PoisonError::into_inner);
         match views.get(name) {
-            Some(view) if view.version == catalog.version => view.clone(),
+            Some(view) if view.stamp() == catalog.stamp() => view.clone(),
             _ => {
                 // Those that were dropped need no copy any more.
                 let known = catalog.databases();

@@ -317,9 +317,7 @@ impl Session {
     ) -> Result<()> {
         changed.iter().try_for_each(|id| catalog.check_type_change(before, *id))?;
         let before = self.unrestricted(before.clone());
-        for object in
-            follow_renames(&before, catalog, changed, |catalog| self.unrestricted(Arc::new(catalog)))
-        {
+        for object in follow_renames(&before, catalog, changed) {
             changed.insert(object.id());
             catalog.put(object);
         }

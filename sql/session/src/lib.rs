@@ -415,6 +415,7 @@ impl Session {
             builds: self.shared.of_node.builds.clone(),
             statements: self.shared.of_node.statements.clone(),
             introspection: Some(&trandb_sql_exec::system::Describer),
+            known_semantics: std::sync::OnceLock::new(),
         }
     }
 

@@ -22,7 +22,7 @@ pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
 
 /// The inputs that a cached plan depends on.
 pub(super) struct PlanKey {
-    stamp: (i64, u64, Option<i64>),
+    stamp: (i64, u64, Option<i64>, bool),
     path: Arc<[String]>,
     authority: Weak<Authority>,
     disabled_rules: RuleSet,

@@ -86,7 +86,10 @@ impl Temporary {
         }
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         match &*known {
-            Some(known) if known.version == catalog.version && known.temporary == self.changes => {
+            Some(known)
+                if (known.version, known.temporary) == (catalog.version, self.changes)
+                    && known.has_implied_corrections() == catalog.has_implied_corrections() =>
+            {
                 known.clone()
             }
             _ => {

@@ -6,7 +6,7 @@
 //! ```sh
 //! sql/tests/ask-postgres --drawn          # the answers that are kept
 //! sql/tests/ask-postgres --drawn 7 20000  # twenty thousand statements of another seed
-//! DRAWN_SUITE=plans sql/tests/ask-postgres --drawn  # the same for the optimizer's grammar; `vectors` is the third
+//! DRAWN_SUITE=plans sql/tests/ask-postgres --drawn  # the same for the optimizer's grammar; the others are `vectors` and `patterns`
 //! ```
 
 use std::collections::BTreeMap;
@@ -46,6 +46,14 @@ const VECTORS: Suite = Suite {
     tables: include_str!("../generated/vectors.sql"),
     seed: 1,
     count: 300,
+};
+
+const PATTERNS: Suite = Suite {
+    name: "patterns",
+    grammar: include_str!("../generated/patterns.txt"),
+    tables: include_str!("../generated/patterns.sql"),
+    seed: 1,
+    count: 1500,
 };
 
 /// How deep ways are drawn that have further choices in them.
@@ -155,13 +163,18 @@ fn vectorized_scans_return_what_postgresql_does() {
     check(VECTORS, "");
 }
 
+#[test]
+fn regular_expressions_match_as_in_postgresql() {
+    check(PATTERNS, "");
+}
+
 /// `ask-postgres --drawn` runs this twice: before PostgreSQL is asked, and after.
 #[test]
 #[ignore = "helper: is a part of ask-postgres"]
 fn other_statements() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let is_chosen = |suite: &Suite| std::env::var("DRAWN_SUITE").is_ok_and(|name| name == suite.name);
-    let suite = [PLANS, VECTORS].into_iter().find(is_chosen).unwrap_or(EXPRESSIONS);
+    let suite = [PLANS, VECTORS, PATTERNS].into_iter().find(is_chosen).unwrap_or(EXPRESSIONS);
     let script = Draw::script(Suite {
         seed: number("DRAWN_SEED").unwrap_or(suite.seed),
         count: number("DRAWN_COUNT").map_or(suite.count, |count| count as usize),

@@ -1,6 +1,7 @@
 //! Tests of the whole SQL engine, on an in-memory database.
 
 mod collations;
+mod corrections;
 mod dumps;
 mod explain;
 mod function_ids;

@@ -111,6 +111,20 @@ impl Memory {
         }
     }
 
+    /// The object records of the catalog, as a backup has them.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn catalog_entries(&self) -> BTreeMap<Bytes, Bytes> {
+        let values = self.state().values.clone();
+        let is_record = |(keyspace, key): &Key| {
+            &**keyspace == trandb_sql::store::CATALOG && key.starts_with(trandb_sql::kv::catalog::OBJECTS)
+        };
+        values
+            .iter()
+            .filter(|(key, _)| is_record(key))
+            .map(|((_, key), record)| (key.clone(), record.clone()))
+            .collect()
+    }
+
     /// Replaces all counters with those of a cluster that has not used its sequences, as a standby's resync may.
     pub(crate) fn replace_counters(&self) {
         let mut state = self.state();

@@ -56,7 +56,7 @@ scripts! {
     deferrable_primary_keys exclusion extended_statistics role_renames
     hstore large_objects ltree money transaction_ids
     object_addresses system_information application_queries
-    collated_database collations
+    collated_database collations output_styles regular_expressions stemmers
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
 }

@@ -44,6 +44,8 @@ SELECT '1 ms 1 us 1 sec 1 min 1 hr 1 yr'::interval;
 SELECT 'abc' ~ '(?P<x>a)';
 SELECT 'abc' ~ '(?<x>a)';
 SELECT 'abc' ~ 'c\z';
+-- differs: `\b` is a backspace, as in PostgreSQL
+-- trandb: f
 SELECT 'a b' ~ '\bb';
 SELECT 'abc' ~ 'a(?i)B';
 SELECT 'abc' ~ '(?i:A)b';

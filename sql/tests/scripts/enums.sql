@@ -36,3 +36,22 @@ SELECT now, count(*) FROM person GROUP BY now ORDER BY now;
 DROP TABLE person;
 DROP TYPE mood;
 SELECT 'ok'::mood;
+-- A renamed label changes within arrays, ranges and records, but not in their text fields.
+create type tide as enum ('low', 'high');
+create type reading as (note text, level tide, earlier tide[]);
+create type tides as range (subtype = tide);
+create domain known_reading as reading default '(low,low,{low})' check (value <> '(x,low,)'::reading);
+create table readings (id int, one reading default '(low,low,"{low,high}")', many reading[] default '{"(low,low,)"}', span tides default '[low,high]',
+    spans tides_multirange default '{[low,high)}', known known_reading, check (span @> 'low'::tide));
+insert into readings (id) values (1);
+alter table readings add later reading default '(low,low,)';
+create view low_readings as select id from readings where later = '(low,low,)'::reading;
+create function first_reading(r reading default '(low,low,)') returns text return r::text;
+create table spans (span tides) partition by list (span);
+create table low_spans partition of spans for values in ('[low,high)');
+alter type tide rename value 'low' to 'at "ebb"';
+insert into readings (id) values (2);
+select * from readings order by id;
+select count(*), first_reading() from low_readings;
+insert into readings (id, known) values (3, row('x', 'at "ebb"', null));
+insert into spans values (tides('at "ebb"', 'high')) returning *;

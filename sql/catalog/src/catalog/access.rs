@@ -124,6 +124,9 @@ pub struct DatabaseAccess {
     /// The options of its placement policy. They need cluster version 11.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub placement: Vec<(String, String)>,
+    /// Those that its stored values depend on. They need cluster version 12.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub corrections: super::Corrections,
 }
 
 /// The OID and SQL attributes of a user or role of the cluster. See `privileges/directory.rs`.

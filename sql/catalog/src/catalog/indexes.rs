@@ -33,6 +33,14 @@ pub enum Mark {
     Legacy,
     /// An object with a name that is too long for an identifier.
     LongName,
+    /// A table or domain with an index expression, generated column or check that may use a regular expression.
+    ComputedWithRegex,
+    /// The same for a cast to `time`.
+    ComputedWithTime,
+    /// The same for another object, such as a function.
+    ComputedWithObjects,
+    /// A function or view that may use a regular expression.
+    RegexInCode,
 }
 
 /// A key under which objects are listed.
@@ -131,6 +139,7 @@ fn links(object: &Object) -> Vec<Link> {
         (Mark::Graph, object.is_graph()),
         (Mark::LongName, !long_names(object).is_empty()),
     ];
+    marks.extend(super::corrections::marks(object));
 
     match object {
         Object::Table(table) => {

@@ -9,6 +9,7 @@ pub mod auto_index;
 mod collations;
 mod constraints;
 pub mod continuous;
+mod corrections;
 mod dependencies;
 mod extended_statistics;
 pub mod extensions;
@@ -48,6 +49,7 @@ pub use collations::{
     C_COLLATION, Collation, DEFAULT_COLLATION, KeyOrder, Locale, Provider, is_bytewise, is_legacy_collation,
 };
 pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, LoadState, OnChange};
+pub use corrections::{Correction, Corrections, Semantics};
 pub use dependencies::{Dependency, Dependent};
 pub use extended_statistics::{Combination, ExtendedStatistics, FunctionalDependency, KeySet, key_positions};
 pub use footprint::{Footprint, Resource};
@@ -122,6 +124,8 @@ pub struct Catalog {
     system: &'static [&'static SystemTable],
     /// In a historical read, the catalog whose privileges apply.
     present: Option<Arc<Self>>,
+    /// None below cluster version 12.
+    in_force: Option<Arc<corrections::InForce>>,
 }
 
 /// Something that can stand in `FROM`.
@@ -191,8 +195,9 @@ impl Catalog {
     }
 
     /// The versions that a cached plan depends on. The plan of a historical read also depends on the present catalog, and serves no other read.
-    pub fn stamp(&self) -> (i64, u64, Option<i64>) {
-        (self.version, self.temporary, self.present.as_ref().map(|present| present.version))
+    pub fn stamp(&self) -> (i64, u64, Option<i64>, bool) {
+        let present = self.present.as_ref().map(|present| present.version);
+        (self.version, self.temporary, present, self.in_force.is_some())
     }
 
     /// Identifies this version in the log of changes, which a restore or a standby may replace by one with the same version numbers.

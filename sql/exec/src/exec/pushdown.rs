@@ -203,6 +203,7 @@ impl<'p> Pipeline<'p> {
             zone: trandb_sql_types::value::zone::present(),
             date_order: trandb_sql_types::value::DateOrder::current(),
             times: (exec.environment.now, exec.environment.statement_time),
+            semantics: exec.environment.semantics(),
             counts_steps: exec.measured.is_some(),
         }))
     }

@@ -8,6 +8,7 @@ mod code;
 mod collations;
 mod constraints;
 mod continuous;
+mod corrections;
 mod counters;
 mod data_types;
 mod databases;
@@ -101,6 +102,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         jobs::TABLES,
         subscriptions::TABLES,
         continuous::TABLES,
+        corrections::TABLES,
     ]
     .into_iter()
     .flatten()

@@ -58,7 +58,7 @@ pub(super) fn none(_: &Environment) -> Vec<Row> {
 fn mappings() -> impl Iterator<Item = (u32, Kind, u32)> {
     configurations().flat_map(|(id, _)| {
         Kind::ALL.into_iter().filter_map(move |kind| {
-            Some((id, kind, Configuration::of(id).ok()?.dictionary(Token { kind, text: "" })?.oid()))
+            Some((id, kind, Configuration::of(id, true).ok()?.dictionary(Token { kind, text: "" })?.oid()))
         })
     })
 }

@@ -5,8 +5,8 @@ use super::seeded::{SPLIT_MIX_STEP, SeededRandom, split_mix};
 use super::variables::Frame;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, Routine, SystemTable, Table, UserType};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, Routine, Semantics, SystemTable, Table, UserType};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Builds, Statements};
@@ -174,6 +174,8 @@ pub struct Environment {
     pub builds: Arc<Builds>,
     /// None where a plan fragment runs, which needs no catalog.
     pub introspection: Option<&'static dyn Introspection>,
+    /// See [`Self::semantics`]. A plan fragment brings them along.
+    pub known_semantics: OnceLock<Semantics>,
 }
 
 impl Environment {
@@ -202,7 +204,13 @@ impl Environment {
             statements: Arc::default(),
             builds: Arc::default(),
             introspection: None,
+            known_semantics: OnceLock::new(),
         }
+    }
+
+    /// The meaning of the corrected functions in the database.
+    pub fn semantics(&self) -> Semantics {
+        *self.known_semantics.get_or_init(|| self.catalog.semantics())
     }
 
     /// Whether the cluster was read-only when the statement began.

@@ -7,7 +7,8 @@
 //! | `built_in` | the OIDs and signatures that the catalogs show |
 //! | `cast` | casts, type modifiers and domains |
 //! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
-//! | `text`, `format`, `like`, `pattern`, `regex`, `citext`, `collation` | strings and patterns |
+//! | `text`, `format`, `like`, `pattern`, `citext`, `collation` | strings and patterns |
+//! | `regex`, `regex_functions`, `similar` | regular expressions |
 //! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time`, `money`, `lsn`, `transactions` | other scalar types |
 //! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
 //! | `json`, `trigram`, `tsvector_trigger` | documents and search |
@@ -55,11 +56,13 @@ mod point;
 pub(crate) mod range;
 mod records;
 pub mod regex;
+mod regex_functions;
 mod registry;
 mod resolve;
 pub mod routines;
 pub mod rows;
 pub mod seeded;
+mod similar;
 pub mod system;
 mod system_row;
 pub mod text;

@@ -1,12 +1,16 @@
 //! Random input for the parsers of patterns and templates.
 
 use crate::functions::{Environment, resolve};
+use trandb_sql_catalog::catalog::Semantics;
 use trandb_sql_types::types::Type;
+use trandb_sql_types::value::collation::Ctype;
 use trandb_sql_types::value::{Decimal, Value};
 
 /// Calls a function with a last argument made of random tokens. It may fail, but must not panic.
 fn fuzz(name: &str, first: Option<(Value, Type)>, tokens: &str) {
-    let (environment, tokens) = (Environment::of_times((0, 0)), Vec::from_iter(tokens.split(' ')));
+    let known_semantics = Semantics { regex_ctype: Some(Ctype::Libc), ..Semantics::default() }.into();
+    let environment = Environment { known_semantics, ..Environment::of_times((0, 0)) };
+    let tokens = Vec::from_iter(tokens.split(' '));
     let types: Vec<Type> = first.iter().map(|(_, ty)| *ty).chain([Type::Text]).collect();
     let function = resolve(name, &types).expect("is built in");
     for round in 0..600 {
@@ -23,7 +27,7 @@ fn random_patterns_do_not_panic() {
         fuzz(
             name,
             Some(("aé-1".into(), Type::Text)),
-            r#"a é [ ] ^ - \ ( ) (?= (?# (?x) { 1 0 } * | % " [: m"#,
+            r#"a é [ ] ^ - \ ( ) (?= (?# (?x) (?b) (?e) (?<! [. .] \1 , } { 1 0 } * | % " [: m"#,
         );
     }
 }

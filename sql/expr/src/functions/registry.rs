@@ -3,8 +3,8 @@
 use super::{
     Function, RowsFunction, access, arithmetic, array, array_shape, array_strings, bits, bytes, citext,
     definitions, digits, enums, format, from_clause, geometry, hashes, hstore, json, lsn, ltree, math, money,
-    network, partition, pattern, point, range, records, routines, rows, system, text, time, transactions,
-    trigram,
+    network, partition, pattern, point, range, records, regex_functions, routines, rows, system, text, time,
+    transactions, trigram,
 };
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, OnceLock};
@@ -12,7 +12,13 @@ use std::sync::{LazyLock, OnceLock};
 type Tables = &'static [&'static [&'static [Function]]];
 
 static BASIC: Tables = &[
-    &[arithmetic::FUNCTIONS, text::FUNCTIONS, bytes::FUNCTIONS, pattern::FUNCTIONS],
+    &[
+        arithmetic::FUNCTIONS,
+        text::FUNCTIONS,
+        bytes::FUNCTIONS,
+        pattern::FUNCTIONS,
+        regex_functions::FUNCTIONS,
+    ],
     &[math::FUNCTIONS, format::FUNCTIONS, from_clause::FUNCTIONS, hashes::FUNCTIONS],
     time::TABLES,
     &[digits::FUNCTIONS, json::FUNCTIONS, array::FUNCTIONS, array_shape::FUNCTIONS, array_strings::FUNCTIONS],
@@ -32,7 +38,7 @@ static SPECIALIZED: Tables = &[
 ];
 
 static SET_RETURNING: &[&[RowsFunction]] =
-    &[rows::FUNCTIONS, super::keywords::ROWS, super::information::ROWS, json::ROWS];
+    &[rows::FUNCTIONS, regex_functions::ROWS, super::keywords::ROWS, super::information::ROWS, json::ROWS];
 
 static SPECIALIZED_SET_RETURNING: &[&[RowsFunction]] =
     &[access::ROWS, partition::ROWS, range::ROWS, transactions::ROWS, hstore::ROWS];

@@ -1,6 +1,6 @@
 //! Functions that answer several rows: in `FROM`, and in what is selected.
 
-use super::{Environment, pattern};
+use super::Environment;
 use std::iter::successors;
 use std::sync::Arc;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -162,12 +162,6 @@ pub(super) const FUNCTIONS: &[RowsFunction] = &[
     f("unnest", &[ANY_ARRAY], 0, &[("unnest", Type::Unknown)], unnest),
     f("_pg_expandarray", &[ANY_ARRAY], 0, &[("x", Type::Unknown), ("n", Int4)], |args, _| {
         rows(each_element(args).zip(1..).map(|(element, number)| vec![element, Value::Int(number)]))
-    }),
-    f("regexp_split_to_table", &[Text, Text, Text], 1, &[("regexp_split_to_table", Text)], |args, _| {
-        if args.iter().take(2).any(Value::is_null) { one([]) } else { one(pattern::split(args)?) }
-    }),
-    f("regexp_matches", &[Text, Text, Text], 1, &[("regexp_matches", Type::Array(&Text))], |args, _| {
-        one(pattern::all_groups(args)?)
     }),
     f("string_to_table", &[Text, Text, Text], 1, &[("string_to_table", Text)], |args, environment| {
         let split = super::resolve("string_to_array", &[Text, Text])?;

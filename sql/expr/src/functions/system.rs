@@ -148,6 +148,15 @@ fn pretty_size(args: &[Value], _: &Environment) -> Result<Value> {
 
 const NAMES: Type = Type::Array(&Name);
 
+/// The text of a value in the session's output style.
+fn styled(value: &Value, ty: Type, environment: &Environment) -> Value {
+    if value.is_null() {
+        return Value::Null;
+    }
+    let named = super::with_object_names(value, ty, Some(environment));
+    Value::text(OutputStyle::of_settings(&environment.settings).text(&named, ty))
+}
+
 pub(super) const FUNCTIONS: &[Function] = &[
     f("version", &[], Text, |_, _| Ok(Value::text(VERSION))),
     f("current_database", &[], Name, |_, environment| Ok(Value::text(environment.catalog.database_name()))),
@@ -186,10 +195,14 @@ pub(super) const FUNCTIONS: &[Function] = &[
         notifications.push((channel.to_owned(), payload.to_owned()));
         Ok(Value::text(""))
     })),
-    f("::text", &[ANY, Oid], Text, |args, environment| {
-        let ty = environment.catalog.type_of(int_at(args, 1) as u32).unwrap_or(Text);
-        Ok(Value::text(OutputStyle::of_settings(&environment.settings).text(&args[0], ty)))
-    }),
+    super::typed(f("::text", &[ANY], Text, |args, environment| {
+        Ok(styled(&args[0], super::call_types(args).1.args[0], environment))
+    })),
+    super::typed(f("::texts", &[ANY], Type::Array(&Text), |args, environment| {
+        let ty = super::call_types(args).1.args[0].element().unwrap_or(Text);
+        let Value::Array(array) = &args[0] else { return Ok(Value::Null) };
+        array.map(|element| Ok(styled(element, ty, environment))).map(Value::from)
+    })),
     f("getdatabaseencoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
     lax("pg_typeof", &[ANY], Regtype, |args, _| Ok(Value::Int(natural_type(&args[0]).oid().into()))),
     lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),

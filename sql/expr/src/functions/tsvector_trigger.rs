@@ -20,7 +20,13 @@ fn ordinal(table: &Table, name: &str, types: &[Type]) -> Result<usize> {
 }
 
 /// Sets a `tsvector` column of a new row from its text columns.
-pub fn update_trigger(name: &str, table: &Table, args: &[String], row: &mut [Value]) -> Result<()> {
+pub fn update_trigger(
+    name: &str,
+    table: &Table,
+    args: &[String],
+    row: &mut [Value],
+    environment: &super::Environment,
+) -> Result<()> {
     let [target, configuration, _, ..] = args else {
         return Err(invalid(format!(
             "{name} needs a tsvector column, a configuration and at least one text column"
@@ -42,7 +48,8 @@ pub fn update_trigger(name: &str, table: &Table, args: &[String], row: &mut [Val
         )));
     };
 
-    let (configuration, mut words) = (Configuration::of(oid)?, Vec::new());
+    let configuration = Configuration::of(oid, environment.semantics().has_corrected_stemmers)?;
+    let mut words = Vec::new();
     for source in &args[2..] {
         let text = row[ordinal(table, source, &[Type::Text, Type::Varchar])?].as_text();
         words.extend(configuration.words(text.unwrap_or_default())?);

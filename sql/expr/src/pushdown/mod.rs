@@ -25,6 +25,7 @@ use crate::plan::{Aggregate, Expr, SortKey};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use trandb_sql_catalog::catalog::Semantics;
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::zone::Zone;
@@ -42,6 +43,9 @@ pub struct Fragment {
     pub date_order: DateOrder,
     /// When the transaction began, and when the statement did.
     pub times: (i64, i64),
+    /// Unless it is the default, a fragment is encoded as a pair of this and the rest, which needs cluster version 12.
+    #[serde(skip)]
+    pub semantics: Semantics,
     /// The rows are counted after each step, for `EXPLAIN ANALYZE`. An older node cannot decode the field, and leaves the fragment to its
     /// sender.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -105,7 +109,11 @@ impl Fragment {
     /// # Errors
     /// None that are known of.
     pub fn to_bytes(&self) -> Result<Bytes> {
-        rmp_serde::to_vec(self).map(Bytes::from).map_err(broken)
+        let encoded = match self.semantics == Semantics::default() {
+            true => rmp_serde::to_vec(self),
+            false => rmp_serde::to_vec(&(self.semantics, self)),
+        };
+        encoded.map(Bytes::from).map_err(broken)
     }
 
     /// From another node.
@@ -113,7 +121,13 @@ impl Fragment {
     /// # Errors
     /// `XX000` if it has anything in it that this node does not know.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        rmp_serde::from_slice(bytes).map_err(broken)
+        /// MessagePack's marker of an array with two elements.
+        const PAIR: u8 = 0x92;
+        if bytes.first() != Some(&PAIR) {
+            return rmp_serde::from_slice(bytes).map_err(broken);
+        }
+        let (semantics, rest): (Semantics, Self) = rmp_serde::from_slice(bytes).map_err(broken)?;
+        Ok(Self { semantics, ..rest })
     }
 }
 

@@ -48,7 +48,10 @@ pub struct Run {
 impl Run {
     /// Starts a fragment.
     pub fn new(fragment: Arc<Fragment>) -> Self {
-        let environment = Arc::new(Environment::of_times(fragment.times));
+        let environment = Arc::new(Environment {
+            known_semantics: fragment.semantics.into(),
+            ..Environment::of_times(fragment.times)
+        });
         Self {
             fragment,
             environment,

@@ -79,6 +79,7 @@ pub(super) struct Evaluator<'a> {
     pub(super) reports_mismatches: bool,
     /// Comparisons may use the session's time zone.
     pub(super) may_use_zone: bool,
+    pub(super) regex_ctype: Option<trandb_sql_types::value::collation::Ctype>,
     /// The numbers that `.keyvalue()` has given to objects, by their addresses.
     pub(super) object_ids: &'a RefCell<BTreeMap<usize, i64>>,
 }

@@ -27,6 +27,7 @@ fn is_silent(args: &[Value]) -> bool {
 fn evaluate<T>(
     args: &[Value],
     may_use_zone: bool,
+    environment: &Environment,
     run: impl FnOnce(Evaluator<'_>, &Node) -> Flow<T>,
 ) -> Result<Option<T>> {
     let path: &JsonPath = scalar_at(args, 1)?;
@@ -44,6 +45,7 @@ fn evaluate<T>(
         is_strict: path.is_strict,
         reports_mismatches: path.is_strict,
         may_use_zone,
+        regex_ctype: environment.semantics().regex_ctype,
         object_ids: &object_ids,
     };
     match run(evaluator, &path.root) {
@@ -55,9 +57,9 @@ fn evaluate<T>(
 }
 
 /// All items, or those before a suppressed error.
-fn items(args: &[Value], may_use_zone: bool) -> Result<Vec<Json>> {
+fn items(args: &[Value], may_use_zone: bool, environment: &Environment) -> Result<Vec<Json>> {
     let (mut items, mut bytes) = (Vec::new(), 0);
-    evaluate(args, may_use_zone, |evaluator, path| {
+    evaluate(args, may_use_zone, environment, |evaluator, path| {
         evaluator.each(path, &mut |item| {
             let json = item.to_json()?;
             bytes += json.weight();
@@ -72,12 +74,13 @@ fn jsonb(json: Json) -> Value {
     Value::Json(Arc::new(json))
 }
 
-fn exists<const ZONE: bool>(args: &[Value], _: &Environment) -> Result<Value> {
-    Ok(evaluate(args, ZONE, |evaluator, path| evaluator.exists(path))?.map_or(Value::Null, Value::Bool))
+fn exists<const ZONE: bool>(args: &[Value], environment: &Environment) -> Result<Value> {
+    Ok(evaluate(args, ZONE, environment, |evaluator, path| evaluator.exists(path))?
+        .map_or(Value::Null, Value::Bool))
 }
 
-fn matches<const ZONE: bool>(args: &[Value], _: &Environment) -> Result<Value> {
-    match items(args, ZONE)?[..] {
+fn matches<const ZONE: bool>(args: &[Value], environment: &Environment) -> Result<Value> {
+    match items(args, ZONE, environment)?[..] {
         [Json::Bool(value)] => Ok(Value::Bool(value)),
         [Json::Null] => Ok(Value::Null),
         _ if is_silent(args) => Ok(Value::Null),
@@ -85,16 +88,16 @@ fn matches<const ZONE: bool>(args: &[Value], _: &Environment) -> Result<Value> {
     }
 }
 
-fn array<const ZONE: bool>(args: &[Value], _: &Environment) -> Result<Value> {
-    items(args, ZONE).map(Json::Array).map(jsonb)
+fn array<const ZONE: bool>(args: &[Value], environment: &Environment) -> Result<Value> {
+    items(args, ZONE, environment).map(Json::Array).map(jsonb)
 }
 
-fn first<const ZONE: bool>(args: &[Value], _: &Environment) -> Result<Value> {
-    Ok(items(args, ZONE)?.into_iter().next().map_or(Value::Null, jsonb))
+fn first<const ZONE: bool>(args: &[Value], environment: &Environment) -> Result<Value> {
+    Ok(items(args, ZONE, environment)?.into_iter().next().map_or(Value::Null, jsonb))
 }
 
-fn query<const ZONE: bool>(args: &[Value], _: &Environment) -> Result<Rows> {
-    let items = if args.iter().any(Value::is_null) { Vec::new() } else { items(args, ZONE)? };
+fn query<const ZONE: bool>(args: &[Value], environment: &Environment) -> Result<Rows> {
+    let items = if args.iter().any(Value::is_null) { Vec::new() } else { items(args, ZONE, environment)? };
     items.iter().try_for_each(Json::check_depth)?;
     rows::one(items.into_iter().map(jsonb))
 }

@@ -54,7 +54,7 @@ impl Evaluator<'_> {
                 })?
             }
             Node::LikeRegex { tested, pattern, flags } => {
-                let regex = Regex::compile(pattern, &regex_flags(flags))?;
+                let regex = Regex::compile(pattern, &regex_flags(flags), self.regex_ctype)?;
                 self.any(&self.operands(tested, true)?, |tested| {
                     string(tested).map(|text| regex.is_match(text)).transpose()
                 })?

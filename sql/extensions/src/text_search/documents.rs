@@ -103,8 +103,8 @@ fn json_headline(args: &[Value], environment: &Environment) -> Result<Value> {
     Ok(if matches!(args[0], Value::Json(_)) { Value::Json(Arc::new(Json::parse(&out)?)) } else { out.into() })
 }
 
-fn lexemes(args: &[Value]) -> Result<Option<Vec<String>>> {
-    lexize(int_at(args, 0) as u32, text_at(args, 1))
+fn lexemes(args: &[Value], environment: &Environment) -> Result<Option<Vec<String>>> {
+    lexize(int_at(args, 0) as u32, text_at(args, 1), environment.semantics().has_corrected_stemmers)
 }
 
 /// A function that uses the session's default configuration.
@@ -148,9 +148,15 @@ pub(super) const FUNCTIONS: &[Function] = &[
     by_default("get_current_ts_config", &[], Regconfig, |_, environment| {
         Ok(Value::Int(default_configuration(environment)?.into()))
     }),
-    f("ts_lexize", &[Regdictionary, Text], TEXTS, |args, _| Ok(lexemes(args)?.map_or(Value::Null, array_of))),
+    f("ts_lexize", &[Regdictionary, Text], TEXTS, |args, environment| {
+        Ok(lexemes(args, environment)?.map_or(Value::Null, array_of))
+    }),
     f("unaccent", &[Text], Text, |args, _| Ok(unaccent(text_at(args, 0)).into())),
-    f("unaccent", &[Regdictionary, Text], Text, |args, _| {
-        Ok(lexemes(args)?.into_iter().flatten().next().map_or_else(|| args[1].clone(), Value::text))
+    f("unaccent", &[Regdictionary, Text], Text, |args, environment| {
+        Ok(lexemes(args, environment)?
+            .into_iter()
+            .flatten()
+            .next()
+            .map_or_else(|| args[1].clone(), Value::text))
     }),
 ];

@@ -33,8 +33,9 @@ fn default_configuration(environment: &Environment) -> Result<u32> {
 
 /// Splits off the optional first argument, which names a configuration.
 fn configured<'a>(args: &'a [Value], environment: &Environment) -> Result<(Configuration, &'a [Value])> {
-    match args {
-        [Value::Int(oid), rest @ ..] => Ok((Configuration::of(*oid as u32)?, rest)),
-        _ => Ok((Configuration::of(default_configuration(environment)?)?, args)),
-    }
+    let (oid, rest) = match args {
+        [Value::Int(oid), rest @ ..] => (*oid as u32, rest),
+        _ => (default_configuration(environment)?, args),
+    };
+    Ok((Configuration::of(oid, environment.semantics().has_corrected_stemmers)?, rest))
 }

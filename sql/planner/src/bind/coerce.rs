@@ -91,7 +91,9 @@ impl Binder<'_> {
             (Kind::Row(fields), from, Type::Composite(_)) if from != ty => {
                 Kind::Row(self.coerce_fields(fields, from, ty, kind)?)
             }
-            _ if can_cast(expr.ty, ty).is_some_and(|needed| needed <= kind) => return Ok(cast_of(expr)),
+            _ if can_cast(expr.ty, ty).is_some_and(|needed| needed <= kind) => {
+                return Ok(cast_of(self.in_output_style(expr, ty)?));
+            }
             _ if is_explicit => return Err(cannot_cast(expr.ty, ty)),
             _ => {
                 let message = format!("expression is of type {}, and {ty} is needed", expr.ty);

@@ -100,7 +100,7 @@ impl Binder<'_> {
                 let (ty, modifier) = self.data_type(written)?;
                 self.mention_type(written);
                 let cast = self.coerce(
-                    self.in_output_style(self.cast_operand(operand, ty, scope)?, ty)?,
+                    self.cast_in_output_style(self.cast_operand(operand, ty, scope)?, ty)?,
                     ty,
                     modifier,
                     CastKind::Explicit,

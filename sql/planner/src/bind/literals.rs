@@ -88,15 +88,41 @@ impl Binder<'_> {
         Ok(names)
     }
 
-    /// Formats the operand of a cast to text in the session's style. Stored definitions mean the same in all sessions.
-    pub(super) fn in_output_style(&self, value: Expr, to: Type) -> Result<Expr> {
-        if !to.is_text()
-            || self.is_stored.get()
-            || !OutputStyle::of_settings(&self.environment.settings).affects(value.ty)
-        {
-            return Ok(value);
+    /// Formats the operand of a written cast to text in the session's style, where cluster version 11 does so too.
+    pub(super) fn cast_in_output_style(&self, value: Expr, to: Type) -> Result<Expr> {
+        if to.is_text() && !self.is_stored.get() && value.ty.is_plain() && self.has_output_style(value.ty) {
+            return self.call_bound("::text", vec![value]);
         }
-        let ty = Expr::value(Value::Int(value.ty.oid().into()), Type::Oid);
-        self.call_bound("::text", vec![value, ty])
+        Ok(value)
+    }
+
+    /// Formats a value that is about to become a text, or an array of texts, in the session's style.
+    pub(super) fn in_output_style(&self, value: Expr, to: Type) -> Result<Expr> {
+        let function = match (value.ty, to) {
+            (_, to) if to.is_text() || to == Type::Citext => "::text",
+            (Type::Array(_), Type::Array(element)) if element.is_text() => "::texts",
+            _ => return Ok(value),
+        };
+        if self.has_output_style(value.ty) && self.environment.semantics().has_corrected_casts {
+            return self.call_bound(function, vec![value]);
+        }
+        Ok(value)
+    }
+
+    /// The same for the arguments of a function that formats values of any type.
+    pub(super) fn arguments_in_output_style(&self, function: &str, args: Vec<Expr>) -> Result<Vec<Expr>> {
+        let to = match function {
+            "concat" | "concat_ws" | "format" => Type::Text,
+            "array_to_string" => Type::Array(&Type::Text),
+            _ => return Ok(args),
+        };
+        args.into_iter().map(|arg| self.in_output_style(arg, to)).collect()
+    }
+
+    fn has_output_style(&self, ty: Type) -> bool {
+        !self.ignores_output_style
+            && !ty.is_text()
+            && ty != Type::Unknown
+            && OutputStyle::of_settings(&self.environment.settings).affects(ty)
     }
 }

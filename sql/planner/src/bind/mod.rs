@@ -89,7 +89,8 @@ pub use references::{ColumnId, FromItem, References};
 pub use scope::{Field, NamedQuery, Scope};
 pub use statistics::statistics_keys;
 pub use stored::{
-    Stored, edited, function_ids, is_valid, kept_default, kept_query, with_absolute_times, with_new_names,
+    Stored, edited, function_ids, is_valid, kept_default, kept_query, with_absolute_times, with_new_labels,
+    with_new_names,
 };
 pub use window::Windows;
 
@@ -125,6 +126,8 @@ pub struct Binder<'a> {
     security: privileges::Security,
     /// The text is a stored definition, whose types must resolve under any search path.
     is_stored: Cell<bool>,
+    /// The whole text is a stored definition, whose values must be the same in all sessions.
+    ignores_output_style: bool,
     reading: Cell<legacy::Reading>,
     /// The text has got a meaning of release 7e9e899.
     has_legacy_form: Cell<bool>,
@@ -172,6 +175,7 @@ impl<'a> Binder<'a> {
             record: RefCell::default(),
             security: privileges::Security::default(),
             is_stored: Cell::new(false),
+            ignores_output_style: false,
             reading: Cell::default(),
             has_legacy_form: Cell::new(false),
             reads_xmin: Cell::new(false),
@@ -183,7 +187,7 @@ impl<'a> Binder<'a> {
 
     /// For a definition that the catalog stores.
     fn stored(environment: &'a Environment) -> Self {
-        Self { is_stored: Cell::new(true), ..Self::new(environment, Vec::new()) }
+        Self { is_stored: Cell::new(true), ignores_output_style: true, ..Self::new(environment, Vec::new()) }
     }
 
     /// A number that nothing else of the statement has.

@@ -204,6 +204,7 @@ impl Binder<'_> {
             }
         }
 
+        let args = self.arguments_in_output_style(name, args)?;
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let function = self.visible_function(name, &types)?;
         let (types, returns) = function.types(&types)?;

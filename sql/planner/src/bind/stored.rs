@@ -287,6 +287,12 @@ pub fn with_new_names(text: &str, kind: Stored<'_>, environment: &Environment, l
     })
 }
 
+/// Rewrites the literals of a stored definition to use the enum labels of `later`, also within arrays, ranges and records. Returns the text
+/// unchanged if it does not bind.
+pub fn with_new_labels(text: &str, kind: Stored<'_>, environment: &Environment, later: &Catalog) -> String {
+    edited(text, kind.record(text, environment).unwrap_or_default().new_labels(environment, later))
+}
+
 /// Returns the edits that turn `old.*` into `new.*`.
 pub(super) fn whole_row_edits(text: &str, old: &str, new: &str) -> Vec<Edit> {
     let tokens: Vec<_> = significant(text).collect();

@@ -16,12 +16,24 @@ impl CatalogSnapshot {
     pub fn later_feature(&self, version: u32, keys: &[Bytes]) -> Option<(String, u32)> {
         let of_version_8 = (version < 8).then(|| self.version_8_feature(keys)).flatten();
         let of_version_11 = (version < 11).then(|| self.version_11_feature(keys)).flatten();
-        of_version_11.map(|feature| (feature, 11)).or(of_version_8.map(|feature| (feature, 8)))
+        let of_version_12 = (version < 12).then(|| self.version_12_feature(keys)).flatten();
+        [(of_version_12, 12), (of_version_11, 11), (of_version_8, 8)]
+            .into_iter()
+            .find_map(|(feature, version)| Some((feature?, version)))
+    }
+
+    fn objects_with(&self, keys: &[Bytes]) -> impl Iterator<Item = &Object> {
+        let ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
+        ids.filter_map(|id| self.0.object(id))
+    }
+
+    fn version_12_feature(&self, keys: &[Bytes]) -> Option<String> {
+        let correction = self.objects_with(keys).find_map(|object| self.0.needed_correction(object))?;
+        Some(format!("the correction of {}", correction.name()))
     }
 
     fn version_11_feature(&self, keys: &[Bytes]) -> Option<String> {
-        let ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
-        ids.filter_map(|id| self.0.object(id)).find_map(|object| {
+        self.objects_with(keys).find_map(|object| {
             object.version_11_feature(&self.0).or_else(|| version_11_function(object, &self.0))
         })
     }

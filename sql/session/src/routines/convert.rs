@@ -7,7 +7,7 @@ use trandb_sql_expr::functions::{CastKind, Environment, can_cast, cast};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{Value, natural_type};
+use trandb_sql_types::value::{OutputStyle, Value, natural_type};
 
 /// The type of a query's rows.
 pub(crate) fn record_of(fields: &[Field]) -> Result<Type> {
@@ -56,6 +56,13 @@ pub(crate) fn convert(typed: Typed, (to, modifier): Declared, environment: &Envi
             (Value::Record(fields.collect::<Result<_>>()?), to)
         }
         (value, _) if from == Type::Unknown => (value, Type::Text),
+        (value, _)
+            if to.is_text()
+                && OutputStyle::current().affects(from)
+                && environment.semantics().has_corrected_casts =>
+        {
+            (Value::text(shown(&value, from, Some(environment))), Type::Text)
+        }
         (value, _) if can_cast(from, to).is_some_and(|kind| kind <= CastKind::Assignment) => (value, from),
         (value, _) => (Value::text(shown(&value, from, Some(environment))), Type::Text),
     };

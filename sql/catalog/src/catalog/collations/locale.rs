@@ -3,7 +3,7 @@
 use super::is_bytewise;
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::value::collation::{CaseMapping, Collator, VERSION};
+use trandb_sql_types::value::collation::{CaseMapping, Collator, Ctype, VERSION};
 
 /// The names of a locale, as they were declared.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -27,6 +27,14 @@ pub struct Locale {
 
 pub(super) fn libc_locales() -> impl Iterator<Item = &'static str> {
     include_str!("libc_locales.txt").split_whitespace()
+}
+
+pub(super) fn libc_ctype(locale: &str) -> Ctype {
+    if ["C", "POSIX"].iter().any(|name| name.eq_ignore_ascii_case(locale)) {
+        Ctype::Ascii
+    } else {
+        Ctype::Libc
+    }
 }
 
 fn libc_collator(locale: &str) -> Result<Option<Collator>> {
@@ -72,6 +80,13 @@ impl Locale {
 
     pub fn icu_name(&self) -> Option<&str> {
         if let Provider::Icu(name) = &self.provider { Some(name) } else { None }
+    }
+
+    pub(super) fn ctype(&self) -> Ctype {
+        match &self.provider {
+            Provider::Libc { ctype, .. } => libc_ctype(ctype),
+            Provider::Icu(_) => Ctype::Icu,
+        }
     }
 
     pub(super) fn case_mapping(&self) -> CaseMapping {

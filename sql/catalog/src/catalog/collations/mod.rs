@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Collator;
-use trandb_sql_types::value::collation::CaseMapping;
+use trandb_sql_types::value::collation::{CaseMapping, Ctype};
 
 /// A row of `pg_collation`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -109,6 +109,19 @@ impl Catalog {
         self.locale(collation)
             .filter(|_| !self.is_legacy_order(collation))
             .map_or(CaseMapping::Full, Locale::case_mapping)
+    }
+
+    /// The character classes of a collation. Those of a bytewise database are its `LC_CTYPE`'s, by default `C.UTF-8`.
+    pub fn ctype(&self, collation: ObjectId) -> Ctype {
+        if let Some(locale) = self.locale(collation) {
+            return locale.ctype();
+        }
+        match self.access_data(AccessRecord::id_for_database(self.own_database_key())) {
+            Some(AccessData::Database(database)) => {
+                database.locale.1.as_deref().map_or(Ctype::Libc, locale::libc_ctype)
+            }
+            _ => Ctype::Libc,
+        }
     }
 
     /// The collation of a type or domain. Zero if it has none.

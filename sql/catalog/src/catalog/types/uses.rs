@@ -106,18 +106,13 @@ impl Catalog {
                     || column.default.as_deref().is_some_and(|default| default != "NULL")
             })
         });
-        let is_relabeled = matches!((old, new), (Object::Type(old), Object::Type(new)) if old.labels.iter().any(|(number, label)| new.labels.get(number) != Some(label)));
         let is_reshaped = !before.iter().map(|old| old.0).eq(after.iter().map(|new| new.0));
 
         for (table, column) in self.columns_containing(new.id()) {
             let is_in_key = table.all_indexes().any(|index| index.needs().any(|id| id == column.id))
                 || table.partition_key.as_ref().is_some_and(|key| key.columns.contains(&column.id));
             let keeps_text = column.missing.is_some() || is_in_key && table.is_partitioned();
-            if is_retyped
-                || adds_values
-                || is_reshaped && (is_in_key || keeps_text)
-                || is_relabeled && keeps_text && column.ty().is_extended()
-            {
+            if is_retyped || adds_values || is_reshaped && (is_in_key || keeps_text) {
                 let message = format!(
                     "cannot alter {} because column \"{}.{}\" uses it",
                     new.description(),

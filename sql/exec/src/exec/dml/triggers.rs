@@ -250,7 +250,7 @@ impl Firing {
         let rows = (old, new.as_deref().map(Vec::as_slice));
         let Some(cause) = self.cause(member, position, event, rows, exec).await? else { return Ok(true) };
         if let (Some(function), Some(new)) = (BuiltInTrigger::with_id(cause.trigger().function), &mut new) {
-            return call_built_in(function, member, &cause, (old, new));
+            return call_built_in(function, member, &cause, (old, new), exec);
         }
 
         let Some(result) = call(&cause, &[], exec).await? else { return Ok(false) };
@@ -390,6 +390,7 @@ fn call_built_in(
     member: &Member,
     cause: &TriggerCause,
     (old, new): (Option<&[Value]>, &mut Row),
+    exec: &Exec<'_>,
 ) -> Result<bool> {
     let table = member.table();
     if function != BuiltInTrigger::SUPPRESS_REDUNDANT_UPDATES {
@@ -398,6 +399,7 @@ fn call_built_in(
             table,
             &cause.trigger().arguments,
             new,
+            exec.environment,
         )
         .map(|()| true);
     }

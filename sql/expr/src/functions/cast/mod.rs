@@ -170,6 +170,11 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
             i64::MIN => i32::MIN,
             _ => at.div_euclid(DAY) as i32,
         }),
+        (Value::Timestamp(i64::MAX | i64::MIN), Type::Time)
+            if environment.is_some_and(|environment| environment.semantics().has_corrected_casts) =>
+        {
+            Value::Null
+        }
         (Value::Timestamp(at), Type::Time) => Value::Time(at.rem_euclid(DAY)),
         (value @ Value::Timestamp(_), _) => value,
         (Value::Time(micros), Type::Interval) => Value::Interval(Interval { micros, ..Default::default() }),

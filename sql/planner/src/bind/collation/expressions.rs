@@ -14,7 +14,7 @@ use trandb_sql_expr::plan::{
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
-use trandb_sql_types::value::collation::CaseMapping;
+use trandb_sql_types::value::collation::{CaseMapping, Ctype};
 
 /// Names the kind of search in strings that a function performs.
 fn search_of(function: &str) -> Option<&'static str> {
@@ -74,7 +74,13 @@ impl Binder<'_> {
             }
             Kind::Rows(call) => match &mut call.source {
                 RowsSource::Routine(routine) => self.pass_collation(&mut routine.types, &call.args)?,
-                RowsSource::BuiltIn(function) => self.check_search(function.name, &call.args)?,
+                RowsSource::BuiltIn(function) => {
+                    self.check_search(function.name, &call.args)?;
+                    *function = self
+                        .other_ctype(&call.args)?
+                        .and_then(|ctype| function.with_ctype(ctype))
+                        .unwrap_or(*function);
+                }
                 RowsSource::Scalar(_) => {}
             },
             // The operands of a quantified subquery and of a fold are collated when these are built.
@@ -131,6 +137,9 @@ impl Binder<'_> {
     fn collate_call(&self, function: &mut &'static Function, args: &mut [&mut Expr]) -> Result<bool> {
         let takes_pattern = function.name == "substring" && args[1].ty.is_text();
         self.check_search(if takes_pattern { "~" } else { function.name }, args.iter().map(|arg| &**arg))?;
+        if let Some(ctype) = self.other_ctype(args.iter().map(|arg| &**arg))? {
+            *function = function.with_ctype(ctype).unwrap_or(*function);
+        }
         match (function.name, args[0].ty) {
             ("@>" | "<@" | "&&" | "array_eq" | "array_position" | "array_positions", Type::Array(_)) => {
                 _ = self.collate(&mut args[..2], Equality)?
@@ -170,6 +179,16 @@ impl Binder<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// The character classes of a regular expression with these operands, unless they are those of the database.
+    fn other_ctype<'e>(&self, args: impl IntoIterator<Item = &'e Expr>) -> Result<Option<Ctype>> {
+        let collation = self.common_collation(args)?.id();
+        if matches!(collation, 0 | DEFAULT_COLLATION) {
+            return Ok(None);
+        }
+        let own = self.environment.catalog.ctype(collation);
+        Ok(self.environment.semantics().regex_ctype.filter(|default| *default != own).map(|_| own))
     }
 
     fn case_mapping<'e>(&self, operation: &str, args: impl Iterator<Item = &'e Expr>) -> Result<CaseMapping> {

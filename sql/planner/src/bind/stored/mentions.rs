@@ -37,6 +37,8 @@ struct Literal {
     text: Arc<str>,
     /// For each type that it was given: its text with a UTC offset for `timestamptz`, or with schemas for `regclass` and the like.
     absolute: Vec<Option<String>>,
+    /// Its value, if that contains a label of an enum.
+    labeled: Option<(Value, Type)>,
 }
 
 /// A place in a text that names an object.
@@ -171,6 +173,17 @@ impl Record {
         })
     }
 
+    /// Returns the edits that give literals the enum labels of a later catalog.
+    pub(super) fn new_labels(&self, environment: &Environment, later: &Catalog) -> Vec<Edit> {
+        let edit = |literal: &Literal| {
+            let (value, ty) = literal.labeled.as_ref()?;
+            let value = with_names_in_path(value, *ty, Some(environment), &[]);
+            let text = to_text(&value, later.type_of(ty.oid())?);
+            (text != to_text(&value, *ty)).then(|| (literal.span, quote_text(&text)))
+        };
+        self.literals.iter().filter_map(edit).collect()
+    }
+
     /// The objects that were mentioned.
     pub(in crate::bind) fn named(&self, catalog: &Catalog) -> Vec<ObjectId> {
         let ids = self.mentions.iter().filter_map(|mention| match mention.what {
@@ -292,7 +305,12 @@ impl Binder<'_> {
     pub(in crate::bind) fn mention_literal(&self, span: Span, literal: &Expr) {
         if let Some(Value::Text(text)) = literal.as_const() {
             self.record(|record| {
-                record.literals.push(Literal { span, text: text.clone(), absolute: Vec::new() })
+                record.literals.push(Literal {
+                    span,
+                    text: text.clone(),
+                    absolute: Vec::new(),
+                    labeled: None,
+                })
             });
         }
     }
@@ -308,6 +326,9 @@ impl Binder<'_> {
             // The name of an overloaded function would not lead back to it.
             let is_name = ty.contains(&Type::is_catalog_name) && !ty.contains(&|ty| ty == Type::Regproc);
             if let Some(literal) = record.literals.iter_mut().rfind(|other| Arc::ptr_eq(&other.text, text)) {
+                if ty.contains(&|ty| matches!(ty, Type::Enum(_))) {
+                    literal.labeled = Some((value.clone(), ty));
+                }
                 literal.absolute.push(if is_name {
                     Some(to_text(&with_names_in_path(value, ty, Some(self.environment), &[]), ty))
                 } else {

@@ -1,5 +1,20 @@
 //! The case mappings of locales.
 
+/// How regular expressions classify characters and fold their case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Ctype {
+    /// The C locale, which knows only ASCII.
+    Ascii,
+    /// Any other locale of libc.
+    Libc,
+    Icu,
+}
+
+impl Ctype {
+    /// In the order of their discriminants.
+    pub const ALL: [Self; 3] = [Self::Ascii, Self::Libc, Self::Icu];
+}
+
 /// How `lower`, `upper`, `initcap` and `ILIKE` map letters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseMapping {

@@ -6,7 +6,7 @@
 mod case;
 mod collator;
 
-pub use case::CaseMapping;
+pub use case::{CaseMapping, Ctype};
 pub use collator::Collator;
 
 use super::scalars::Citext;

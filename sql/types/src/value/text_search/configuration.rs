@@ -2,11 +2,12 @@
 
 use super::literal::LEXEME_BYTES_MAX;
 use super::parser::{Kind, Token, tokens};
+use super::stemmers::{legacy_stem, stem};
 use super::trigram::lower;
 use super::vector::{Position, TsVector, VectorBuilder};
 use crate::budget::{STEP, spend};
 use crate::error::{Result, SqlError, state};
-use frostem::{Algorithm, Stemmer};
+use frostem::Algorithm;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use unicode_normalization::char::{decompose_canonical, decompose_compatible};
@@ -96,23 +97,31 @@ pub fn dictionary_name(oid: u32) -> Option<String> {
 
 /// A dictionary that recognizes every word. Without a language it only folds the case.
 #[derive(Clone, Copy)]
-pub struct Dictionary(Option<&'static Language>);
+pub struct Dictionary {
+    language: Option<&'static Language>,
+    /// It stems as PostgreSQL 15 does, and not as cluster version 11.
+    is_corrected: bool,
+}
 
 impl Dictionary {
     pub fn oid(self) -> u32 {
-        self.0.map_or(SIMPLE_DICTIONARY, |(oid, ..)| oid - 1)
+        self.language.map_or(SIMPLE_DICTIONARY, |(oid, ..)| oid - 1)
     }
 
     /// None for a stop word.
     pub fn lexeme(self, word: &str) -> Option<String> {
         let word: String =
             if word.is_ascii() { word.to_ascii_lowercase() } else { word.chars().map(lower).collect() };
-        let lexeme = match self.0 {
+        let lexeme = match self.language {
             Some((_, name, _)) if STOP_WORDS.get(name).is_some_and(|words| words.contains(&*word)) => {
                 return None;
             }
             Some((.., algorithm)) if word.len() <= STEMMED_BYTES_MAX => {
-                Stemmer::new(*algorithm).stem(&word).into_owned()
+                if self.is_corrected {
+                    stem(&word, *algorithm)
+                } else {
+                    legacy_stem(&word, *algorithm)
+                }
             }
             _ => word,
         };
@@ -121,11 +130,11 @@ impl Dictionary {
 }
 
 /// `ts_lexize`. None if the dictionary does not recognize the word.
-pub fn lexize(oid: u32, word: &str) -> Result<Option<Vec<String>>> {
+pub fn lexize(oid: u32, word: &str, is_corrected: bool) -> Result<Option<Vec<String>>> {
     match (oid, LANGUAGES.iter().find(|(configuration, ..)| configuration - 1 == oid)) {
         (UNACCENT_DICTIONARY, _) => Ok(Some(vec![unaccent(word)]).filter(|plain| plain[0] != word)),
         (SIMPLE_DICTIONARY, language) | (_, language @ Some(_)) => {
-            Ok(Some(Dictionary(language).lexeme(word).into_iter().collect()))
+            Ok(Some(Dictionary { language, is_corrected }.lexeme(word).into_iter().collect()))
         }
         _ => Err(missing("dictionary", oid)),
     }
@@ -133,20 +142,21 @@ pub fn lexize(oid: u32, word: &str) -> Result<Option<Vec<String>>> {
 
 /// Maps each kind of token to a dictionary.
 #[derive(Clone, Copy)]
-pub struct Configuration(Option<&'static Language>);
+pub struct Configuration(Dictionary);
 
 impl Configuration {
-    pub fn of(oid: u32) -> Result<Self> {
+    /// Unless `is_corrected`, it has the stemmers of cluster version 11.
+    pub fn of(oid: u32, is_corrected: bool) -> Result<Self> {
         match LANGUAGES.iter().find(|(known, ..)| *known == oid) {
             None if oid != SIMPLE_CONFIGURATION => Err(missing("configuration", oid)),
-            language => Ok(Self(language)),
+            language => Ok(Self(Dictionary { language, is_corrected })),
         }
     }
 
     /// None for a token that takes up no position.
     pub fn dictionary(self, token: Token<'_>) -> Option<Dictionary> {
-        let is_cyrillic = matches!(self.0, Some((.., Algorithm::Russian)));
-        Some(Dictionary(match token.kind {
+        let is_cyrillic = matches!(self.0.language, Some((.., Algorithm::Russian)));
+        let language = match token.kind {
             _ if token.text.len() > LEXEME_BYTES_MAX => return None,
             Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity => return None,
             Kind::AsciiWord | Kind::AsciiPart | Kind::AsciiHyphenated if is_cyrillic => Some(&ENGLISH),
@@ -155,9 +165,10 @@ impl Configuration {
             | Kind::AsciiHyphenated
             | Kind::Word
             | Kind::Part
-            | Kind::Hyphenated => self.0,
+            | Kind::Hyphenated => self.0.language,
             _ => None,
-        }))
+        };
+        Some(Dictionary { language, ..self.0 })
     }
 
     /// The lexeme at each position of a text. None for a stop word.

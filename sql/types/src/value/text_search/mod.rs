@@ -4,7 +4,8 @@
 //! text ──parser──▶ tokens ──configuration──▶ lexemes with positions ──▶ tsvector ──matching, ranking──▶ result
 //! ```
 //!
-//! **Caveat:** stored vectors and index expressions depend on the parser, the stop words and the stemmers, so none of them may change.
+//! **Caveat:** stored vectors and index expressions depend on the parser, the stop words and the stemmers, so none of them may change
+//! in an existing database.
 
 mod configuration;
 mod headline;
@@ -16,6 +17,7 @@ mod query_builder;
 mod query_parser;
 mod rank;
 mod rewrite;
+mod stemmers;
 #[cfg(test)]
 mod tests;
 pub mod trigram;

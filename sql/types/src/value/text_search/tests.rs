@@ -53,7 +53,7 @@ fn json_syntax_agrees_with_serde() {
 
 #[test]
 fn any_text_is_tokenized_and_matches_its_own_phrase() {
-    let english = Configuration::of(configuration_oid("english").unwrap()).unwrap();
+    let english = Configuration::of(configuration_oid("english").unwrap(), true).unwrap();
     let headlines = ["MinWords=1,MaxWords=3", "MaxFragments=2,MinWords=1,MaxWords=2"]
         .map(|list| Headline::parse(list).unwrap());
     for text in texts("cats§the§é§\u{301}§1§e§ § §or§.§-§_§/§@§:§~§<§>§&§;§\"§=§.org", 14)

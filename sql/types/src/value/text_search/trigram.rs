@@ -69,7 +69,9 @@ pub fn of_regex(pattern: &str) -> Vec<Trigram> {
         if character == '{' {
             break;
         }
-        known.push(Some(character).filter(|next| !"*?+.^$".contains(*next)));
+        // If case is ignored, `ı` also matches `I`, which is indexed as `i`.
+        let is_ambiguous = character.to_uppercase().any(|upper| lower(upper) != lower(character));
+        known.push(Some(character).filter(|next| !is_ambiguous && !"*?+.^$".contains(*next)));
     }
     let start = (!pattern.starts_with('^')).then_some(None);
     set(start.into_iter().chain(known.into_iter().skip(usize::from(start.is_none()))).chain([None]))

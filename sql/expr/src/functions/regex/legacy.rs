@@ -1,42 +1,23 @@
-//! PostgreSQL's regular expressions, translated for a linear-time engine, or for a backtracking one if they need that.
+//! The regular expressions of cluster version 11, translated for a linear-time engine, or for a backtracking one if they need that.
 //!
-//! **Caveat:** among alternatives that match at the same place the first one wins, and not the longest.
+//! They differ from PostgreSQL's: the first alternative that matches wins, `\b` is a word boundary, and no class follows the collation.
+//! Stored values depend on these results, so they must not change.
 
-use std::cell::RefCell;
-use std::ops::Range;
-use std::rc::Rc;
+use super::{COMPILED_BYTES_MAX, KEPT_BYTES_MAX, Match};
 use std::str::Chars;
-use trandb_sql_types::budget::{STEP, TURN, reserve, spend};
-use trandb_sql_types::error::{Result, SqlError, state};
-
-/// Bytes that a compiled expression may take.
-const COMPILED_BYTES_MAX: usize = 1 << 20;
-
-/// About the bytes that compiling takes for each byte of an expression.
-const COMPILING_BYTES: usize = 512;
+use trandb_sql_types::budget::{STEP, TURN, spend};
+use trandb_sql_types::error::{Result, SqlError};
 
 /// How much longer an expression is taken to be if it has a count, as in `a{900}`.
 const REPETITIONS: usize = 1024;
 
-/// Expressions that a thread keeps compiled, since most rows ask for the same ones.
-const KEPT_MAX: usize = 8;
-
-/// A longer expression is not kept.
-const KEPT_BYTES_MAX: usize = 4096;
-
 /// Backtracking steps of one search. Beyond it: `2201B`.
 const BACKTRACKING_MAX: usize = 1_000_000;
 
-thread_local! {
-    /// The newest first.
-    static COMPILED: RefCell<Vec<Rc<Regex>>> = const { RefCell::new(Vec::new()) };
-}
-
-/// A compiled expression.
-pub struct Regex {
-    pattern: String,
-    flags: String,
+pub(super) struct Legacy {
     engine: Engine,
+    /// The most work for each byte of a text.
+    weight: usize,
 }
 
 enum Engine {
@@ -44,55 +25,23 @@ enum Engine {
     Backtracking(Box<fancy_regex::Regex>),
 }
 
-/// Byte ranges in the searched text.
-pub(super) struct Match {
-    pub(super) whole: Range<usize>,
-    pub(super) groups: Vec<Option<Range<usize>>>,
-}
-
-impl Match {
-    fn new(mut ranges: impl Iterator<Item = Option<Range<usize>>>) -> Self {
-        Self { whole: ranges.next().flatten().unwrap_or_default(), groups: ranges.collect() }
-    }
-
-    /// Group 0 is the whole match.
-    pub(super) fn group(&self, number: usize) -> Option<Range<usize>> {
-        if number == 0 { Some(self.whole.clone()) } else { self.groups.get(number - 1)?.clone() }
-    }
-}
-
 fn invalid(reason: impl ToString) -> SqlError {
-    let reason = reason.to_string();
-    let reason = reason.lines().last().unwrap_or_default().trim_start_matches("error: ");
-    SqlError::new(state::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
+    super::invalid(reason.to_string().lines().last().unwrap_or_default().trim_start_matches("error: "))
 }
 
-impl Regex {
-    pub fn compile(pattern: &str, flags: &str) -> Result<Rc<Self>> {
-        COMPILED.with_borrow_mut(|kept| {
-            if let Some(regex) = kept.iter().find(|regex| regex.pattern == pattern && regex.flags == flags) {
-                return Ok(regex.clone());
-            }
-            reserve(pattern.len() * COMPILING_BYTES)?;
-            let engine = Engine::new(&translate(pattern, flags)?)?;
-            let regex = Rc::new(Self { pattern: pattern.to_owned(), flags: flags.to_owned(), engine });
-            if pattern.len() + flags.len() <= KEPT_BYTES_MAX {
-                kept.truncate(KEPT_MAX - 1);
-                kept.insert(0, regex.clone());
-            }
-            Ok(regex)
-        })
+impl Legacy {
+    pub(super) fn compile(pattern: &str, flags: &str) -> Result<Self> {
+        let weight = pattern.len() + if pattern.contains('{') { REPETITIONS } else { 0 };
+        Ok(Self { engine: Engine::new(&translate(pattern, flags)?)?, weight })
     }
 
     /// A search cannot be interrupted, so one that may take long is counted beforehand.
-    fn announce(&self, text: &str) -> Result<()> {
-        let worst = text
-            .len()
-            .saturating_mul(self.pattern.len() + if self.pattern.contains('{') { REPETITIONS } else { 0 });
+    pub(super) fn announce(&self, text: &str) -> Result<()> {
+        let worst = text.len().saturating_mul(self.weight);
         if worst > 4 * TURN { spend(worst) } else { Ok(()) }
     }
 
-    pub fn is_match(&self, text: &str) -> Result<bool> {
+    pub(super) fn is_match(&self, text: &str) -> Result<bool> {
         self.announce(text)?;
         match &self.engine {
             Engine::Linear(regex) => Ok(regex.is_match(text)),
@@ -100,7 +49,7 @@ impl Regex {
         }
     }
 
-    fn find(&self, text: &str, start: usize) -> Result<Option<Match>> {
+    pub(super) fn find(&self, text: &str, start: usize) -> Result<Option<Match>> {
         spend(STEP)?;
         Ok(match &self.engine {
             Engine::Linear(regex) => regex
@@ -114,28 +63,6 @@ impl Regex {
                     .map(|found| Match::new(found.iter().map(|group| Some(group?.range()))))
             }
         })
-    }
-
-    /// The matches after a number of characters. An empty one may directly follow another match.
-    pub(super) fn matches(
-        self: Rc<Self>,
-        text: &str,
-        skipped: usize,
-    ) -> Result<impl Iterator<Item = Result<Match>>> {
-        self.announce(text)?;
-        let mut next = text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(skipped);
-        Ok(std::iter::from_fn(move || {
-            let found = self.find(text, next.take()?).transpose()?;
-            if let Ok(Match { whole, .. }) = &found {
-                let step = if whole.is_empty() {
-                    text[whole.end..].chars().next().map(char::len_utf8)
-                } else {
-                    Some(0)
-                };
-                next = step.map(|step| whole.end + step);
-            }
-            Some(found)
-        }))
     }
 }
 
@@ -184,7 +111,7 @@ impl Options {
                     options.stops_at_lines = !matches!(flag, 'w' | 's');
                     options.anchors_at_lines = !matches!(flag, 'p' | 's');
                 }
-                _ => return Err(super::invalid(format!("invalid regular expression option: \"{flag}\""))),
+                _ => return Err(super::invalid_flag(flag)),
             }
         }
         Ok(options)
