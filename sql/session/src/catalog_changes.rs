@@ -71,6 +71,10 @@ impl Session {
             .iter()
             .filter_map(|id| open.catalog.object(*id))
             .for_each(|object| merged.put(object.clone()));
+        // It may have computed values with the other meaning of a function.
+        if open.changes_schema() && open.catalog.semantics() != merged.semantics() {
+            return Err(concurrent_change());
+        }
         merged.version += i64::from(open.changes_schema());
         open.catalog = Arc::new(merged);
         self.follow(committed).await
@@ -106,13 +110,15 @@ impl Session {
         if bump_version(&mut *open.store).await? != open.catalog.version {
             return Err(concurrent_change());
         }
+        let recorded = Arc::make_mut(&mut open.catalog).record_corrections();
+        let changed = Vec::from_iter(open.changed.iter().copied().chain(recorded));
         // A record may be newer than the snapshot, and only a locked key may then be written.
         if open.store.has_single_snapshot() {
-            for keys in Vec::from_iter(open.changed.iter().copied().map(key_of)).chunks(LOCKS_AT_ONCE) {
+            for keys in Vec::from_iter(changed.iter().copied().map(key_of)).chunks(LOCKS_AT_ONCE) {
                 open.store.lock(&CATALOG.into(), keys, Lock::Any(LockMode::Exclusive)).await?;
             }
         }
-        for &id in open.changed.iter() {
+        for &id in &changed {
             let mut object = open.catalog.object(id).cloned();
             if !self.shared.database.is_upgraded() {
                 object = object.map(|object| object.with_dependencies(None));
@@ -121,7 +127,6 @@ impl Session {
                 write_object(&mut *open.store, id, object.as_ref()).await?;
             }
         }
-        let changed = Vec::from_iter(open.changed.iter().copied());
         let tagged = log_change(&mut *open.store, &*self.shared.database, &open.written_by, changed).await?;
         Arc::make_mut(&mut open.catalog).tagged = tagged;
         Ok(())

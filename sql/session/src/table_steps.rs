@@ -170,17 +170,20 @@ impl Session {
             if records.is_empty() {
                 return Ok(None);
             }
-            let ids = records.iter().map(|(id, _)| *id).collect();
-            let tagged = log_change(&mut *store, &*self.shared.database, &catalog, ids).await?;
-            let mut newer = Catalog::clone(&catalog);
-            (newer.version, newer.tagged) = (catalog.version + 1, tagged);
+            let (mut newer, mut ids) = (Catalog::clone(&catalog), Vec::new());
             for (id, object) in records {
-                write_object(&mut *store, id, object.as_ref()).await?;
+                ids.push(id);
                 match object {
                     Some(object) => newer.put(object),
                     None => newer.remove(id),
                 }
             }
+            ids.extend(newer.record_corrections());
+            for &id in &ids {
+                write_object(&mut *store, id, newer.object(id)).await?;
+            }
+            let tagged = log_change(&mut *store, &*self.shared.database, &catalog, ids).await?;
+            (newer.version, newer.tagged) = (catalog.version + 1, tagged);
             Ok::<_, SqlError>(Some(newer))
         }
         .await;

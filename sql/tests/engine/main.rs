@@ -1,6 +1,7 @@
 //! Tests of the whole SQL engine, on an in-memory database.
 
 mod collations;
+mod corrections;
 mod derived_data;
 mod dumps;
 mod explain;

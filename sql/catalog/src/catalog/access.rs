@@ -127,6 +127,9 @@ pub struct DatabaseAccess {
     /// `sequence_order = strict`. It needs cluster version 12.
     #[serde(skip_serializing_if = "super::is_default")]
     pub has_strict_sequences: bool,
+    /// Those that its stored values depend on. They need cluster version 12.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub corrections: super::Corrections,
 }
 
 /// The OID and SQL attributes of a user or role of the cluster. See `privileges/directory.rs`.

@@ -8,6 +8,7 @@ mod code;
 mod collations;
 mod constraints;
 mod continuous;
+mod corrections;
 mod counters;
 mod data_types;
 mod databases;
@@ -103,6 +104,7 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         subscriptions::TABLES,
         continuous::TABLES,
         sequence_order::TABLES,
+        corrections::TABLES,
     ]
     .into_iter()
     .flatten()

@@ -22,15 +22,25 @@ impl CatalogSnapshot {
             .find_map(|(feature, version)| Some((feature?, version)))
     }
 
+    fn objects_with(&self, keys: &[Bytes]) -> impl Iterator<Item = &Object> {
+        let ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
+        ids.filter_map(|id| self.0.object(id))
+    }
+
     fn version_12_feature(&self, keys: &[Bytes]) -> Option<String> {
-        let mut ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
-        let is_strict = |id| matches!(self.0.access_data(id), Some(AccessData::Database(database)) if database.has_strict_sequences);
-        ids.any(is_strict).then(|| "the option sequence_order".to_owned())
+        self.objects_with(keys).find_map(|object| match self.0.access_data(object.id()) {
+            Some(AccessData::Database(database)) if database.has_strict_sequences => {
+                Some("the option sequence_order".to_owned())
+            }
+            _ if object.as_table().is_some_and(|table| table.hidden.is_some()) => {
+                Some("an online schema change".to_owned())
+            }
+            _ => Some(format!("the correction of {}", self.0.needed_correction(object)?.name())),
+        })
     }
 
     fn version_11_feature(&self, keys: &[Bytes]) -> Option<String> {
-        let ids = keys.iter().filter_map(|key| key.last_chunk().copied().map(u32::from_be_bytes));
-        ids.filter_map(|id| self.0.object(id)).find_map(|object| {
+        self.objects_with(keys).find_map(|object| {
             object.version_11_feature(&self.0).or_else(|| version_11_function(object, &self.0))
         })
     }
