@@ -188,3 +188,16 @@ fn of_a_frozen_nodes_transaction_and_its_rival_only_one_commits() {
         assert_eq!(ask(&mut frozen, "COMMIT"), "40001", "{held}");
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_conflict_at_commit_names_the_table() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM t; CREATE TABLE copied (k int)");
+    run(&mut a, "INSERT INTO copied SELECT id FROM t");
+    run(&mut b, "DELETE FROM t WHERE id = 1");
+    let error = a.batch_execute("COMMIT").expect_err("a row that it has read is gone");
+    let error = error.as_db_error().expect("comes from the server");
+    assert_eq!(error.message(), "could not serialize access due to concurrent update of table \"t\"");
+    assert_eq!((error.schema(), error.table()), (Some("public"), Some("t")));
+}

@@ -223,13 +223,17 @@ impl Session {
         }
     }
 
-    /// Adds the name of the schema to an error about a table.
-    pub fn with_schema_name(&self, error: SqlError) -> BoxFuture<'_, SqlError> {
+    /// Adds the names of the table and of its schema to an error that has only an OID.
+    pub fn with_schema_name(&self, mut error: SqlError) -> BoxFuture<'_, SqlError> {
         Box::pin(async move {
-            let Some(id) = error.fields().schema_id else { return error };
-            match self.catalog(false).await.map(|catalog| catalog.schema_name(id)) {
-                Ok(name) if !name.is_empty() => error.schema(name),
-                _ => error,
+            let Some(mut id) = error.fields().schema_id else { return error };
+            let Ok(catalog) = self.catalog(false).await else { return error };
+            if let Some(table) = catalog.table(id).filter(|_| error.fields().table.is_none()) {
+                (error, id) = (error.of_table(&table.name, table.schema), table.schema);
+            }
+            match catalog.schema_name(id) {
+                name if name.is_empty() => error,
+                name => error.schema(name),
             }
         })
     }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
+use trandb_backend::IN_KEYSPACE;
 use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
 use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, TxnApplied, TxnStep};
@@ -51,12 +52,12 @@ impl Failed {
             Conflict::Ended => ("ended", None),
             Conflict::Moved => ("moved", None),
         };
-        if let Some(key) = key {
-            let keyspace = database.keyspace_name(key.keyspace());
-            metrics::counter!("trandb_txn_conflicts_total", "keyspace" => keyspace, "cause" => cause)
-                .increment(1);
-        }
-        Self::conflict(cause, conflict.to_string())
+        let Some(key) = key else { return Self::conflict(cause, conflict.to_string()) };
+        let keyspace = database.keyspace_name(key.keyspace());
+        let why = format!("{conflict}{IN_KEYSPACE}{keyspace}");
+        metrics::counter!("trandb_txn_conflicts_total", "keyspace" => keyspace, "cause" => cause)
+            .increment(1);
+        Self::conflict(cause, why)
     }
 
     fn of(database: &Database, failure: Failure) -> Self {

@@ -1,11 +1,12 @@
 //! Converts the errors of the key-value layer to SQL errors.
 
 use std::fmt::Debug;
-use trandb_backend::NODE_USES;
+use trandb_backend::{IN_KEYSPACE, NODE_USES};
 use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::DEADLOCK;
 use trandb_cluster::{Error, ErrorCode};
 use trandb_sql::budget::check_cancelled;
+use trandb_sql::store::{CATALOG, table_of_keyspace};
 use trandb_sql::{SqlError, state};
 
 /// The error of a statement for which the node has no room.
@@ -13,6 +14,17 @@ pub(super) fn out_of_memory(why: Error) -> SqlError {
     SqlError::new(state::OUT_OF_MEMORY, "out of memory")
         .detail(why.message)
         .hint("Run fewer large statements at once, or raise memory.limit.")
+}
+
+/// The error for a conflict over a key. The key itself would mean nothing to the client.
+fn conflict_in(keyspace: &str) -> SqlError {
+    let cause = if keyspace == CATALOG { "a concurrent schema change" } else { "concurrent update" };
+    let error =
+        SqlError::new(state::SERIALIZATION_FAILURE, format!("could not serialize access due to {cause}"));
+    match table_of_keyspace(keyspace) {
+        Some(table) => error.in_table(table),
+        None => error,
+    }
 }
 
 /// The same error with a SQLSTATE.
@@ -24,6 +36,11 @@ pub fn translated(error: Error) -> SqlError {
     }
     if error.out_of_memory && error.message.starts_with(NODE_USES) {
         return out_of_memory(error);
+    }
+    if error.code == ErrorCode::Conflict
+        && let Some((_, keyspace)) = error.message.rsplit_once(IN_KEYSPACE)
+    {
+        return conflict_in(keyspace);
     }
     let state = match error.code {
         ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,

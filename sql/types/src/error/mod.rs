@@ -32,7 +32,7 @@ pub struct Fields {
     pub context: Option<String>,
     /// The schema of the table.
     pub schema: Option<String>,
-    /// Its OID, until the session looks up the name.
+    /// Its OID, or that of a table without a name, until the session looks up the names.
     pub schema_id: Option<u32>,
     /// The table that it is about.
     pub table: Option<String>,
@@ -183,6 +183,19 @@ impl SqlError {
     pub fn in_schema(mut self, id: u32) -> Self {
         self.0.schema_id = Some(id);
         self
+    }
+
+    /// Gives the OID of the table, whose name the session adds to the message.
+    #[must_use]
+    pub fn in_table(self, id: u32) -> Self {
+        self.in_schema(id)
+    }
+
+    /// Ends the message with the name of the table that [`Self::in_table`] has given.
+    #[must_use]
+    pub fn of_table(mut self, name: &str, schema: u32) -> Self {
+        self.0.message = format!("{} of table \"{name}\"", self.0.message);
+        self.table(name).in_schema(schema)
     }
 
     /// Names the table's schema.
