@@ -201,3 +201,48 @@ fn a_conflict_at_commit_names_the_table() {
     assert_eq!(error.message(), "could not serialize access due to concurrent update of table \"t\"");
     assert_eq!((error.schema(), error.table()), (Some("public"), Some("t")));
 }
+
+#[test]
+#[ignore = "ci"]
+fn an_online_change_in_a_block_agrees_with_the_rest_of_the_block() {
+    let (_cluster, mut a, mut b) = start();
+    run(
+        &mut a,
+        "CREATE TABLE child (id int); INSERT INTO child VALUES (1); CREATE UNIQUE INDEX by_n ON t (n)",
+    );
+    let begin = "BEGIN; SET LOCAL trandb.online_ddl = on";
+    for (statements, expected) in [
+        ("DELETE FROM t; ALTER TABLE child ADD FOREIGN KEY (id) REFERENCES t", "23503"),
+        ("DROP INDEX by_n; INSERT INTO t VALUES (4, 10)", ""),
+        ("SAVEPOINT s; CREATE UNIQUE INDEX ON child (id); ROLLBACK TO s; INSERT INTO child VALUES (1)", ""),
+    ] {
+        assert_eq!(ask(&mut a, &format!("{begin}; {statements}")), expected, "{statements}");
+        run(&mut a, "ROLLBACK");
+    }
+
+    run(&mut a, &format!("{begin}; ALTER TABLE t ADD CONSTRAINT positive CHECK (n > 0) NOT VALID"));
+    run(&mut a, "ALTER TABLE t VALIDATE CONSTRAINT positive");
+    assert_eq!(ask_blocked(&mut b, "INSERT INTO t VALUES (4, -1)", &mut a, "COMMIT"), ["23514", ""]);
+}
+
+#[test]
+#[ignore = "ci"]
+fn an_online_build_obeys_lock_timeout() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; UPDATE t SET n = 0 WHERE id = 2");
+    run(&mut b, "SET lock_timeout = '300ms'");
+    assert_eq!(ask(&mut b, "CREATE INDEX by_n ON t (n)"), "55P03");
+    assert_eq!(ask(&mut a, "COMMIT; SELECT count(*) FROM pg_class WHERE relname = 'by_n'"), "0");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_routed_row_gets_the_default_of_a_column_that_is_being_added() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE p1 PARTITION OF p DEFAULT");
+    run(&mut a, "INSERT INTO p VALUES (1)");
+    run(&mut a, "BEGIN; SELECT FROM p FOR UPDATE");
+    let change = "ALTER TABLE p ADD c int DEFAULT 5, ADD UNIQUE (id)";
+    assert_eq!(ask_blocked(&mut b, change, &mut a, "INSERT INTO p VALUES (2); COMMIT"), ["", ""]);
+    assert_eq!(ask(&mut a, "SELECT c FROM p"), "5 5");
+}

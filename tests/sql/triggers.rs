@@ -1,6 +1,6 @@
 //! Triggers, deferrable constraints and partitions with sessions on different nodes, and a `COPY` of many batches.
 
-use crate::sql::row_locks::{ask, ask_waiting, run, start};
+use crate::sql::row_locks::{ask, ask_blocked, ask_waiting, run, start};
 use std::io::Write;
 
 const LOG: &str = "CREATE TABLE log (n bigint);
@@ -11,13 +11,12 @@ const TRIGGER: &str =
 
 #[test]
 #[ignore = "ci"]
-fn a_transaction_cannot_commit_past_a_new_trigger() {
+fn a_new_trigger_waits_for_open_writers() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, LOG);
     run(&mut b, "BEGIN; INSERT INTO t VALUES (4)");
-    run(&mut a, TRIGGER);
-    assert_eq!(ask(&mut b, "COMMIT"), "40001");
-    run(&mut b, "INSERT INTO t VALUES (4)");
+    assert_eq!(ask_blocked(&mut a, TRIGGER, &mut b, "COMMIT"), ["", ""]);
+    run(&mut b, "INSERT INTO t VALUES (5)");
     assert_eq!(ask(&mut a, "SELECT n FROM log"), "1");
 }
 

@@ -129,6 +129,7 @@ impl Session {
             oids: None,
             keyspaces: Keyspaces::default(),
             staged: Vec::new(),
+            has_unlocked_change: false,
             own: Vec::new(),
             savepoints: Vec::new(),
             descriptors: Default::default(),

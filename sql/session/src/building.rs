@@ -38,6 +38,8 @@ pub(super) struct Claim<'a> {
 pub(super) struct PageSize {
     pub(super) rows: usize,
     rows_max: usize,
+    /// The time of the first failure since the last success, in microseconds.
+    blocked_since: Option<i64>,
 }
 
 /// Whether a builder repeats a transaction. A deadlock is not, because it can involve only the locks of the builder's statement.
@@ -47,20 +49,30 @@ pub(super) fn is_transient(error: &SqlError) -> bool {
 
 impl Default for PageSize {
     fn default() -> Self {
-        Self { rows: ROWS_AT_ONCE, rows_max: ROWS_AT_ONCE }
+        Self { rows: ROWS_AT_ONCE, rows_max: ROWS_AT_ONCE, blocked_since: None }
     }
 }
 
 impl PageSize {
     /// Takes the result of a transaction. None if that is to be repeated with fewer rows.
-    pub(super) fn adapt<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+    ///
+    /// # Errors
+    /// `55P03` if a row stays locked for the session's `lock_timeout`.
+    pub(super) fn adapt<T>(&mut self, result: Result<T>, session: &Session) -> Result<Option<T>> {
         match result {
             Ok(done) => {
-                self.rows = self.rows_max.min(2 * self.rows);
+                (self.rows, self.blocked_since) = (self.rows_max.min(2 * self.rows), None);
                 return Ok(Some(done));
             }
             // A client has locked one of the rows, or the outcome is unknown.
-            Err(error) if is_transient(&error) => {}
+            Err(error) if is_transient(&error) => {
+                let now = session.shared.database.now();
+                let waited = Duration::from_micros(now.abs_diff(*self.blocked_since.get_or_insert(now)));
+                let (mut timeout, mut allowed) = (session.settings.known().lock_timeout, Duration::ZERO);
+                while allowed < waited {
+                    allowed += timeout.step()?;
+                }
+            }
             // The entries of large documents may exceed the size of a transaction.
             Err(error) if error.state() == state::PROGRAM_LIMIT_EXCEEDED && self.rows > 1 => {
                 self.rows_max = self.rows.div_ceil(4)
@@ -214,7 +226,9 @@ impl Session {
             }
             self.shared.of_node.builds.all().insert(index.id, (table.id, done));
             let rows = size.rows;
-            match size.adapt(self.fill_page(table, index, work(start.clone(), rows), &environment).await)? {
+            match size
+                .adapt(self.fill_page(table, index, work(start.clone(), rows), &environment).await, self)?
+            {
                 Some(Some(next)) => (start, done) = (next, done + rows),
                 Some(None) => return Ok(()),
                 None => {}

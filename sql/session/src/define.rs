@@ -103,6 +103,7 @@ impl Session {
             self.lock_catalog().await?;
             self.renew_snapshot().await?;
         }
+        Box::pin(self.lock_online_change()).await?;
         let mut online = None;
         if let Definition::Statement(ddl) = what
             && self.may_run_online(ddl)

@@ -209,7 +209,9 @@ impl Session {
                         Backfill::Outdated(old.collect())
                     }
                 };
-                if let Some(left) = size.adapt(self.fill_page(table, index, work, &environment).await)? {
+                if let Some(left) =
+                    size.adapt(self.fill_page(table, index, work, &environment).await, self)?
+                {
                     let done = left
                         .or(later)
                         .map_or(rest.len(), |next| rest.partition_point(|(key, _)| *key < next));

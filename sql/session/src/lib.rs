@@ -152,6 +152,8 @@ struct Open {
     oids: Option<Arc<OidAllocator>>,
     keyspaces: Keyspaces,
     staged: Vec<online::Staged>,
+    /// It is a block whose first schema change has run online.
+    has_unlocked_change: bool,
     own: Vec<ObjectId>,
     savepoints: Vec<savepoints::Savepoint>,
     descriptors: large_objects::Descriptors,

@@ -23,7 +23,7 @@ use futures_util::future::{Either, select};
 use staging::{dropped_indexes, keeps_columns, with_additions, with_dropped_indexes};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, LoadState, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Isolation, Reading};
 use trandb_sql_ddl::Writers;
 use trandb_sql_types::error::Result;
@@ -71,7 +71,9 @@ impl Session {
         !always_locks
             && !self.is_nested()
             && self.open.as_ref().is_some_and(|open| {
-                !open.changes_schema() && (open.store.is_single_statement() || is_requested())
+                // A builder's steps outlive a rollback to a savepoint.
+                let is_allowed = || open.savepoints.is_empty() && is_requested();
+                !open.changes_schema() && (open.store.is_single_statement() || is_allowed())
             })
     }
 
@@ -91,20 +93,46 @@ impl Session {
             let can_stage = || {
                 let adds_only_indexes = old.keeps_to_rules_of(new)
                     && new.columns.iter().skip(old.columns.len()).all(|column| column.is_computed());
+                // A row that is routed to a partition has only the columns of the root.
+                let adds_routed_column = old.is_partition()
+                    && new.columns.iter().skip(old.columns.len()).any(|column| column.is_visible());
+                // A builder sees no rows of the transaction.
+                let scanned = new.foreign_keys.iter().map(|key| key.to).chain([old.id]);
+                let mut scanned = scanned.flat_map(|table| before.descendants(table));
                 keeps_columns(old, new)
+                    && !scanned.any(|table| open.store.written_tables().any(|written| written == table.id))
+                    && !adds_routed_column
                     && (has_hidden || adds_only_indexes)
                     && !open.store.locks.tables.has_used(old.id, LockMode::RowShare)
             };
+            // A dropped index is enforced until the transaction ends, also for its own later statements.
+            let can_drop = |index: &Index| {
+                has_hidden && (open.store.is_single_statement() || !index.is_unique && !index.is_constraint)
+            };
             !is_replaced(old, new, before, after)
                 && !after.has_new_triggers(new, before)
-                && (has_hidden || dropped_indexes(old, new).next().is_none())
+                && dropped_indexes(old, new).all(can_drop)
                 && (!has_deferred || can_stage())
         })
+    }
+
+    /// Before a block's second schema change: locks the tables that the first has changed online, because the second may rely on that change.
+    pub(super) async fn lock_online_change(&mut self) -> Result<()> {
+        let open = self.transaction();
+        if open.has_unlocked_change {
+            let (before, after) = (open.written_by.clone(), open.catalog.clone());
+            let changed = open.changed.clone();
+            self.lock_changed_tables(&before, &after, &changed).await?;
+            self.renew_snapshot().await?;
+        }
+        Ok(())
     }
 
     /// Does the work that an online statement has left. `before` is the catalog that it ran on.
     pub(super) async fn finish_online(&mut self, before: &Catalog, has_deferred: bool) -> Result<()> {
         let owner = self.shared.database.random();
+        let open = self.transaction();
+        open.has_unlocked_change = !open.store.is_single_statement();
         if has_deferred {
             self.build_additions(before, owner).await?;
         }
