@@ -94,6 +94,9 @@ const MUTEXES: [Mutex; 6] = [
 /// The number of the counter that a key-value lock protects.
 const KEY_LOCK: usize = MUTEXES.len();
 
+/// If an attempt without an answer has created the tables, other nodes may not know them for this long.
+const CATALOG_AGE_MAX: Duration = Duration::from_millis(600);
+
 /// The SQL sessions of one client.
 const SESSIONS: usize = 3;
 
@@ -115,6 +118,7 @@ impl Workload for Mutexes {
                 let mut session = Session::new(&cluster, node);
                 let created = self.board.eventually(async || session.query(SCHEMA).await).await;
                 created.map_err(|failure| format!("mutexes: the tables cannot be created: {failure}"))?;
+                sleep(CATALOG_AGE_MAX).await;
                 self.is_ready.set(true);
             }
             let client = cluster.user(node, random.random()).await?;
