@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trandb_backend::{Origin, SessionRequest};
 use trandb_cluster::{Error, NodeId};
@@ -58,6 +59,8 @@ pub struct Sessions {
     forwarded_counter: AtomicU32,
     /// Runs forwarded statements, while the node serves clients.
     pub(crate) runner: OnceLock<Weak<dyn RunsForwarded>>,
+    /// The origin of [`Registered::until_tick`].
+    first_tick: OnceLock<Instant>,
     /// The state that they share.
     pub(crate) of_node: Arc<OfNode>,
     /// Wakes the renewal of the catalog copy.
@@ -178,6 +181,12 @@ impl Registered {
     /// Cancelled by `pg_terminate_backend`.
     pub(crate) fn terminated(&self) -> &CancellationToken {
         &self.entry.terminated
+    }
+
+    /// The time until the next tick of a clock that all sessions share, so that the node wakes once for all of them.
+    pub(crate) fn until_tick(&self, interval: Duration) -> Duration {
+        let elapsed = self.sessions.first_tick.get_or_init(Instant::now).elapsed();
+        interval - Duration::from_nanos((elapsed.as_nanos() % interval.as_nanos()) as u64)
     }
 
     /// Runs a statement whose task is woken when the session gets a signal.

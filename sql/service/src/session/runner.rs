@@ -15,6 +15,7 @@ use crate::forwarding::Forwarder;
 use crate::kv::sessions::Registered;
 use crate::kv::store::User;
 use crate::kv::watch::{Limits, timed_out};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -235,10 +236,8 @@ impl Runner {
         loop {
             let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
             let terminated = self.registered.terminated();
-            let next_check = || {
-                until.map_or(CONNECTION_CHECK, |until| {
-                    until.saturating_duration_since(Instant::now()).min(CONNECTION_CHECK)
-                })
+            let at_most = |check: Duration| {
+                until.map_or(check, |until| until.saturating_duration_since(Instant::now()).min(check))
             };
             let mut is_late = false;
             let result = {
@@ -251,18 +250,28 @@ impl Runner {
                     receiver
                 ));
                 let mut statement = self.registered.interruptible(limits.run(statement));
-                loop {
-                    if let Some(result) = self.timer.limit(next_check, &mut statement).await {
-                        break result;
-                    }
-                    is_late = until.is_some_and(|until| Instant::now() >= until);
-                    // While the client is locked, a send is in progress, which detects a disconnect by itself.
-                    if is_late
-                        || terminated.is_cancelled()
-                        || client.try_lock().is_ok_and(|mut client| client.has_disconnected())
-                    {
-                        is_cancelled.store(true, Ordering::Relaxed);
-                        break statement.await;
+                match self.timer.limit(|| at_most(CONNECTION_CHECK), &mut statement).await {
+                    Some(result) => result,
+                    None => {
+                        // This polls the statement only when it is woken itself, so the checks cost a waiting one next to nothing.
+                        let mut woken = FuturesUnordered::new();
+                        woken.push(&mut statement);
+                        loop {
+                            is_late = until.is_some_and(|until| Instant::now() >= until);
+                            // While the client is locked, a send is in progress, which detects a disconnect by itself.
+                            if is_late
+                                || terminated.is_cancelled()
+                                || client.try_lock().is_ok_and(|mut client| client.has_disconnected())
+                            {
+                                is_cancelled.store(true, Ordering::Relaxed);
+                                drop(woken);
+                                break statement.await;
+                            }
+                            let check = at_most(self.registered.until_tick(CONNECTION_CHECK));
+                            if let Some(Some(result)) = self.timer.limit(|| check, woken.next()).await {
+                                break result;
+                            }
+                        }
                     }
                 }
             };
