@@ -246,3 +246,31 @@ fn a_routed_row_gets_the_default_of_a_column_that_is_being_added() {
     assert_eq!(ask_blocked(&mut b, change, &mut a, "INSERT INTO p VALUES (2); COMMIT"), ["", ""]);
     assert_eq!(ask(&mut a, "SELECT c FROM p"), "5 5");
 }
+
+#[test]
+#[ignore = "ci"]
+fn an_open_writer_fails_if_single_statements_replace_its_column() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; INSERT INTO t VALUES (4, 40)");
+    for statement in ["ALTER TABLE t ADD m int", "UPDATE t SET m = n", "ALTER TABLE t DROP n"] {
+        run(&mut b, statement);
+    }
+    assert_eq!(ask(&mut a, "COMMIT"), "40001");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_hidden_index_makes_no_statement_skip_a_row() {
+    let (cluster, mut a, mut b) = start();
+    let mut writer = connect(&cluster.nodes[2].ports.postgres);
+    run(&mut a, "INSERT INTO t VALUES (5, 30)");
+    run(&mut a, "BEGIN; SELECT FROM t WHERE id = 3 FOR UPDATE");
+    let (builder, holder) = (pid(&mut b), pid(&mut a));
+    std::thread::scope(|scope| {
+        let build = scope.spawn(|| ask(&mut b, "CREATE UNIQUE INDEX ON t (n)"));
+        wait_for_blockers(&mut writer, &builder, &[&holder]);
+        let inserted = ask(&mut writer, "INSERT INTO t VALUES (6, 10) ON CONFLICT DO NOTHING RETURNING id");
+        run(&mut a, "COMMIT");
+        assert_eq!((&*inserted, &*build.join().expect("no panic")), ("23505", "23505"));
+    });
+}

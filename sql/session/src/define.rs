@@ -44,7 +44,7 @@ impl Session {
         let mut truncated = Vec::new();
         if let Definition::Statement(ddl) = what {
             // An unauthorized user takes no lock and fires no trigger.
-            let environment = self.environment(self.open_catalog()?);
+            let environment = self.environment(self.open_catalog()?.without_hidden());
             authorize(ddl, &environment)?;
             if let Ddl::Truncate(truncate) = ddl {
                 truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));

@@ -17,6 +17,9 @@ const RUNS_MAX: usize = 1000;
 /// The SQLSTATE for data that a snapshot needs and that is no longer stored.
 const SNAPSHOT_TOO_OLD: &str = "72000";
 
+/// Doubled for each attempt, this is the pause of a schema change that has lost a deadlock.
+const DEADLOCK_PAUSE_MICROS: u64 = 50_000;
+
 impl Session {
     /// Runs a statement. `is_alone`: nothing else belongs to its transaction, unless one was begun. A `receiver` gets the first rows of large
     /// answers.
@@ -153,6 +156,10 @@ impl Session {
                 {
                     self.roll_back().await;
                     self.notices.truncate(notices);
+                    if error.state() == state::DEADLOCK_DETECTED && matches!(statement, Statement::Ddl(_)) {
+                        // The winner needs several requests for its table locks, and must get them first.
+                        self.shared.database.sleep(DEADLOCK_PAUSE_MICROS << run.min(4)).await;
+                    }
                     if run > 1 {
                         // A table may have been written to another place.
                         self.shared.catalog(true).await?;

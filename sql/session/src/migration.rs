@@ -25,7 +25,7 @@ fn lacks_column(table: &Table, other: &Table) -> bool {
     table.columns.iter().any(|column| column.is_visible() && other.column(column.id).is_none())
 }
 
-/// Whether one column has replaced another. Below cluster version 12, a migration may do that without a lock.
+/// Whether one column has replaced another. Single statements do that without a lock, and their backfill misses an open writer's rows.
 pub(super) fn replaces_column(table: &Table, later: &Table) -> bool {
     lacks_column(table, later) && lacks_column(later, table)
 }

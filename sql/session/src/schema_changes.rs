@@ -143,9 +143,7 @@ impl Session {
             .filter_map(|table| Some((table, now.table(table.id)?)))
             .collect();
         for (table, later) in &tables {
-            if is_replaced(table, later, &then, now)
-                || !self.shared.database.has_version_12() && replaces_column(table, later)
-            {
+            if is_replaced(table, later, &then, now) || replaces_column(table, later) {
                 return Err(replaced(&table.name));
             }
             for index in dropped(table, later) {

@@ -42,6 +42,15 @@ pub fn translated(error: Error) -> SqlError {
     {
         return conflict_in(keyspace);
     }
+    if error.code == ErrorCode::NotFound
+        && let Some(table) = error.message.rsplit(' ').next().and_then(table_of_keyspace)
+    {
+        return SqlError::new(
+            state::SERIALIZATION_FAILURE,
+            "could not serialize access due to a concurrent change",
+        )
+        .in_table(table);
+    }
     let state = match error.code {
         ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
         // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.

@@ -109,7 +109,10 @@ impl Session {
             let can_drop = |index: &Index| {
                 has_hidden && (open.store.is_single_statement() || !index.is_unique && !index.is_constraint)
             };
-            !is_replaced(old, new, before, after)
+            // Only a lock protects what a block has read from being discarded.
+            (open.store.is_single_statement()
+                || !open.store.locks.tables.has_used(old.id, LockMode::AccessShare))
+                && !is_replaced(old, new, before, after)
                 && !after.has_new_triggers(new, before)
                 && dropped_indexes(old, new).all(can_drop)
                 && (!has_deferred || can_stage())

@@ -55,8 +55,9 @@ fn arbiters<'t>(table: &'t Table, conflict: &Conflict, catalog: &Catalog) -> Vec
         conflict.indexes.is_empty() || lineage.any(|(_, index)| conflict.indexes.contains(&index.id))
     };
     let position = |index: &Index| table.indexes.iter().position(|other| other.id == index.id);
+    // A hidden index may never be committed, so it must not make a statement skip a row.
     table
-        .enforced_indexes()
+        .all_indexes()
         .filter(|index| index.is_unique && is_named(index))
         .map(|index| (position(index), index))
         .collect()
