@@ -128,28 +128,38 @@ fn a_frozen_single_node_keeps_its_locks_and_transactions() {
 
 #[test]
 #[ignore = "ci"]
+fn locks_outlast_a_gather_a_split_a_merge_and_drains() {
+    reshape_under_locks(&[500], false);
+}
+
+/// The first holder's locks take several pages, and the second one's become a span.
+#[test]
+#[ignore = "long/scale-out: takes minutes"]
 fn any_number_of_locks_outlasts_a_gather_a_split_a_merge_and_drains() {
-    // The first holder's locks take several pages, and the second one's become a span.
-    const ROWS: [u32; 2] = [15_000, 60_000];
+    reshape_under_locks(&[15_000, 60_000], true);
+}
+
+/// For each size, a transaction locks a table of so many rows.
+fn reshape_under_locks(sizes: &[u32], spills: bool) {
     let settings = vec![("TRANDB_TXN__SPILL_BYTES", "16777216".to_owned())];
     let cluster = Cluster::start_with(3, Placement::Spread.flags(), settings);
     let mut rival = session(&cluster.nodes[0]);
     run(&mut rival, SCHEMA);
     let mut holders = Vec::from(hold_all(&cluster.nodes[1]));
-    for rows in ROWS {
+    for rows in sizes {
         run(&mut rival, &format!("CREATE TABLE t{rows} (id int PRIMARY KEY)"));
         run(&mut rival, &format!("INSERT INTO t{rows} SELECT generate_series(1, {rows})"));
         let mut holder = session(&cluster.nodes[2]);
         run(&mut holder, &format!("BEGIN; SELECT count(*) FROM (SELECT FROM t{rows} FOR UPDATE) locked"));
         holders.push(holder);
     }
-    assert!(cluster.nodes[2].metric("trandb_txn_spills_total", &[]) >= 1.0);
+    assert!(!spills || cluster.nodes[2].metric("trandb_txn_spills_total", &[]) >= 1.0);
 
     let mut change = |command: &str| {
         let (code, _, error) = trandb(&cluster.addrs(), &command.split(' ').collect::<Vec<_>>());
         assert_eq!(code, 0, "{command}: {error}");
         assert_all_held(&mut rival);
-        for (rows, id) in ROWS.into_iter().flat_map(|rows| [1, rows / 2, rows].map(|id| (rows, id))) {
+        for (rows, id) in sizes.iter().flat_map(|&rows| [1, rows / 2, rows].map(|id| (rows, id))) {
             let probe = format!("SELECT FROM t{rows} WHERE id = {id} FOR SHARE NOWAIT");
             assert_eq!(ask(&mut rival, &probe), "55P03", "{probe}, after {command}");
         }

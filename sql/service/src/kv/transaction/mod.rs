@@ -59,9 +59,7 @@ pub(crate) struct Transaction {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        if let (Some(session), Some(own)) = (&self.session, self.listed) {
-            session.entries().retain(|id| *id != own);
-        }
+        self.unlist();
     }
 }
 
@@ -87,6 +85,13 @@ impl Transaction {
             early_savepoints: 0,
             session: None,
             listed: None,
+        }
+    }
+
+    /// Removes it from its session's transactions.
+    fn unlist(&mut self) {
+        if let (Some(session), Some(own)) = (self.session.take(), self.listed.take()) {
+            session.entries().retain(|id| *id != own);
         }
     }
 

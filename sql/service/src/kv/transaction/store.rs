@@ -109,6 +109,10 @@ impl KvTransaction for Transaction {
         self.session = Some(transactions.clone());
     }
 
+    fn leave_session(&mut self) {
+        self.unlist();
+    }
+
     fn get<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
