@@ -167,7 +167,9 @@ impl Session {
             .find(|table| (used.is_empty() || used.contains(&table.id)) && is_outdated(table, &open.catalog))
         {
             None => Ok(()),
-            Some(_) if open.written_by.version != version => Err(concurrent_change()),
+            Some(table) if open.written_by.version != version && !open.changed.contains(&table.id) => {
+                Err(concurrent_change())
+            }
             Some(table) => {
                 let message = format!(
                     "cannot alter \"{}\" because it is being used by active queries in this session",

@@ -203,9 +203,10 @@ impl Search<'_, '_> {
             Kind::Iteration { inner, min, max } => {
                 // A greedy atom matches an empty span once if it can, so that its groups are set.
                 let may_skip = *min == 0 && span.is_empty();
-                Ok(may_skip && inner.traits.is_greedy == Some(false)
-                    || self.divide_iteration(inner, ((*min).max(1), *max), span)?
-                    || may_skip)
+                if may_skip && inner.traits.is_greedy == Some(false) {
+                    return Ok(true);
+                }
+                Ok(self.divide_iteration(inner, ((*min).max(1), *max), span)? || may_skip)
             }
             Kind::BackReference { group, min, max } => self.repeats(*group, (*min, *max), span),
         }
