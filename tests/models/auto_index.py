@@ -120,8 +120,11 @@ def clients_do_not_notice(cluster):
     nodes[0].execute("ALTER DATABASE busy SET trandb.auto_index = on")
 
     def migrate():
-        migrator.execute("BEGIN; CREATE VIEW t_s_auto AS SELECT s FROM t; ALTER TABLE t RENAME a TO b; COMMIT")
-        migrator.execute("BEGIN; DROP VIEW t_s_auto; ALTER TABLE t RENAME b TO a; COMMIT")
+        # In a block, these would wait for the open writers.
+        migrator.execute("CREATE VIEW t_s_auto AS SELECT s FROM t")
+        migrator.execute("ALTER TABLE t RENAME a TO b")
+        migrator.execute("DROP VIEW t_s_auto")
+        migrator.execute("ALTER TABLE t RENAME b TO a")
         time.sleep(0.5)
 
     with meanwhile(writer(first, "READ COMMITTED", range(10, ROWS, 2)), writer(second, "SERIALIZABLE", range(11, ROWS, 2)), migrate):
@@ -149,7 +152,8 @@ def schema_changes_overtake_a_build(cluster):
         query_until(nodes, "SELECT id FROM t WHERE a = 1", "building")
         dump = subprocess.check_output(["pg_dump", "--schema-only", cluster.url(1, "overtaken")], text=True)
         assert "CREATE TABLE" in dump and "INDEX" not in dump, dump
-        nodes[1].execute("SET statement_timeout = '20s'; ALTER TABLE t DROP a")
+        nodes[1].execute("SET statement_timeout = '20s'")
+        nodes[1].execute("ALTER TABLE t DROP a")
         holder.execute("COMMIT")
     assert states(nodes[2]) == []
 
