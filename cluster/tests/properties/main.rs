@@ -5,6 +5,7 @@ mod audit;
 mod check;
 mod decided;
 mod engine;
+mod held_locks;
 mod memory;
 mod oracle;
 mod partition;
