@@ -19,7 +19,7 @@ pub(crate) struct Waiter {
     pub sink: GrantSink,
 }
 
-/// What an oracle is sent. The first two may come from a peer.
+/// A message to the oracle. The first two variants may come from a peer.
 pub(crate) enum OracleMessage {
     /// Another node's oracle wants timestamps. Sent below cluster version 12.
     Grant(GrantCall, Reply<GrantAnswer>),

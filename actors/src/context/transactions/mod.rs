@@ -234,8 +234,8 @@ impl Transactions {
         self.lock().open.iter().filter(|(_, handle)| is_dead(handle)).map(|(&txn, _)| txn).collect()
     }
 
-    /// Those that have been idle for too long. A transaction is not idle while a sibling waits for a lock, while a commit relies on its
-    /// locks, or while the process is frozen.
+    /// Returns the transactions that have exceeded their idle timeout. A transaction is not idle while a sibling waits for a lock, while a
+    /// commit relies on its locks, or while the process is frozen.
     pub(crate) fn idle(&self, now_ms: u64) -> Vec<(TxnId, Handle)> {
         let (mut state, locking) = (self.lock(), self.locking());
         let was_frozen = now_ms >= std::mem::replace(&mut state.searched_ms, now_ms) + FROZEN_MS_MIN;

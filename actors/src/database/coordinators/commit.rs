@@ -118,7 +118,7 @@ pub(super) async fn commit(
     result
 }
 
-/// What the anchor's entry carries besides the transaction's keys.
+/// The fields of the anchor's log entry other than the transaction's keys.
 struct Options {
     logged: Option<Bytes>,
     locked_since: Option<Timestamp>,

@@ -127,7 +127,7 @@ pub struct DatabaseAccess {
     /// `sequence_order = strict`. It needs cluster version 12.
     #[serde(skip_serializing_if = "super::is_default")]
     pub has_strict_sequences: bool,
-    /// Those that its stored values depend on. They need cluster version 12.
+    /// The corrections that the database's stored values depend on. They need cluster version 12.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub corrections: super::Corrections,
 }

@@ -7,9 +7,9 @@ use trandb_sql_types::parse::ast::LockMode;
 /// The statements that a strong lock excludes. Each variant includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Excluded {
-    /// Those that need `ROW EXCLUSIVE`.
+    /// Statements that need `ROW EXCLUSIVE`.
     Writers,
-    /// Those that need `ROW SHARE`.
+    /// Statements that need `ROW SHARE`.
     RowLockers,
     /// Those that need `ACCESS SHARE`.
     Readers,
