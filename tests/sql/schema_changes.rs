@@ -1,7 +1,7 @@
 //! Schema changes beside transactions that are open.
 
 use crate::harness::{Cluster, Node, eventually};
-use crate::sql::row_locks::{ask, ask_blocked, run};
+use crate::sql::row_locks::{ask, ask_blocked, pid, run, wait_for_blockers};
 use crate::sql::statements::connect;
 use postgres::Client;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -475,6 +475,52 @@ fn no_node_reads_an_index_after_its_drop() {
     run(&mut reader, "BEGIN");
     run(&mut changer, "DROP INDEX goes");
     assert_eq!(ask(&mut reader, query), "1");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_running_statement_outlasts_the_drop_of_an_index_unless_it_reads_it() {
+    let (_cluster, [mut changer, mut other, _]) = start();
+    let write = "INSERT INTO u SELECT 2, 20 FROM pg_advisory_xact_lock(1); COMMIT";
+    let read = "SELECT id FROM u WHERE n = (SELECT 30 FROM pg_advisory_xact_lock(1))";
+    let later_row = "INSERT INTO u VALUES (3, 30)";
+    for (statement, change, then, expected) in [
+        (write, "ALTER TABLE u DROP CONSTRAINT k", "SELECT", ""),
+        (write, "ALTER TABLE u DROP n", "SELECT", ""),
+        (read, "ALTER TABLE u DROP CONSTRAINT k", later_row, "40001"),
+    ] {
+        run(
+            &mut changer,
+            "CREATE TABLE u (id int PRIMARY KEY, n int CONSTRAINT k UNIQUE); SELECT pg_advisory_lock(1)",
+        );
+        run(&mut other, "BEGIN");
+        let (waiter, holder) = (pid(&mut other), pid(&mut changer));
+        std::thread::scope(|scope| {
+            let answer = scope.spawn(|| ask(&mut other, statement));
+            wait_for_blockers(&mut changer, &waiter, &[&holder]);
+            for step in [change, then, "SELECT pg_advisory_unlock(1)"] {
+                run(&mut changer, step);
+            }
+            assert_eq!(answer.join().expect("no panic"), expected, "{statement} beside {change}");
+        });
+        run(&mut other, "ROLLBACK");
+        assert_eq!(ask(&mut changer, "SELECT count(*) FROM u; DROP TABLE u"), "1");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn an_expression_index_shows_an_older_snapshot_no_newer_rows() {
+    let (_cluster, [mut changer, mut writer, _]) = start();
+    let build = "CREATE INDEX ON t ((n + 1))";
+    run(&mut changer, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t");
+    run(&mut writer, "INSERT INTO t VALUES (3, 30)");
+    assert_eq!(ask(&mut changer, build), "40001");
+
+    run(&mut changer, "ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ");
+    run(&mut writer, "BEGIN; INSERT INTO t VALUES (4, 40)");
+    assert_eq!(ask_blocked(&mut changer, build, &mut writer, "COMMIT"), ["", ""]);
+    assert_eq!(ask(&mut changer, "COMMIT; SELECT id FROM t WHERE n + 1 = 41"), "4");
 }
 
 #[test]

@@ -1,10 +1,25 @@
 //! The blocks of sequence values that nodes hold.
 
 use crate::harness::{Cluster, eventually};
-use crate::sql::row_locks::{ask, run, start};
+use crate::sql::row_locks::{self, ask, run};
 use crate::sql::statements::connect;
+use postgres::Client;
 
 const DRAW: &str = "SELECT max(nextval('s')) FROM generate_series(1, 500)";
+
+/// Waits until the leaders have spread, because the change of the sequences' mode leaves a gap.
+fn start() -> (Cluster, Client, Client) {
+    let (cluster, mut a, mut b) = row_locks::start();
+    for session in [&mut a, &mut b] {
+        eventually("the database is spread", || {
+            match ask(session, "SELECT mode FROM trandb_sequence_order") {
+                mode if mode == "per_node" => Ok(()),
+                mode => Err(mode),
+            }
+        });
+    }
+    (cluster, a, b)
+}
 
 #[test]
 #[ignore = "ci"]
@@ -34,7 +49,8 @@ fn prefetched_values_do_not_outlive_a_change() {
 #[ignore = "ci"]
 fn nodes_continue_without_a_gap_after_a_large_insert_and_after_a_pause() {
     let (_cluster, mut a, mut b) = start();
-    run(&mut a, "CREATE SEQUENCE s; CREATE TABLE numbered (k serial PRIMARY KEY)");
+    // With `CACHE 1`, the counter's leader would report its exact position before it returns any value.
+    run(&mut a, "CREATE SEQUENCE s CACHE 2; CREATE TABLE numbered (k serial PRIMARY KEY)");
     run(&mut a, "BEGIN; INSERT INTO numbered SELECT FROM generate_series(1, 100); COMMIT");
     assert_eq!(ask(&mut b, "BEGIN; INSERT INTO numbered DEFAULT VALUES RETURNING k; COMMIT"), "101");
 

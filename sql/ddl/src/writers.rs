@@ -2,8 +2,8 @@
 
 use super::Schema;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
-use trandb_sql_catalog::store::Reading;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_catalog::store::{Amendment, Reading};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// How a statement gets along with the writers of a table whose rows it needs.
@@ -66,6 +66,25 @@ impl Schema<'_> {
             _ if self.is_own(table) => own,
             true => Reading::Current,
             false => Reading::Snapshot,
+        })
+    }
+
+    /// Precedes a pass that updates all rows in place. The transaction would then see those that are newer than its snapshot.
+    pub(super) async fn require_unwritten(&mut self, table: &Table) -> Result<()> {
+        let rows = table.rows.keyspace.clone();
+        self.store.amend(Amendment::Observe(rows.clone())).await?;
+        let checked =
+            self.store.amend(Amendment::ForbidWrites { rows, indexes: Vec::new(), closes: false }).await;
+        checked.map_err(|error| match error.is_retryable() {
+            true => SqlError::new(
+                state::SERIALIZATION_FAILURE,
+                format!(
+                    "could not serialize access: table \"{}\" was written after the transaction's snapshot",
+                    table.name
+                ),
+            )
+            .hint("Run LOCK TABLE on it at the start of the transaction."),
+            false => error,
         })
     }
 

@@ -130,6 +130,7 @@ impl Session {
             keyspaces: Keyspaces::default(),
             staged: Vec::new(),
             has_unlocked_change: false,
+            has_changed_roles: false,
             own: Vec::new(),
             savepoints: Vec::new(),
             descriptors: Default::default(),

@@ -226,6 +226,9 @@ impl Session {
     pub(super) async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
         if !self.nesting.is_catalog_fixed {
             self.transaction().catalog = self.statement_catalog().await?;
+            let (is_nested, open) = (self.is_nested(), self.transaction());
+            open.store.catalog.take_if(|known| !is_nested && !Arc::ptr_eq(known, &open.written_by));
+            open.store.catalog.get_or_insert_with(|| open.written_by.clone());
         }
         Ok(self.transaction().catalog.clone())
     }

@@ -1,17 +1,33 @@
 //! How a transaction ends: commit, failure and rollback.
 
 use super::online::Staged;
+use super::roles::roles_remain;
 use super::table_locks::Wait;
 use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::counters::Event;
-use trandb_sql_catalog::store::{Amendment, is_temporary};
+use trandb_sql_catalog::store::{Amendment, is_temporary, table_of_keyspace};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_types::error::{Result, state};
 
 /// Keyspaces that are dropped concurrently, so that their log entries share syncs.
 const DROPPED_AT_ONCE: usize = 32;
+
+impl Open {
+    /// Takes the indexes whose tables' writers go on out of the keyspaces that are dropped right after the commit.
+    fn take_indexes_in_use(&mut self) -> Vec<String> {
+        let is_in_use = |keyspace: &mut String| {
+            let table = table_of_keyspace(keyspace).and_then(|table| self.written_by.table(table));
+            table.is_some_and(|table| {
+                !self.store.locks.tables.excludes_writers(table.id)
+                    && self.catalog.table(table.id).is_some()
+                    && table.indexes.iter().any(|index| *index.keyspace == **keyspace)
+            })
+        };
+        self.keyspaces.dropped.extract_if(.., is_in_use).collect()
+    }
+}
 
 impl Session {
     /// Ends the transaction of statements that stand alone, if there is one.
@@ -40,14 +56,21 @@ impl Session {
     /// Makes everything durable. Nothing fails after the commit itself, so an error other than an unknown outcome means that it had no effect.
     pub(super) async fn commit(&mut self) -> Result<()> {
         let mut running = None;
-        if let Err(error) = self.prepare_commit(&mut running).await {
+        let prepared = self.prepare_commit(&mut running).await;
+        let has_changed_roles = self.open.as_ref().is_some_and(|open| open.has_changed_roles);
+        let failed = |error| if has_changed_roles { roles_remain(&error) } else { error };
+        if let Err(error) = prepared {
             drop(running);
             self.roll_back().await;
-            return Err(error);
+            return Err(failed(error));
         }
-        let Some(open) = self.open.take() else { return Ok(()) };
+        let Some(mut open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
         let changes_schema = open.changes_schema();
+        let indexes = match changes_schema && self.shared.database.has_version_12() {
+            true => open.take_indexes_in_use(),
+            false => Vec::new(),
+        };
         let dropped_databases = if changes_schema { open.dropped_databases() } else { Vec::new() };
         let Open {
             mut store,
@@ -92,7 +115,7 @@ impl Session {
                 companion.abort().await;
             }
             self.clean_up(staged, tables).await;
-            return Err(error);
+            return Err(failed(error));
         }
         self.has_new_settings |= self.settings.all() != kept_settings.all();
         self.settings = kept_settings;
@@ -111,10 +134,10 @@ impl Session {
         } else {
             self.drop_keyspaces(keyspaces.dropped).await;
         }
-        if staged.iter().any(|staged| staged.outlives(&catalog)) {
-            Box::pin(self.wait_for_readers(&catalog)).await;
+        self.release_table_locks(tables).await;
+        if !indexes.is_empty() {
+            Box::pin(self.drop_index_keyspaces(indexes)).await;
         }
-        self.clean_up(staged, tables).await;
         if !dropped_databases.is_empty()
             && let Err(error) = Box::pin(self.drop_slots_of(&dropped_databases)).await
         {

@@ -154,6 +154,8 @@ struct Open {
     staged: Vec<online::Staged>,
     /// It is a block whose first schema change has run online.
     has_unlocked_change: bool,
+    /// Its commit has begun to change the cluster's users.
+    has_changed_roles: bool,
     own: Vec<ObjectId>,
     savepoints: Vec<savepoints::Savepoint>,
     descriptors: large_objects::Descriptors,

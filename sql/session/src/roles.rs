@@ -3,7 +3,7 @@
 //! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and are made just before it commits.
 //! Two kinds run outside of any transaction instead: all below cluster version 6, and those that end the session's own credentials.
 //!
-//! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain.
+//! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain, and the error says so.
 
 use super::catalog_changes::concurrent_change;
 use super::define::Definition;
@@ -28,6 +28,13 @@ fn pending(catalog: &Catalog) -> Vec<(ObjectId, RoleChange)> {
         }
     }
     all
+}
+
+/// The error of a commit that has failed after it changed the cluster's users. It must not pass for a rollback, after which clients retry.
+pub(super) fn roles_remain(cause: &SqlError) -> SqlError {
+    SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, "the commit failed after it had changed roles")
+        .detail(cause.to_string())
+        .hint("Check the roles and their memberships before you run the transaction again.")
 }
 
 /// Closes the tables with row-level security to key-value clients. One that has lost it is opened by a later commit, since this one
@@ -236,6 +243,7 @@ impl Session {
         for (record, change) in pending(&open.catalog) {
             Arc::make_mut(&mut open.catalog).remove(record);
             database.change_role(change).await?;
+            open.has_changed_roles = true;
             trandb_sql_exec::kv::KvTransaction::keep_alive(&mut *open.store).await;
         }
 

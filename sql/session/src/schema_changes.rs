@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use trandb_sql_catalog::index::markers;
-use trandb_sql_catalog::store::{Amendment, Begin, Lease, Put, SessionState};
+use trandb_sql_catalog::store::{Amendment, Begin, Lease, Put};
 use trandb_sql_exec::exec::dml::catch_up;
 use trandb_sql_exec::kv::{Database, KvTransaction, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
@@ -25,9 +25,6 @@ use trandb_sql_types::parse::ast::LockMode;
 
 /// How often a waiting schema change looks for a cancellation, in microseconds.
 const LOOK_MICROS: u64 = 200_000;
-
-/// How long statements that already read a dropped index get to finish, in microseconds. A slower one fails with `40001`.
-const READERS_MICROS: u64 = 250_000;
 
 /// The indexes of a table that a later definition lacks, or has in another keyspace.
 fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a Index> {
@@ -237,28 +234,6 @@ impl Session {
             self.go_on().await?;
         }
         Ok(())
-    }
-
-    /// Gives the statements that were planned with an older catalog time to finish, unless the database has none.
-    pub(super) async fn wait_for_readers(&self, catalog: &Catalog) {
-        let database = &self.shared.database;
-        let mut grace = database.sleep(READERS_MICROS);
-        // The sessions of jobs are not listed.
-        let has_jobs = catalog.jobs().next().is_some() || !catalog.subscriptions().is_empty();
-        let sessions = match select(database.sessions(), &mut grace).await {
-            Either::Left((sessions, _)) => sessions,
-            Either::Right(_) => return,
-        };
-        let is_alone = sessions
-            .iter()
-            .filter(|session| {
-                session.database == catalog.database_name() && session.state != SessionState::Idle
-            })
-            .map(|session| session.pid)
-            .eq([self.connection]);
-        if has_jobs || !is_alone {
-            grace.await;
-        }
     }
 
     /// Between two steps of long work: ends it if the statement is cancelled, and keeps the session's locks alive.

@@ -581,10 +581,6 @@ impl CatalogInvalidation for Memory {
         ready(Ok(self.state().version))
     }
 
-    fn announce_change(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::ready(()))
-    }
-
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
         ready(())
     }

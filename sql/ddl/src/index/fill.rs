@@ -199,6 +199,9 @@ impl Schema<'_> {
         let needed = needed_columns(table, index, &environment)?;
         let is_wanted = |column: u32| needed.contains(&column);
         let how = self.prepare_scan(table, LockMode::Share, Reading::Snapshot).await?;
+        if how == Reading::Current && has_expressions(table, index) {
+            self.require_unwritten(table).await?;
+        }
         let range = |start| Range { how, ..rows_from(table, start, rows) };
         let mut page = scan_stored(&mut *self.store, range(Bytes::new()), &is_wanted).await?;
         if self.is_bulk(&page)

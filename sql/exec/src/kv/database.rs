@@ -221,8 +221,6 @@ pub trait CatalogInvalidation: Send + Sync {
     fn catalog_epoch(&self) -> CatalogEpoch;
     /// A timestamp that the cluster issued a moment ago, for the lease of commits. It is no snapshot: acknowledged writes can be newer.
     fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>>;
-    /// Makes the reachable nodes check the catalog's version on every use, until [`Self::wait_for_nodes`] or for a short time.
-    fn announce_change(&self) -> BoxFuture<'static, ()>;
     /// Expires the catalog copies of all nodes.
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
     /// Registers a commit in progress until the returned guard is dropped.

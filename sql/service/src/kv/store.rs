@@ -391,10 +391,6 @@ impl CatalogInvalidation for Source {
         })
     }
 
-    fn announce_change(&self) -> BoxFuture<'static, ()> {
-        self.backend.expire_catalogs(true)
-    }
-
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
         self.backend.expire_catalogs(false)
     }

@@ -313,7 +313,11 @@ impl DatabaseCopy {
             self.map(&mut key.to);
             key.parent.iter_mut().for_each(|id| self.map(id));
         }
-        table.hidden.iter_mut().flat_map(|hidden| &mut hidden.objects).for_each(|id| self.map(id));
+        table
+            .hidden
+            .iter_mut()
+            .flat_map(|hidden| hidden.objects.iter_mut().chain(&mut hidden.retired))
+            .for_each(|id| self.map(id));
         table.comments.iter_mut().for_each(|(about, _)| self.map(about));
         table.pause_retention();
         if let Some(compression) = table.compression_mut() {

@@ -96,11 +96,9 @@ impl Session {
         );
         if removed.is_empty() {
             self.shared.database.wait_for_nodes().await;
-            return Ok(());
+        } else {
+            self.drop_index_keyspaces(removed).await;
         }
-        // If this is cancelled, the keyspaces are dropped as orphans.
-        self.wait_for_writers().await?;
-        self.drop_keyspaces(removed).await;
         Ok(())
     }
 }

@@ -9,6 +9,7 @@
 //! Hidden objects that outlive it are discarded by the session, by the next change of their table, or by the job `index_build`.
 
 mod discard;
+mod dropped_indexes;
 mod staging;
 
 pub(super) use discard::strip_abandoned;
@@ -19,11 +20,12 @@ use super::catalog_changes::concurrent_change;
 use super::index_load::is_worth_loading;
 use super::migration::is_replaced;
 use super::table_steps::{Patience, Records};
+use dropped_indexes::dropped_indexes;
 use futures_util::future::{Either, select};
-use staging::{dropped_indexes, keeps_columns, with_additions, with_dropped_indexes};
+use staging::{keeps_columns, with_additions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::catalog::{Catalog, LoadState, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Isolation, Reading};
 use trandb_sql_ddl::Writers;
 use trandb_sql_types::error::Result;
@@ -41,13 +43,6 @@ pub(super) struct Staged {
     owner: u64,
     /// Below cluster version 12 a record has no list of them, and they are only indexes.
     objects: Vec<ObjectId>,
-}
-
-impl Staged {
-    /// Whether a committed catalog still has them. They are then indexes that the transaction has dropped.
-    pub(super) fn outlives(&self, catalog: &Catalog) -> bool {
-        catalog.table(self.table).is_some_and(|table| table.hidden.is_some())
-    }
 }
 
 /// The definitions before and after a statement, for each changed table that other sessions know.
@@ -105,16 +100,12 @@ impl Session {
                     && (has_hidden || adds_only_indexes)
                     && !open.store.locks.tables.has_used(old.id, LockMode::RowShare)
             };
-            // A dropped index is enforced until the transaction ends, also for its own later statements.
-            let can_drop = |index: &Index| {
-                has_hidden && (open.store.is_single_statement() || !index.is_unique && !index.is_constraint)
-            };
             // Only a lock protects what a block has read from being discarded.
             (open.store.is_single_statement()
                 || !open.store.locks.tables.has_used(old.id, LockMode::AccessShare))
                 && !is_replaced(old, new, before, after)
                 && !after.has_new_triggers(new, before)
-                && dropped_indexes(old, new).all(can_drop)
+                && (has_hidden || dropped_indexes(old, new).all(|index| index.is_automatic))
                 && (!has_deferred || can_stage())
         })
     }
@@ -136,33 +127,15 @@ impl Session {
         let owner = self.shared.database.random();
         let open = self.transaction();
         open.has_unlocked_change = !open.store.is_single_statement();
-        if has_deferred {
-            self.build_additions(before, owner).await?;
+        let mut done = if has_deferred { self.build_additions(before, owner).await } else { Ok(()) };
+        if done.is_ok() && self.shared.database.has_version_12() {
+            done = self.retire_indexes(before, owner).await;
         }
-
-        let open = self.transaction();
-        let (after, changed) = (open.catalog.clone(), open.changed.clone());
-        // The key of a hidden index must still be computable.
-        let drops_objects =
-            changed.iter().any(|id| before.object(*id).is_some() && after.object(*id).is_none());
-        for (old, new) in changes(before, &after, &changed) {
-            let Some(new) = new.filter(|new| dropped_indexes(old, new).next().is_some()) else { continue };
-            if drops_objects
-                || !keeps_columns(old, new)
-                || old.visible_columns().any(|column| new.column(column.id).is_none())
-            {
-                self.shared.database.announce_change().await;
-                continue;
-            }
-            let open = self.transaction();
-            open.keyspaces
-                .dropped
-                .retain(|keyspace| dropped_indexes(old, new).all(|index| *index.keyspace != **keyspace));
-            open.staged.push(Staged { table: old.id, owner, objects: Vec::new() });
-            Arc::make_mut(&mut open.catalog)
-                .put(Object::Table(Arc::new(with_dropped_indexes(old, new, owner))));
+        if done.is_err() {
+            let own = std::mem::take(&mut self.transaction().staged);
+            self.discard_staged(own, false).await;
         }
-        Ok(())
+        done
     }
 
     async fn build_additions(&mut self, before: &Catalog, owner: u64) -> Result<()> {
@@ -197,15 +170,8 @@ impl Session {
         };
         drop(work);
 
-        let adopted = match built {
-            Ok(()) => self.adopt_staged(&staged).await,
-            failed => failed,
-        };
-        if adopted.is_err() {
-            let own = std::mem::take(&mut self.transaction().staged);
-            self.discard_staged(own, false).await;
-        }
-        adopted
+        built?;
+        self.adopt_staged(&staged).await
     }
 
     /// Returns the record by which a table's writers must work, and makes the transaction responsible for discarding it.

@@ -84,30 +84,3 @@ pub(super) fn with_additions(old: &Table, new: &Table, owner: u64) -> Option<Tab
     add_dependencies(&mut staged, new);
     Some(staged)
 }
-
-/// The readable indexes that a definition drops.
-pub(super) fn dropped_indexes<'a>(old: &'a Table, new: &'a Table) -> impl Iterator<Item = &'a Index> {
-    let is_dropped = |index: &&Index| new.indexes.iter().all(|kept| kept.id != index.id);
-    old.indexes.iter().filter(|index| !index.is_building && !index.is_automatic).filter(is_dropped)
-}
-
-/// The new definition with the indexes that it drops, hidden. Writers maintain these until no node reads them any more.
-pub(super) fn with_dropped_indexes(old: &Table, new: &Table, owner: u64) -> Table {
-    let (mut table, mut hidden) = (new.clone(), Hidden { owner, ..Hidden::default() });
-    for index in dropped_indexes(old, new) {
-        hidden.objects.push(index.id);
-        table.indexes.push(Index {
-            is_building: true,
-            parent: None,
-            is_deferrable_primary: false,
-            ..index.clone()
-        });
-        for column in table.columns.iter_mut().filter(|column| index.needs().any(|id| id == column.id)) {
-            column.is_dropped = false;
-        }
-    }
-    table.hidden = Some(Box::new(hidden));
-    add_dependencies(&mut table, old);
-    table.prune_dependencies();
-    table
-}

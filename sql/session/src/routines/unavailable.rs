@@ -70,10 +70,6 @@ impl CatalogInvalidation for Unavailable {
         refuse()
     }
 
-    fn announce_change(&self) -> BoxFuture<'static, ()> {
-        Box::pin(ready(()))
-    }
-
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
         Box::pin(ready(()))
     }

@@ -5,6 +5,7 @@
 //!
 //! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
+mod dropped_indexes;
 mod point_reads;
 mod store;
 
@@ -16,7 +17,7 @@ use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use trandb_sql_catalog::catalog::{ObjectId, Table};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::{
     AutomaticWrites, ListedLock, Lock, LockAhead, LockTarget, LockTimeout, LockedAhead, Put, Reading, Taken,
     Values, is_temporary, table_of_keyspace,
@@ -74,6 +75,8 @@ pub(super) struct WriteBuffer {
     read_whole: BTreeSet<Arc<str>>,
     /// Keyspaces that are newer than the snapshot, with the name of their table.
     refused: BTreeMap<Arc<str>, String>,
+    /// The committed catalog at the start of the client's statement.
+    pub(super) catalog: Option<Arc<Catalog>>,
     automatic: AutomaticWrites,
     point_reads: point_reads::PointReads,
 }
@@ -105,6 +108,7 @@ impl WriteBuffer {
             written,
             read_whole,
             refused: BTreeMap::new(),
+            catalog: None,
             automatic: AutomaticWrites::default(),
             point_reads: Default::default(),
         }

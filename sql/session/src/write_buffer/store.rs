@@ -114,6 +114,7 @@ impl KvTransaction for WriteBuffer {
             let tracked = self.tracks_reads(keyspace, how).then(|| [key.1.clone()]);
             let how = self.reading(how);
             let value = self.inner.get(keyspace, key.1, how).await?;
+            self.require_maintained(keyspace).await?;
             if let Some(keys) = tracked {
                 self.note_reads(keyspace, &keys, std::slice::from_ref(&value)).await?;
             }
@@ -131,15 +132,14 @@ impl KvTransaction for WriteBuffer {
             self.flush_keys(keyspace, &keys).await?;
             let (has_images, is_tracked) =
                 (self.views.has_images(keyspace, how), self.tracks_reads(keyspace, how));
-            if !has_images && !is_tracked {
-                return self.inner.get_all(keyspace, keys, how).await;
-            }
-            let mut values = self.inner.get_all(keyspace, keys.clone(), how).await?;
+            let kept = if has_images || is_tracked { keys.clone() } else { Vec::new() };
+            let mut values = self.inner.get_all(keyspace, keys, how).await?;
+            self.require_maintained(keyspace).await?;
             if is_tracked {
-                self.note_reads(keyspace, &keys, &values).await?;
+                self.note_reads(keyspace, &kept, &values).await?;
             }
             if has_images {
-                Box::pin(self.views.correct_values(keyspace, &keys, &mut values)).await?;
+                Box::pin(self.views.correct_values(keyspace, &kept, &mut values)).await?;
             }
             Ok(values)
         })
@@ -152,6 +152,7 @@ impl KvTransaction for WriteBuffer {
                 self.read_whole.insert(range.keyspace.clone());
             }
             let page = self.inner.scan(range.clone()).await?;
+            self.require_maintained(&range.keyspace).await?;
             self.views.correct(page, &range, false).await
         })
     }
@@ -160,6 +161,7 @@ impl KvTransaction for WriteBuffer {
         Box::pin(async move {
             self.prepare_scan(&range.keyspace).await?;
             let page = self.inner.scan_reverse(range.clone()).await?;
+            self.require_maintained(&range.keyspace).await?;
             self.views.correct(page, &range, true).await
         })
     }
@@ -172,7 +174,13 @@ impl KvTransaction for WriteBuffer {
             if ranges.iter().any(|range| self.views.has_images(&range.keyspace, range.how)) {
                 return trandb_sql_exec::kv::scan_each(self, ranges).await;
             }
-            self.inner.scan_all(ranges).await
+            let mut keyspaces = Vec::from_iter(ranges.iter().map(|range| range.keyspace.clone()));
+            keyspaces.dedup();
+            let pages = self.inner.scan_all(ranges).await?;
+            for keyspace in keyspaces {
+                self.require_maintained(&keyspace).await?;
+            }
+            Ok(pages)
         })
     }
 
@@ -194,7 +202,12 @@ impl KvTransaction for WriteBuffer {
             {
                 return Ok(None);
             }
-            self.inner.send(range, fragment).await
+            let keyspace = range.keyspace.clone();
+            let answers = self.inner.send(range, fragment.clone()).await?;
+            for keyspace in [&*keyspace].into_iter().chain(fragment.joined_keyspace()) {
+                self.require_maintained(keyspace).await?;
+            }
+            Ok(answers)
         })
     }
 

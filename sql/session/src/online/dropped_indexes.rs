@@ -1,0 +1,122 @@
+//! Drops indexes while other sessions use their table.
+//!
+//! ```text
+//! planners stop using the index ─▶ commit: writers stop maintaining it ─▶ older transactions end ─▶ drop its keyspace
+//! ```
+//!
+//! The waits only spare others a `40001`. A read that comes too late is refused by the session's write buffer.
+
+use super::{Staged, changes, is_same};
+use crate::Session;
+use crate::catalog_changes::concurrent_change;
+use crate::table_steps::{Patience, Records};
+use futures_util::future::{Either, select};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, Table};
+use trandb_sql_catalog::store::{Activity, SessionState, table_of_keyspace};
+use trandb_sql_types::error::Result;
+
+/// How long the statements that may have chosen an index get to finish, in microseconds.
+const READERS_MICROS: u64 = 250_000;
+
+/// How long the drop of a keyspace waits for the transactions that have used its table.
+const USERS_MICROS: u64 = 1_000_000;
+
+/// The pause between two readings of the sessions' list.
+const PAUSE_MICROS: u64 = 20_000;
+
+/// The readable indexes that a definition drops.
+pub(super) fn dropped_indexes<'a>(old: &'a Table, new: &'a Table) -> impl Iterator<Item = &'a Index> {
+    let is_dropped = |index: &&Index| new.indexes.iter().all(|kept| kept.id != index.id);
+    old.indexes.iter().filter(|index| !index.is_building).filter(is_dropped)
+}
+
+impl Session {
+    /// Stops all planners from choosing the indexes that a statement has dropped. `before` is the catalog that it ran on.
+    pub(super) async fn retire_indexes(&mut self, before: &Catalog, owner: u64) -> Result<()> {
+        let open = self.transaction();
+        let mut tables = Vec::new();
+        for (old, new) in changes(before, &open.catalog, &open.changed) {
+            let Some((new, base)) = new.zip(open.written_by.table(old.id)) else { continue };
+            let retired = Vec::from_iter(dropped_indexes(old, new).map(|index| index.id));
+            if !retired.is_empty() {
+                let mut table = Table::clone(base);
+                let hidden = table.hidden.get_or_insert_default();
+                (hidden.owner, hidden.retired) = (owner, retired);
+                open.staged.push(Staged { table: old.id, owner, objects: Vec::new() });
+                tables.push((base.clone(), table));
+            }
+        }
+        if tables.is_empty() {
+            return Ok(());
+        }
+
+        let has = |catalog: &Catalog, table: &Table| {
+            catalog.table(table.id).is_some_and(|current| is_same(current, table))
+        };
+        let publish = |catalog: &Catalog| -> Records {
+            let due = tables.iter().filter(|(base, _)| has(catalog, base));
+            due.map(|(_, table)| (table.id, Some(self.record_of(table.clone())))).collect()
+        };
+        self.take_step(None, &publish, Patience::UntilCancelled).await?;
+        self.shared.database.wait_for_nodes().await;
+        let running = |session: &Activity| {
+            (session.state == SessionState::Active && session.database == before.database_name())
+                .then_some(session.query_started)
+        };
+        self.wait_for_sessions(READERS_MICROS, &running).await;
+
+        let committed = self.committed_catalog(true).await?;
+        for (_, table) in &tables {
+            let current = committed.table(table.id).filter(|_| has(&committed, table));
+            let current = Object::Table(current.ok_or_else(concurrent_change)?.clone());
+            Arc::make_mut(&mut self.transaction().written_by).put(current);
+        }
+        self.rebase(&committed).await
+    }
+
+    /// Drops the keyspaces of indexes that the catalog no longer has. Those that may still be in use are left to the job that drops orphans.
+    pub(crate) async fn drop_index_keyspaces(&mut self, keyspaces: Vec<String>) {
+        let tables: BTreeSet<ObjectId> =
+            keyspaces.iter().filter_map(|name| table_of_keyspace(name)).collect();
+        let using = |session: &Activity| {
+            let uses_table =
+                session.unlocked_tables.entries().iter().any(|(table, _)| tables.contains(table));
+            uses_table.then_some(session.transaction_started)
+        };
+        // A node of an earlier release would go on reading a keyspace that stays.
+        let may_stay = self.shared.database.has_version_12();
+        if self.wait_for_writers().await.is_ok()
+            && (!may_stay || self.wait_for_sessions(USERS_MICROS, &using).await)
+        {
+            self.drop_keyspaces(keyspaces).await;
+        }
+    }
+
+    /// Waits for the work that other sessions are doing now, and returns whether all of it has ended in time.
+    /// `began` returns the start of a session's work, or None if the session does not matter.
+    async fn wait_for_sessions(
+        &self,
+        micros: u64,
+        began: &(dyn Fn(&Activity) -> Option<Option<i64>> + Sync),
+    ) -> bool {
+        let database = &self.shared.database;
+        let ended = async {
+            let mut first: Option<BTreeSet<_>> = None;
+            loop {
+                let (sessions, _) = database.sessions_and_jobs().await;
+                let others = sessions.iter().filter(|session| session.pid != self.connection);
+                let work: BTreeSet<_> =
+                    others.filter_map(|session| Some((session.pid, began(session)?))).collect();
+                let remaining = first.get_or_insert_with(|| work.clone());
+                remaining.retain(|one| work.contains(one));
+                if remaining.is_empty() {
+                    return;
+                }
+                database.sleep(PAUSE_MICROS).await;
+            }
+        };
+        matches!(select(Box::pin(ended), database.sleep(micros)).await, Either::Left(_))
+    }
+}
