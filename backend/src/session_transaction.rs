@@ -25,6 +25,8 @@ pub struct BeginSession {
     pub read_only: bool,
     /// It reads as of this time.
     pub at: Option<Timestamp>,
+    /// It only holds locks, and never commits. So it retains no history.
+    pub is_lock_holder: bool,
 }
 
 /// The time as of which keys are read.

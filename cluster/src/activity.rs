@@ -12,6 +12,8 @@ pub enum SessionRequest {
     Find(i32),
     /// The same, which also receives a signal. The asking node has checked the privilege.
     Signal(i32, Signal),
+    /// All of them, once this process no longer has this weak table lock, or after a second. Requires cluster version 12.
+    ListAfterRelease(i32, (u32, u8)),
 }
 
 /// A signal from one session to another.

@@ -513,8 +513,9 @@ fn a_running_statement_outlasts_the_drop_of_an_index_unless_it_reads_it() {
 fn an_expression_index_shows_an_older_snapshot_no_newer_rows() {
     let (_cluster, [mut changer, mut writer, _]) = start();
     let build = "CREATE INDEX ON t ((n + 1))";
-    run(&mut changer, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t");
+    run(&mut changer, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1");
     run(&mut writer, "INSERT INTO t VALUES (3, 30)");
+    assert_eq!(ask(&mut changer, "SELECT count(*) FROM t"), "2");
     assert_eq!(ask(&mut changer, build), "40001");
 
     run(&mut changer, "ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ");

@@ -57,11 +57,18 @@ fn assert_all_held(rival: &mut Client) {
 #[ignore = "ci"]
 fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
     let (cluster, mut rival, _) = start();
-    run(&mut rival, SCHEMA);
+    run(&mut rival, &format!("{SCHEMA}; CREATE SEQUENCE numbers"));
     let (frozen, other) = (&cluster.nodes[1], &cluster.nodes[0]);
     for last in ["INSERT INTO sales VALUES (1); COMMIT", "COMMIT"] {
         let (holders, mut of_session) = (hold_all(frozen), session(frozen));
-        run(&mut of_session, "SELECT pg_advisory_lock(2)");
+        run(&mut of_session, "SELECT pg_advisory_lock(2), pg_advisory_lock(2)");
+        let mut resuming = [(3, "lock"), (4, "unlock")].map(|(key, call)| (session(frozen), key, call));
+        for (session, key, _) in &mut resuming {
+            run(
+                session,
+                &format!("SELECT pg_advisory_lock({key}); BEGIN; INSERT INTO sales VALUES (4); SAVEPOINT s"),
+            );
+        }
         let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = frozen.client().begin_with(options).expect("begins");
         txn.lock("seat").and_then(|()| txn.put("sale", "")).expect("locks");
@@ -71,7 +78,7 @@ fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
         for conflicting in CONFLICTS
             .map(|(_, conflicting)| conflicting)
             .into_iter()
-            .chain(["SELECT pg_advisory_xact_lock(2)"])
+            .chain(["SELECT pg_advisory_xact_lock(generate_series(2, 4))"])
         {
             eventually("the rival commits", || {
                 rival
@@ -88,9 +95,17 @@ fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
             assert_eq!(ask(&mut holder, last), "40001", "{lock}; {last}");
         }
         assert_eq!(txn.commit().expect_err("has lost its lock").code, ErrorCode::Conflict);
-        for _ in 0..2 {
-            assert_eq!(ask(&mut of_session, "INSERT INTO sales VALUES (2)"), "55P03");
+        for (mut session, key, call) in resuming {
+            assert_eq!(ask(&mut session, "SELECT"), "55P03");
+            run(&mut session, &format!("ROLLBACK TO s; SELECT pg_advisory_{call}({key})"));
+            assert_eq!(ask(&mut session, "COMMIT"), "40001", "after {call}");
         }
+        assert_eq!(ask(&mut of_session, "SELECT"), "55P03");
+        for too_little in ["SELECT", "SELECT pg_advisory_lock_shared(2)", "SELECT pg_advisory_unlock(2)"] {
+            run(&mut of_session, too_little);
+            assert_eq!(ask(&mut of_session, "INSERT INTO sales VALUES (2)"), "55P03", "{too_little}");
+        }
+        assert_eq!(ask(&mut of_session, "SELECT setval('numbers', 5)"), "55P03");
         run(&mut of_session, "SELECT pg_advisory_lock(2)");
         run(&mut of_session, "INSERT INTO sales VALUES (3)");
         run(&mut of_session, "SELECT pg_advisory_unlock_all()");
@@ -124,6 +139,21 @@ fn a_frozen_single_node_keeps_its_locks_and_transactions() {
         }
         assert_eq!(waiting.join().expect("no panic"), "1");
     });
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_client_that_reads_slowly_keeps_its_locks() {
+    let cluster = Cluster::start_with(1, &[], vec![("TRANDB_TXN__IDLE_TIMEOUT_MS", "1000".to_owned())]);
+    let [mut holder, mut rival] = [(); 2].map(|()| session(&cluster.nodes[0]));
+    run(&mut holder, "SELECT pg_advisory_lock(1)");
+    // The result exceeds the sockets' buffers.
+    let mut result = holder
+        .copy_out("COPY (SELECT repeat('x', 100000) FROM generate_series(1, 400)) TO STDOUT")
+        .expect("begins");
+    sleep(Duration::from_secs(4));
+    assert_eq!(ask(&mut rival, "SELECT pg_try_advisory_lock(1)"), "f");
+    assert_eq!(std::io::copy(&mut result, &mut std::io::sink()).expect("is sent"), 400 * 100_001);
 }
 
 #[test]

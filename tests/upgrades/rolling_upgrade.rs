@@ -68,6 +68,22 @@ fn transfer(addr: &str, number: i64) -> Result<(), postgres::Error> {
     ))
 }
 
+/// Fails unless each kind of lock that is taken through one node excludes a session of another.
+fn locks_exclude(holder: &str, rival: &str) -> Result<(), String> {
+    for lock in ["SELECT FROM gate FOR UPDATE", "SELECT pg_advisory_xact_lock(1)", "LOCK TABLE gate"] {
+        let take = |addr: &str, timeout_ms: u32| {
+            let mut sql = connect(addr)?;
+            sql.batch_execute(&format!("BEGIN; SET LOCAL lock_timeout = {timeout_ms}; {lock}")).map(|()| sql)
+        };
+        let mut held = take(holder, 10_000).map_err(|error| format!("{lock}: {error:?}"))?;
+        let refusal = take(rival, 100).err();
+        let commit = held.batch_execute("INSERT INTO gate VALUES (2); COMMIT");
+        assert!(refusal.is_some() || commit.is_err(), "two sessions have run {lock}");
+        commit.map_err(|error| format!("{lock}: {error:?}"))?;
+    }
+    Ok(())
+}
+
 fn numbers(sql: &mut postgres::Client, query: &str) -> Vec<i64> {
     eventually(query, || sql.query(query, &[])).iter().map(|row| row.get(0)).collect()
 }
@@ -142,6 +158,8 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
         CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL);
         CREATE TABLE transfers (id bigint PRIMARY KEY, account bigint REFERENCES accounts, n serial, mood mood DEFAULT 'fine');
         CREATE INDEX ON transfers (account);
+        CREATE TABLE gate (n int);
+        INSERT INTO gate VALUES (1);
         INSERT INTO accounts VALUES (1, 0), (2, 0)";
     for statement in schema.split(';') {
         connect(&postgres[0])
@@ -170,6 +188,9 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
             let insert = format!("INSERT INTO step_{tables} VALUES (1, 'fine') ON CONFLICT DO NOTHING");
             eventually(&insert, || sql.batch_execute(&insert).map_err(|error| format!("{error:?}")));
             tables += 1;
+            for (holder, rival) in [(node, (node + 1) % 3), ((node + 1) % 3, node)] {
+                eventually("the locks", || locks_exclude(&postgres[holder], &postgres[rival]));
+            }
             for acknowledged in [&puts, &transfers] {
                 let count = || acknowledged.lock().expect("nobody panics with it").len();
                 let wanted = count() + PROGRESS;

@@ -77,8 +77,13 @@ impl Database {
         let txn = match request {
             TxnRequest::Begin { isolation, read_only, at, idle_timeout_ms, run } => {
                 count_run("transaction", *run);
-                let options =
-                    BeginSession { id: None, isolation: *isolation, read_only: *read_only, at: *at };
+                let options = BeginSession {
+                    id: None,
+                    isolation: *isolation,
+                    read_only: *read_only,
+                    at: *at,
+                    is_lock_holder: false,
+                };
                 let idle = self.idle_timeout(*idle_timeout_ms);
                 let begun = Box::pin(begin(self, options, false, idle, context)).await?;
                 return Ok(TxnResponse::Begun { txn: begun.txn, read_at: begun.read_at });

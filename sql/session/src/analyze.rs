@@ -58,7 +58,7 @@ impl Session {
         let (shared, mut outcome) = (self.shared.clone(), Ok(()));
         let modified_rows = &shared.of_node.modified_rows;
         for table in modified_rows.due(&self.cached_catalog(), shared.database.now()) {
-            self.go_on().await?;
+            self.check_cancelled()?;
             let rows = modified_rows.take(table, shared.database.now());
             if let Err(error) = self.analyze_alone(table).await {
                 self.roll_back().await;

@@ -29,6 +29,7 @@ impl Session {
             is_deferrable: !is_implicit && known.is_deferrable,
             at,
             once,
+            is_lock_holder: false,
         };
         self.open_transaction(begin, None, is_implicit).await
     }

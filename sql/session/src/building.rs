@@ -26,10 +26,8 @@ use trandb_sql_types::error::{Result, SqlError, state};
 pub(super) type Build = (ObjectId, ObjectId);
 
 /// A session's work on one build.
-pub(super) struct Claim<'a> {
+pub(super) struct Claim {
     pub(super) build: Build,
-    /// The transaction that holds the builder's lock.
-    locks: &'a mut dyn KvTransaction,
     /// The session has created the index.
     pub(super) is_creator: bool,
 }
@@ -140,7 +138,7 @@ impl Session {
 
     /// Waits until all writers know the indexes that this session has published, and fills them.
     pub(super) async fn build_indexes(&mut self, builds: &[Build]) -> Result<()> {
-        let mut locks = self.shared.database.begin(Begin::default()).await?;
+        let mut locks = self.shared.database.begin(Begin::lock_holder()).await?;
         let built = async {
             // The client waits for the outcome, so this session builds with or without the locks.
             if !builds.is_empty() {
@@ -148,8 +146,7 @@ impl Session {
             }
             let loaded = self.enter_second_state(builds).await?;
             for &build in builds {
-                self.build(Claim { build, locks: &mut *locks, is_creator: true }, loaded.contains(&build))
-                    .await?;
+                self.build(Claim { build, is_creator: true }, loaded.contains(&build)).await?;
             }
             Ok(())
         }
@@ -163,8 +160,8 @@ impl Session {
         let builds: Vec<Build> = unfinished_builds(&self.cached_catalog()).collect();
         let mut outcome = self.discard_abandoned().await;
         for build in builds {
-            self.go_on().await?;
-            let mut locks = self.shared.database.begin(Begin::default()).await?;
+            self.check_cancelled()?;
+            let mut locks = self.shared.database.begin(Begin::lock_holder()).await?;
             outcome = outcome.and(self.resume_build(build, &mut *locks).await);
             locks.abort().await;
         }
@@ -176,7 +173,7 @@ impl Session {
             return Ok(());
         }
         let must_load = !self.enter_second_state(&[build]).await?.is_empty();
-        match self.build(Claim { build, locks, is_creator: false }, must_load).await {
+        match self.build(Claim { build, is_creator: false }, must_load).await {
             // Only errors about the rows are final. After others, the next run tries again.
             Err(error) if !matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0") => {
                 Err(error)
@@ -186,20 +183,19 @@ impl Session {
     }
 
     /// Fills an index.
-    async fn build(&self, mut claim: Claim<'_>, must_load: bool) -> Result<()> {
-        let loaded = if must_load { Box::pin(self.load_index(&mut claim)).await } else { Ok(false) };
+    async fn build(&self, claim: Claim, must_load: bool) -> Result<()> {
+        let loaded = if must_load { Box::pin(self.load_index(&claim)).await } else { Ok(false) };
         let filled = match loaded {
-            Ok(false) => self.fill_pages(&mut claim, Backfill::Rows).await,
+            Ok(false) => self.fill_pages(&claim, Backfill::Rows).await,
             other => other.map(drop),
         };
         self.shared.of_node.builds.all().remove(&claim.build.1);
         filled
     }
 
-    /// Between two steps of a build: keeps its lock, and returns the environment for the table's rows.
-    pub(super) async fn continue_build(&self, own: &mut Claim<'_>, is_fresh: bool) -> Result<Environment> {
-        self.go_on().await?;
-        own.locks.keep_alive().await;
+    /// Between two steps of a build: returns the environment for the table's rows.
+    pub(super) async fn continue_build(&self, own: &Claim, is_fresh: bool) -> Result<Environment> {
+        self.check_cancelled()?;
         let catalog = self.shared.of_database(self.shared.catalog(is_fresh).await?, self.database.as_ref());
         let mut environment = self.environment(catalog);
         environment.authority = environment.authority.for_maintenance(own.build.0, &environment.catalog);
@@ -207,11 +203,7 @@ impl Session {
     }
 
     /// Does the work on all rows, page by page.
-    pub(super) async fn fill_pages(
-        &self,
-        claim: &mut Claim<'_>,
-        work: fn(Bytes, usize) -> Backfill,
-    ) -> Result<()> {
+    pub(super) async fn fill_pages(&self, claim: &Claim, work: fn(Bytes, usize) -> Backfill) -> Result<()> {
         let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
         let mut size = PageSize::default();
         loop {

@@ -6,7 +6,7 @@ use super::{Answer, Planned, Prepared, Receiver, Session};
 use crate::cursors::Unfetched;
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
-use trandb_sql_catalog::store::Once;
+use trandb_sql_catalog::store::{Amendment, CATALOG, Once};
 use trandb_sql_exec::exec::dml::{Changed, lock_single_row, run};
 use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
 use trandb_sql_exec::kv::KvTransaction;
@@ -187,6 +187,13 @@ impl Session {
         let summary = &plans.summary;
         if summary.reads_tables {
             self.given.expire_reserves();
+        } else if let Some(open) = self
+            .open
+            .as_mut()
+            .filter(|open| open.store.has_single_snapshot() && !open.store.is_single_statement())
+        {
+            // No read will take the transaction's snapshot.
+            open.store.amend(Amendment::Observe(CATALOG.into())).await?;
         }
         let execution = super::advisor::Execution { prepared, plans, params, environment };
         let watched = match plans.watch {

@@ -229,7 +229,6 @@ impl Session {
         let has_locked = open.lock_resources(&own.writes, LockMode::Exclusive).await?
             | open.lock_resources(&own.reads, LockMode::Share).await?;
         if !has_locked || !self.shared.database.compares_footprints() {
-            open.store.keep_alive().await;
             return Ok(None);
         }
         let committed = self.committed_catalog(true).await?;
@@ -248,7 +247,7 @@ impl Session {
             open.store.amend(Amendment::Discard(keyspace.as_str().into())).await?;
         }
         open.keyspaces.back_to(keyspaces);
-        self.go_on().await?;
+        self.check_cancelled()?;
         self.rebase(committed).await?;
         self.renew_snapshot().await
     }

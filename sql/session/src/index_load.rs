@@ -50,7 +50,7 @@ pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> 
 
 impl Session {
     /// Takes an index to the state in which writers add entries. Returns whether it then has those of all rows.
-    pub(super) async fn load_index(&self, claim: &mut Claim<'_>) -> Result<bool> {
+    pub(super) async fn load_index(&self, claim: &Claim) -> Result<bool> {
         let (build, mut restarts) = (claim.build, 0);
         let mut own: Option<Arc<str>> = claim.is_creator.then(|| keyspace_name(build.0, build.1).into());
         loop {
@@ -111,7 +111,7 @@ impl Session {
         Ok(find(&catalog, (table.id, index.id)).map(|(_, index)| index.clone()))
     }
 
-    async fn load_snapshot(&self, table: &Table, index: &Index, claim: &mut Claim<'_>) -> Result<()> {
+    async fn load_snapshot(&self, table: &Table, index: &Index, claim: &Claim) -> Result<()> {
         if has_expressions(table, index) {
             self.fill_pages(claim, Backfill::Expressions).await?;
         }
@@ -122,7 +122,7 @@ impl Session {
         result
     }
 
-    async fn pass_states(&self, attempt: &mut Attempt<'_>, claim: &mut Claim<'_>) -> Result<()> {
+    async fn pass_states(&self, attempt: &mut Attempt<'_>, claim: &Claim) -> Result<()> {
         self.ingest_entries(attempt, claim).await?;
         for state in [LoadState::Cleaning, LoadState::None] {
             let enter = |index: &mut Index| {
@@ -143,15 +143,14 @@ impl Session {
     }
 
     /// [`Self::continue_build`] for an attempt. Fails if the index has another keyspace by now.
-    async fn continue_load(&self, attempt: &mut Attempt<'_>, claim: &mut Claim<'_>) -> Result<Environment> {
-        attempt.snapshot.keep_alive().await;
+    async fn continue_load(&self, attempt: &mut Attempt<'_>, claim: &Claim) -> Result<Environment> {
         let environment = self.continue_build(claim, false).await?;
         let is_current = find(&environment.catalog, claim.build)
             .is_some_and(|(_, index)| index.keyspace == attempt.index.keyspace);
         if is_current { Ok(environment) } else { Err(superseded()) }
     }
 
-    async fn ingest_entries(&self, attempt: &mut Attempt<'_>, claim: &mut Claim<'_>) -> Result<()> {
+    async fn ingest_entries(&self, attempt: &mut Attempt<'_>, claim: &Claim) -> Result<()> {
         let (table, index, shared) = (attempt.table, attempt.index, &self.shared);
         let (keyspace, error) = (index.keyspace.clone(), duplicate(table, index));
         let mut load = SortedLoad::new(shared.database.clone(), keyspace, shared.statement_bytes_max, error);
@@ -176,7 +175,7 @@ impl Session {
     async fn follow_changed_rows(
         &self,
         attempt: &mut Attempt<'_>,
-        claim: &mut Claim<'_>,
+        claim: &Claim,
         removes: bool,
     ) -> Result<()> {
         let (rows, since) = (attempt.table.rows.keyspace.clone(), attempt.snapshot.snapshot().await?);

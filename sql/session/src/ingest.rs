@@ -118,8 +118,7 @@ impl Ingesting {
         if self.private.get(keyspace).is_none_or(|private| !private.is_ingested) {
             return Ok(None);
         }
-        self.loads.flush(keyspace, &mut *self.inner).await?;
-        self.inner.keep_alive().await;
+        self.loads.flush(keyspace).await?;
         let begin = Begin { read_only: true, once: Some(Once::Key), ..Begin::default() };
         self.database.begin(begin).await.map(Some)
     }
@@ -218,10 +217,10 @@ impl Ingesting {
         // Even without writes, this keeps the transaction from timing out as idle.
         let buffered_done = self.inner.write_all(buffered).await?;
         if !deferred.is_empty() {
-            self.loads.write(deferred, &mut *self.inner).await?;
+            self.loads.write(deferred).await?;
         }
         for (keyspace, _) in &immediate {
-            self.loads.flush(keyspace, &mut *self.inner).await?;
+            self.loads.flush(keyspace).await?;
         }
         self.log_undo(&direct).await?;
         let direct_done = self.write_direct(direct).await?;
@@ -286,7 +285,6 @@ impl Ingesting {
             let oldest: BTreeMap<_, _> = by_key.collect();
             self.write_direct(oldest.into_values().collect()).await?;
             self.take_undo(from);
-            self.inner.keep_alive().await;
         }
         Ok(())
     }
@@ -323,7 +321,7 @@ impl KvTransaction for Ingesting {
     }
 
     fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.loads.flush_all(&mut *self.inner))
+        Box::pin(self.loads.flush_all())
     }
 
     fn try_lock<'a>(
@@ -371,7 +369,7 @@ impl KvTransaction for Ingesting {
                 }
                 &Amendment::Savepoints(count) => {
                     if count > self.savepoints.len() {
-                        self.loads.flush_all(&mut *self.inner).await?;
+                        self.loads.flush_all().await?;
                     }
                     self.savepoints.resize(count, self.undo.len());
                     self.private
@@ -465,10 +463,6 @@ impl KvTransaction for Ingesting {
             true => Box::pin(std::future::ready(Ok(()))),
             false => self.inner.close(keyspace),
         }
-    }
-
-    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        self.inner.keep_alive()
     }
 
     fn write_autocommit(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {

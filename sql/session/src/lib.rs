@@ -298,11 +298,6 @@ impl Session {
         }
     }
 
-    /// Whether it has something that ends if nothing is heard of its client: see [`Self::keep_alive`].
-    pub fn has_to_stay(&self) -> bool {
-        self.status() != Status::Idle || self.locks.are_held()
-    }
-
     /// Whether it has state that outlives a transaction, so that a pool cannot share it.
     pub fn has_session_state(&self) -> bool {
         self.settings.differ_from_defaults()
@@ -325,16 +320,6 @@ impl Session {
             self.roll_back().await;
             self.locks.release_all().await;
             self.temporary_slots.clear();
-        })
-    }
-
-    /// Keeps an open transaction and advisory locks from ending, while the client does nothing.
-    pub fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.locks.keep_alive().await;
-            if let Some(open) = &mut self.open {
-                KvTransaction::keep_alive(&mut *open.store).await;
-            }
         })
     }
 

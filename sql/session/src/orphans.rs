@@ -33,7 +33,7 @@ impl Session {
         let catalog = shared.catalog(true).await?;
         let expired = shared.of_node.orphans.expired(listed, &catalog.all_keyspaces().collect());
         for name in expired {
-            self.go_on().await?;
+            self.check_cancelled()?;
             shared.database.drop_keyspace(&name).await?;
         }
         Ok(())

@@ -74,7 +74,7 @@ impl Session {
     async fn require_unchanged(&mut self, view: &Table) -> Result<()> {
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
-            self.go_on().await?;
+            self.check_cancelled()?;
             let keyspace = view.rows.keyspace.clone();
             let range = Range { keyspace, start, end: None, limit: PAGE_ROWS, how: Reading::Checked };
             next = self.transaction().store.scan(range).await?.next;

@@ -244,7 +244,6 @@ impl Session {
             Arc::make_mut(&mut open.catalog).remove(record);
             database.change_role(change).await?;
             open.has_changed_roles = true;
-            trandb_sql_exec::kv::KvTransaction::keep_alive(&mut *open.store).await;
         }
 
         // A node that lags behind the cluster may have taken a role's record for that of a dropped one.

@@ -231,14 +231,13 @@ impl Session {
         let database = &self.shared.database;
         let mut commits = database.wait_for_commits();
         while let Either::Right(_) = select(&mut commits, database.sleep(LOOK_MICROS)).await {
-            self.go_on().await?;
+            self.check_cancelled()?;
         }
         Ok(())
     }
 
-    /// Between two steps of long work: ends it if the statement is cancelled, and keeps the session's locks alive.
-    pub(super) async fn go_on(&self) -> Result<()> {
-        self.locks.keep_alive().await;
+    /// Between two steps of long work: ends it if the statement is cancelled.
+    pub(super) fn check_cancelled(&self) -> Result<()> {
         if self.is_cancelled.load(Ordering::Relaxed) { Err(SqlError::canceled()) } else { Ok(()) }
     }
 }

@@ -95,7 +95,7 @@ impl Session {
             let (keys, mut wait) = ([key], LOCK_WAIT);
             while store.try_lock(&CATALOG.into(), &keys, Lock::Any(mode), wait).await?.is_none() {
                 match patience {
-                    Patience::UntilCancelled => self.go_on().await?,
+                    Patience::UntilCancelled => self.check_cancelled()?,
                     Patience::Brief if wait < wait_max => {}
                     Patience::Brief => {
                         return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, "the catalog is locked"));
@@ -145,7 +145,7 @@ impl Session {
             match self.try_step(lock.clone(), change, patience).await {
                 Err(error) if error.state() == state::SERIALIZATION_FAILURE || error.is_open() => {
                     match patience {
-                        Patience::UntilCancelled => self.go_on().await?,
+                        Patience::UntilCancelled => self.check_cancelled()?,
                         Patience::Brief if attempt < BRIEF_ATTEMPTS => {}
                         Patience::Brief => return Err(concurrent_change()),
                     }

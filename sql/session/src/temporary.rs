@@ -388,10 +388,6 @@ impl KvTransaction for WithRows {
         self.inner.set_lease(lease);
     }
 
-    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        self.inner.keep_alive()
-    }
-
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {
         let Self { inner, rows, undo, .. } = *self;
         Box::pin(async move {

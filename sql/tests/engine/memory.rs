@@ -17,7 +17,7 @@ use trandb_sql::pushdown::{
 };
 use trandb_sql::store::{
     Activity, Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put,
-    Range, Reading, Values,
+    Range, Reading, Values, WeakLock,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -645,7 +645,7 @@ impl AccessControl for Memory {
 }
 
 impl ClusterSessions for Memory {
-    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)> {
+    fn sessions_and_jobs(&self, _: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)> {
         Box::pin(std::future::ready((Vec::new(), true)))
     }
 

@@ -6,7 +6,7 @@
 use super::session::{ABORTED_BY_CLIENT, Session};
 use super::spill::{Spiller, lifted, spill_bytes};
 use super::trace::phase;
-use crate::context::{CoordinatorRef, Handle, Idle, NodeContext};
+use crate::context::{CoordinatorRef, Handle, Idle, NodeContext, OpenSnapshot};
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{SessionMessage, SessionRequest};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -109,7 +109,7 @@ impl Drop for Room<'_> {
 /// `overloaded` when too many are open, `unavailable` without a timestamp.
 pub(crate) async fn begin(
     database: &Database,
-    BeginSession { id, isolation, read_only, at }: BeginSession,
+    BeginSession { id, isolation, read_only, at, is_lock_holder }: BeginSession,
     defers_snapshot: bool,
     idle_timeout: Duration,
     request: &RequestContext,
@@ -154,7 +154,8 @@ pub(crate) async fn begin(
         Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql: database.is_sql };
     let own =
         Database { is_sql: false, coordinates_sql: database.is_sql, staleness: None, ..database.clone() };
-    *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, owner));
+    let snapshot = (!is_lock_holder).then(|| OpenSnapshot::new(context.clone(), txn, read_at));
+    *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, owner, snapshot));
     room.1 = Some((txn, handle.clone()));
     Ok(Begun { txn, read_at, handle, slot })
 }

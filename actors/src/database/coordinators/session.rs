@@ -47,8 +47,8 @@ pub(super) struct Session {
     pub(super) logged_result: Option<Bytes>,
     /// The transactions whose locks its commit relies on too.
     pub(super) siblings: Vec<TxnId>,
-    /// Held for its effect.
-    _snapshot: OpenSnapshot,
+    /// Held for its effect. None if it only holds locks.
+    _snapshot: Option<OpenSnapshot>,
 }
 
 impl Session {
@@ -59,6 +59,7 @@ impl Session {
         coordinator: CoordinatorRef,
         idle: Arc<Idle>,
         owner: Option<UserId>,
+        snapshot: Option<OpenSnapshot>,
     ) -> Self {
         let context = &database.context;
         Self {
@@ -71,7 +72,7 @@ impl Session {
             logged_result: None,
             siblings: Vec::new(),
             held: owner.map(|user| (user, context.meters.hold(user))),
-            _snapshot: OpenSnapshot::new(context.clone(), core.txn(), core.read_at()),
+            _snapshot: snapshot,
             database,
             core,
             spiller,

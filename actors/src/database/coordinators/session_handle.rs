@@ -30,8 +30,9 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Box<dyn SessionTransaction>, Error> {
         self.allow_session(context)?;
+        // It needs no idle timeout, because it ends when its handle is dropped.
         let Begun { txn, handle, slot, .. } =
-            begin(self, options, true, self.idle_timeout(0), context).await?;
+            begin(self, options, true, std::time::Duration::MAX, context).await?;
         let database = self.clone();
         Ok(Box::new(SessionHandle {
             database,

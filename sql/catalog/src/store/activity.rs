@@ -3,6 +3,7 @@
 use super::lock::{AdvisoryMode, Lock, LockMode as RowMode};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// The state of a session.
@@ -70,6 +71,9 @@ impl Activity {
     }
 }
 
+/// A process ID, and an entry of its [`Activity::unlocked_tables`].
+pub type WeakLock = (i32, (u32, u8));
+
 /// The timestamp and the node at which a key-value transaction began.
 pub type TransactionId = (u64, u64);
 
@@ -78,16 +82,55 @@ pub type TransactionList = SharedList<TransactionId>;
 
 /// A list that a session changes and its node reports. All clones show the current state.
 #[derive(Debug, Default, Clone, Serialize, Deserialize)]
-pub struct SharedList<T>(Arc<Mutex<Vec<T>>>);
+pub struct SharedList<T>(Arc<Entries<T>>);
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Entries<T> {
+    values: Mutex<Vec<T>>,
+    /// The tasks that wait for a removal.
+    #[serde(skip)]
+    waiters: Mutex<Vec<Waker>>,
+}
+
+impl<T> Default for Entries<T> {
+    fn default() -> Self {
+        Self { values: Mutex::default(), waiters: Mutex::default() }
+    }
+}
+
+/// The waiters that a list remembers. Those that have given up stay until the next removal, so the oldest ones make room.
+const WAITERS_MAX: usize = 64;
 
 impl<T: Clone + PartialEq> SharedList<T> {
     pub fn entries(&self) -> MutexGuard<'_, Vec<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.values.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn waiters(&self) -> MutexGuard<'_, Vec<Waker>> {
+        self.0.waiters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until a [`Listed`] entry is gone. The caller needs a timeout, because a waiter can be forgotten.
+    pub async fn removal_of(&self, entry: &T) {
+        std::future::poll_fn(|context| {
+            let entries = self.entries();
+            if !entries.contains(entry) {
+                return Poll::Ready(());
+            }
+            let mut waiters = self.waiters();
+            if waiters.len() == WAITERS_MAX {
+                waiters.remove(0);
+            }
+            waiters.push(context.waker().clone());
+            Poll::Pending
+        })
+        .await;
     }
 
     /// A copy that later changes do not affect.
     pub fn detached(&self) -> Self {
-        Self(Arc::new(Mutex::new(self.entries().clone())))
+        Self(Arc::new(Entries { values: Mutex::new(self.entries().clone()), ..Entries::default() }))
     }
 
     /// Lists an entry until the result is dropped.
@@ -118,6 +161,7 @@ impl<T: Clone + PartialEq> Drop for Listed<T> {
         if let Some(at) = entries.iter().rposition(|entry| *entry == self.entry) {
             entries.swap_remove(at);
         }
+        self.list.waiters().drain(..).for_each(Waker::wake);
     }
 }
 

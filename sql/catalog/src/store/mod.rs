@@ -11,7 +11,7 @@ mod snapshot;
 
 pub use activity::{
     Activity, Listed, ListedLock, LockList, LockTarget, SessionState, SharedList, Signal, TransactionId,
-    TransactionList,
+    TransactionList, WeakLock,
 };
 pub use automatic::{AutomaticWrites, TransactionSize};
 pub use lease::{Lease, Renew};
@@ -208,9 +208,16 @@ pub struct Begin {
     pub once: Option<Once>,
     /// It reads this past state, and writes nothing.
     pub at: Option<ReadAt>,
+    /// See [`Self::lock_holder`].
+    pub is_lock_holder: bool,
 }
 
 impl Begin {
+    /// A transaction that only holds locks and never commits. It retains no history, however long it lasts.
+    pub fn lock_holder() -> Self {
+        Self { is_lock_holder: true, ..Self::default() }
+    }
+
     /// The modes as settings show them: in recovery every transaction is read-only.
     pub fn shown(self, is_in_recovery: bool) -> Self {
         Self { read_only: self.read_only || is_in_recovery, ..self }

@@ -253,11 +253,7 @@ impl Schema<'_> {
         if is_last {
             load.flush();
         }
-        // A rewrite may read a keyspace of its own, and then sends no request to its coordinator.
-        self.store.keep_alive().await;
-        while load.advance().await? {
-            self.store.keep_alive().await;
-        }
+        while load.advance().await? {}
         Ok(())
     }
 }

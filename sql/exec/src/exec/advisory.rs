@@ -171,7 +171,6 @@ impl Exec<'_> {
     async fn wait_for_key(&mut self, key: &(Bytes, LockMode), timeout: &mut LockTimeout) -> Result<()> {
         while !self.locks.try_key(&*self.database, key, timeout.wait()?).await? {
             self.check()?;
-            self.keep_alive().await;
         }
         self.check()
     }

@@ -73,9 +73,6 @@ use trandb_sql_types::value::{Row, Value, weight};
 /// Rows that a statement looks at before others have their turn: less than a millisecond's work.
 const ROWS_AT_ONCE: usize = 4096;
 
-/// How often a transaction is told that it goes on: it may wait at least a second for that.
-const KEEP_ALIVE_MICROS: i64 = 500_000;
-
 /// The longest text that replaces the expression that computes it.
 const CONSTANT_BYTES_MAX: usize = 64 << 10;
 
@@ -132,8 +129,6 @@ pub struct Exec<'a> {
     measured: Option<BTreeMap<usize, Measured>>,
     /// Where rows are kept that are too many for memory, once there are some.
     scratch: Option<Box<dyn Scratch>>,
-    /// When the transaction was told last that it goes on.
-    stayed: i64,
 }
 
 impl<'a> Exec<'a> {
@@ -173,7 +168,6 @@ impl<'a> Exec<'a> {
             system_rows: BTreeMap::new(),
             measured: None,
             scratch: None,
-            stayed: environment.statement_time,
         }
     }
 
@@ -249,19 +243,8 @@ impl<'a> Exec<'a> {
                 std::task::Poll::Pending
             })
             .await;
-            self.keep_alive().await;
         }
         self.check()
-    }
-
-    /// Now and then tells the transaction and the session's locks that they are still wanted, while nothing is asked of them.
-    pub async fn keep_alive(&mut self) {
-        let now = self.database.now();
-        if now - self.stayed >= KEEP_ALIVE_MICROS {
-            self.stayed = now;
-            self.locks.keep_alive().await;
-            self.store.keep_alive().await;
-        }
     }
 
     /// Ends a statement that is not wanted any more.

@@ -116,7 +116,6 @@ impl<'p> Sent<'p> {
             self.note(&count, exec.database.now() - began, exec);
         }
         exec.check()?;
-        exec.keep_alive().await;
         Ok(Some(rows))
     }
 
@@ -143,7 +142,6 @@ async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Optio
         let wait = Box::pin(async move { database.sleep(WAIT_MICROS).await });
         let Either::Left((found, _)) = select(answers.next(), wait).await else {
             exec.check()?;
-            exec.keep_alive().await;
             continue;
         };
         if let Ok(Some(Found { rows, .. })) = &found {

@@ -102,7 +102,6 @@ impl Exec<'_> {
                 let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;
                 while left > 0 {
                     self.check()?;
-                    self.keep_alive().await;
                     let now = left.min(SLEEP_MICROS);
                     self.database.sleep(now).await;
                     left -= now;
@@ -231,6 +230,7 @@ impl Exec<'_> {
             SequenceFunction::Set => {
                 let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
                 self.store.0.require_own_session()?;
+                self.locks.require_held(&*self.database).await?;
                 self.given().discard_spares();
                 self.given().discard_reserves();
                 let is_called = args.get(2).is_none_or(Value::is_true);

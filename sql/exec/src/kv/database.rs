@@ -9,7 +9,7 @@ use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
     Activity, Begin, KeyspaceHome, Notification, PackedPuts, Page, Placement, PolicyOptions, Put, Signal,
-    Snapshot, TransactionSize,
+    Snapshot, TransactionSize, WeakLock,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -264,7 +264,8 @@ pub trait ClusterSessions: Send + Sync {
         Box::pin(std::future::ready(Vec::new()))
     }
     /// The same, and the sessions of jobs that have table locks, under negative process IDs. Also returns whether all nodes have answered.
-    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)>;
+    /// With a lock, it first waits for its release, for a second at most.
+    fn sessions_and_jobs(&self, awaited: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)>;
     /// The session with this process ID, after sending it the signal if there is one.
     fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         Box::pin(std::future::ready(Ok(None)))

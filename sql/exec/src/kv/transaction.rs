@@ -152,10 +152,6 @@ pub trait KvTransaction: Send + Sync {
     fn close<'a>(&'a mut self, _: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
-    /// Keeps the transaction alive while it makes no other requests.
-    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::ready(()))
-    }
     /// Commits a single write, if the transaction consists of nothing else. Returns false if a key that must be new exists,
     /// and None if the write needs a regular transaction.
     fn write_autocommit(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
@@ -200,7 +196,7 @@ pub fn lost_locks() -> SqlError {
         state::SERIALIZATION_FAILURE,
         "could not serialize access: the transaction has lost its locks",
     )
-    .detail("The session's node was unreachable, or the transaction was idle for too long.")
+    .detail("The session's node was unreachable.")
 }
 
 /// [`KvTransaction::lock_ahead`] for a store that gains nothing by it. It spares a statement on one free row its snapshot, and takes

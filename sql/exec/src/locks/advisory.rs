@@ -4,7 +4,7 @@
 //! there are any. The session counts the acquisitions of each lock, and keeps its [keys](super::advisory_keys) in the strongest mode in use.
 //!
 //! The holder loses all locks when its node is silent for some seconds. Every commit of the session relies on them, so it fails then. The
-//! next statement reports the loss.
+//! next statement reports the loss. The open transaction cannot commit its writes, even if the session takes the lock again.
 //!
 //! **Caveat:** below cluster version 12, statements and commits take the locks again instead. They do not notice that another session has
 //! taken one and released it.
@@ -46,8 +46,8 @@ struct Held {
     scope: Scope,
     /// Empty once the lock is lost.
     modes: BTreeMap<AdvisoryMode, Uses>,
-    /// The session has lost it, and has not acknowledged that by releasing it or taking it again.
-    is_lost: bool,
+    /// The session-level acquisitions that are lost, and that the session has neither released nor taken again.
+    lost: BTreeMap<AdvisoryMode, usize>,
 }
 
 impl Held {
@@ -63,9 +63,13 @@ impl Held {
         self.modes.values().any(|uses| uses.session > 0)
     }
 
+    fn is_lost(&self) -> bool {
+        !self.lost.is_empty()
+    }
+
     fn lose(&mut self) {
-        self.is_lost |= self.has_session_level();
-        self.modes.clear();
+        let modes = std::mem::take(&mut self.modes).into_iter();
+        self.lost.extend(modes.filter(|(_, uses)| uses.session > 0).map(|(mode, uses)| (mode, uses.session)));
     }
 }
 
@@ -85,6 +89,8 @@ struct State {
     verified: CatalogEpoch,
     /// The open transaction has lost one of its locks.
     has_lost_transaction_lock: bool,
+    /// A session-level lock was lost since the open transaction began.
+    has_lost_session_lock: bool,
 }
 
 impl State {
@@ -98,7 +104,7 @@ impl State {
         held.modes.retain(|_, uses| uses.session > 0 || uses.transaction);
 
         let (scope, after) = (held.scope, held.mode());
-        if after.is_none() && !held.is_lost {
+        if after.is_none() && !held.is_lost() {
             self.held.remove(numbers);
         }
         if after == before { Vec::new() } else { lowered(numbers, scope, after) }
@@ -125,10 +131,11 @@ impl State {
         for numbers in lost {
             let Some(held) = self.held.get_mut(numbers) else { continue };
             self.has_lost_transaction_lock |= held.modes.values().any(|uses| uses.transaction);
+            self.has_lost_session_lock |= held.has_session_level();
             held.lose();
             keys.extend(lowered(numbers, held.scope, None));
         }
-        self.held.retain(|_, held| held.is_lost || !held.modes.is_empty());
+        self.held.retain(|_, held| held.is_lost() || !held.modes.is_empty());
         self.unlock(keys).await;
     }
 
@@ -149,7 +156,10 @@ impl State {
 
     /// The error for lost locks. Only a transaction that has lost its own can succeed when it is retried.
     fn loss(&self) -> SqlError {
-        if self.has_lost_transaction_lock { lost_locks() } else { lost() }
+        match self.held.iter().find(|(_, held)| held.is_lost()) {
+            Some((numbers, _)) if !self.has_lost_transaction_lock => lost(numbers),
+            _ => lost_locks(),
+        }
     }
 }
 
@@ -178,8 +188,9 @@ pub struct SessionLocks {
     pub unchanged_rows: SharedList<u32>,
 }
 
-fn lost() -> SqlError {
-    SqlError::new(state::LOCK_NOT_AVAILABLE, "an advisory lock of this session was lost")
+fn lost(numbers: &[i64]) -> SqlError {
+    let numbers = Vec::from_iter(numbers.iter().map(ToString::to_string)).join(", ");
+    SqlError::new(state::LOCK_NOT_AVAILABLE, format!("the session has lost its advisory lock ({numbers})"))
         .detail("The session's node was unreachable.")
         .hint("Writes fail until the session takes the lock again or releases it.")
 }
@@ -239,7 +250,7 @@ impl Locks {
             Some(holder) => holder,
             none => {
                 all.verified = database.catalog_epoch();
-                let mut holder = database.begin(Begin::default()).await?;
+                let mut holder = database.begin(Begin::lock_holder()).await?;
                 holder.join_session(&self.transactions);
                 none.insert(holder)
             }
@@ -257,8 +268,11 @@ impl Locks {
     /// Counts an acquisition of a lock whose keys the holder has.
     pub(crate) async fn add(&self, numbers: &Numbers, scope: Scope, mode: AdvisoryMode, level: Level) {
         let mut all = self.state.lock().await;
-        let held =
-            all.held.entry(numbers.clone()).or_insert(Held { scope, modes: BTreeMap::new(), is_lost: false });
+        let held = all.held.entry(numbers.clone()).or_insert(Held {
+            scope,
+            modes: BTreeMap::new(),
+            lost: BTreeMap::new(),
+        });
         held.scope = scope;
         let uses = held.modes.entry(mode).or_insert_with(|| Uses {
             session: 0,
@@ -269,8 +283,8 @@ impl Locks {
         match level {
             Level::Transaction => uses.transaction = true,
             Level::Session => {
-                uses.session += 1;
-                held.is_lost = false;
+                // It stands in for all that were lost, which the session will still release.
+                uses.session += held.lost.remove(&mode).unwrap_or(1);
                 self.has_changed.store(true, Ordering::Relaxed);
             }
         }
@@ -288,7 +302,8 @@ impl Locks {
     pub(crate) async fn give_back(&self, numbers: &Numbers, mode: AdvisoryMode) -> bool {
         let mut all = self.state.lock().await;
         let Some(held) = all.held.get_mut(numbers) else { return false };
-        held.is_lost = false;
+        held.lost.entry(mode).and_modify(|count| *count -= 1);
+        held.lost.retain(|_, count| *count > 0);
         let was_held = held.modes.get(&mode).is_some_and(|uses| uses.session > 0);
 
         let keys = all.reduce(numbers, mode, |uses| uses.session -= usize::from(was_held));
@@ -300,7 +315,7 @@ impl Locks {
     /// Undoes all session-level acquisitions.
     pub async fn release_all(&self) {
         let mut all = self.state.lock().await;
-        all.held.values_mut().for_each(|held| held.is_lost = false);
+        all.held.values_mut().for_each(|held| held.lost.clear());
         let mut keys = Vec::new();
         for numbers in all.held.keys().cloned().collect::<Vec<_>>() {
             for mode in [AdvisoryMode::Shared, AdvisoryMode::Exclusive] {
@@ -339,17 +354,26 @@ impl Locks {
         Ok(())
     }
 
-    /// Fails for as long as the session believes in a lock that is lost.
+    /// Fails for as long as the session believes in a lock that is lost, and for the rest of a transaction during which it lost one.
     pub async fn require_held(&self, database: &dyn Database) -> Result<()> {
         self.verify(database).await?;
         let all = self.state.lock().await;
-        let is_lost = all.has_lost_transaction_lock || all.held.values().any(|held| held.is_lost);
+        let is_lost = all.has_lost_transaction_lock
+            || all.has_lost_session_lock
+            || all.held.values().any(Held::is_lost);
         if is_lost { Err(all.loss()) } else { Ok(()) }
     }
 
-    /// Whether there are any.
+    /// Whether there are any, or the open transaction has lost one.
     pub fn are_held(&self) -> bool {
-        self.state.try_lock().is_none_or(|all| !all.held.is_empty())
+        self.state.try_lock().is_none_or(|all| !all.held.is_empty() || all.has_lost_session_lock)
+    }
+
+    /// Starts a transaction, which is not affected by the losses that the session has acknowledged before.
+    pub(super) fn begin_transaction(&self) {
+        if let Some(mut all) = self.state.try_lock() {
+            all.has_lost_session_lock = false;
+        }
     }
 
     /// Starts a statement that the server may retry.
@@ -364,12 +388,5 @@ impl Locks {
             || self.state.try_lock().is_none_or(|all| all.held.values().any(Held::has_session_level));
         !(self.has_changed.load(Ordering::Relaxed)
             || error.state() == state::DEADLOCK_DETECTED && keeps_locks())
-    }
-
-    /// Keeps them from being lost while the client does nothing.
-    pub async fn keep_alive(&self) {
-        if let Some(holder) = &mut self.state.lock().await.holder {
-            holder.keep_alive().await;
-        }
     }
 }

@@ -5,7 +5,7 @@ use crate::kv::Database;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Excluded, ObjectId};
 use trandb_sql_catalog::privileges::key_value::needs_upgrade;
-use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState};
+use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState, WeakLock};
 use trandb_sql_types::error::Result;
 
 /// Added to a mode in [`Activity::unlocked_tables`], it means that the session waits for the weak locks of that mode and stronger ones.
@@ -31,7 +31,7 @@ pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<B
     Ok(match awaited_advisory_lock(waiter) {
         Some((numbers, mode)) => advisory_blockers(waiter, &numbers, mode, &sessions),
         None => direct_blockers(waiter, &sessions)
-            .chain(weak_blockers(waiter, &sessions))
+            .chain(weak_blockers(waiter, &sessions).into_iter().map(|(session, _)| session))
             .map(|session| session.pid)
             .collect(),
     })
@@ -47,7 +47,8 @@ pub(crate) async fn is_only_locked(keyspace: &str, key: &[u8], database: &dyn Da
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum TableUsers {
     Ended,
-    Running,
+    /// With one of them, unless the waiter's own node has not answered.
+    Running(Option<WeakLock>),
     /// One of their sessions waits for this one in turn.
     Deadlocked,
 }
@@ -66,12 +67,13 @@ pub fn waiter_token(random: u64) -> (u32, u8) {
 pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
     let Some(waiter) = sessions.iter().find(|session| session.unlocked_tables.entries().contains(&token))
     else {
-        return if sessions.is_empty() { TableUsers::Ended } else { TableUsers::Running };
+        return if sessions.is_empty() { TableUsers::Ended } else { TableUsers::Running(None) };
     };
-    let mut pending = weak_blockers(waiter, sessions);
-    if pending.is_empty() {
+    let blockers = weak_blockers(waiter, sessions);
+    let Some(first) = blockers.first().map(|(session, entry)| (session.pid, *entry)) else {
         return TableUsers::Ended;
-    }
+    };
+    let mut pending = Vec::from_iter(blockers.into_iter().map(|(session, _)| session));
 
     let mut seen = BTreeSet::new();
     while let Some(next) = pending.pop() {
@@ -82,14 +84,14 @@ pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
             pending.extend(direct_blockers(next, sessions));
             // Of several such waiters in a cycle, only the one with the highest process ID finds it. Jobs have no stable ID.
             if next.pid < waiter.pid.max(0) {
-                pending.extend(weak_blockers(next, sessions));
+                pending.extend(weak_blockers(next, sessions).into_iter().map(|(session, _)| session));
             }
         }
     }
-    TableUsers::Running
+    TableUsers::Running(Some(first))
 }
 
-fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<&'a Activity> {
+fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<(&'a Activity, (u32, u8))> {
     let entries = waiter.unlocked_tables.entries().clone();
     let awaited: BTreeSet<(u32, u8)> =
         entries.into_iter().filter_map(|(table, mode)| Some((table, mode.checked_sub(AWAITED)?))).collect();
@@ -97,7 +99,9 @@ fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<&'a Act
         used < AWAITED && awaited.range((table, 0)..=(table, used)).next().is_some()
     };
     let others = sessions.iter().filter(|other| other.pid != waiter.pid);
-    others.filter(|other| other.unlocked_tables.entries().iter().any(conflicts)).collect()
+    others
+        .filter_map(|other| Some((other, other.unlocked_tables.entries().iter().copied().find(conflicts)?)))
+        .collect()
 }
 
 fn direct_blockers<'a>(waiter: &'a Activity, sessions: &'a [Activity]) -> impl Iterator<Item = &'a Activity> {

@@ -30,6 +30,7 @@ pub struct TransactionLocks {
 
 impl TransactionLocks {
     pub fn new(session: &Locks) -> Self {
+        session.begin_transaction();
         Self {
             advisory: BTreeMap::new(),
             tables: HeldTables::default(),
@@ -110,13 +111,6 @@ impl TransactionLocks {
             return Err(lost_locks());
         }
         Ok(())
-    }
-
-    /// Keeps the companion alive.
-    pub async fn keep_alive(&mut self) {
-        if let Some(companion) = &mut self.tables.companion {
-            companion.keep_alive().await;
-        }
     }
 
     /// After the transaction has ended.

@@ -27,6 +27,21 @@ fn conflict_in(keyspace: &str) -> SqlError {
     }
 }
 
+/// The same as [`translated`] for a lock request. A deadlock names the table of the keyspace, if it has one.
+pub(super) fn lock_error(error: Error, keyspace: &str) -> SqlError {
+    let Some(cycle) = error.message.strip_prefix(DEADLOCK).filter(|_| error.code == ErrorCode::Conflict)
+    else {
+        return translated(error);
+    };
+    let error = match table_of_keyspace(keyspace) {
+        Some(table) => {
+            SqlError::new(state::DEADLOCK_DETECTED, "deadlock detected while locking a row").in_table(table)
+        }
+        None => SqlError::new(state::DEADLOCK_DETECTED, "deadlock detected"),
+    };
+    error.detail(format!("Transaction {cycle}."))
+}
+
 /// The same error with a SQLSTATE.
 pub fn translated(error: Error) -> SqlError {
     if (error.is_behind_staged_commit() || error.code == ErrorCode::Unavailable)

@@ -21,9 +21,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trandb_backend::{Origin, SessionRequest};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 use trandb_sql::session::{OfNode, Prepared, Session};
-use trandb_sql::store::{Activity, Signal};
+use trandb_sql::store::{Activity, Signal, WeakLock};
 use trandb_sql::{Result, SqlError, state};
 
 /// The low bits of a process ID, which count the connections of one node.
@@ -34,6 +35,12 @@ const NODE_SLOTS: u32 = 1 << (31 - COUNTER_BITS);
 
 /// How long another node may take to answer. Then its sessions are left out of a list, and a signal fails.
 const NODE_WAIT: Duration = Duration::from_secs(3);
+
+/// How long a list waits for the release of a lock. The waiter then looks for a deadlock.
+const RELEASE_WAIT: Duration = Duration::from_secs(1);
+
+/// The pause that replaces that wait below cluster version 12.
+const UPGRADE_PAUSE: Duration = Duration::from_millis(50);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -82,8 +89,14 @@ impl Sessions {
 
     /// Passes a request from this node or another one to the sessions concerned. A session that ends meanwhile is left out.
     pub(crate) async fn serve(&self, request: SessionRequest) -> Vec<Activity> {
+        if let SessionRequest::ListAfterRelease(pid, lock) = request {
+            let _ =
+                tokio::time::timeout(RELEASE_WAIT, self.of_node.table_users.release_of((pid, lock))).await;
+        }
         let (actors, signal): (Vec<_>, _) = match request {
-            SessionRequest::List => (lock(&self.entries).values().cloned().collect(), None),
+            SessionRequest::List | SessionRequest::ListAfterRelease(..) => {
+                (lock(&self.entries).values().cloned().collect(), None)
+            }
             SessionRequest::Find(pid) => (self.actor(pid).into_iter().collect(), None),
             SessionRequest::Signal(pid, signal) => {
                 (self.actor(pid).into_iter().collect(), Some(activity::signal_from_message(signal)))
@@ -93,7 +106,7 @@ impl Sessions {
         let replies = join_all(actors.iter().map(|actor| actor.call(inspect, Some(NODE_WAIT)))).await;
         let mut sessions: Vec<Activity> =
             replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect();
-        if matches!(request, SessionRequest::List) {
+        if matches!(request, SessionRequest::List | SessionRequest::ListAfterRelease(..)) {
             sessions.extend(lock(&self.forwarded).values().cloned());
             self.of_node.table_users.complete(&mut sessions);
         }
@@ -244,8 +257,18 @@ pub(crate) fn terminated() -> SqlError {
 
 impl Source {
     /// The sessions of the nodes that answer, and whether all do.
-    pub(crate) async fn list_sessions(&self) -> (Vec<Activity>, bool) {
-        let ask = |node| self.backend.ask_sessions(node, SessionRequest::List, self.user.context(NODE_WAIT));
+    pub(crate) async fn list_sessions(&self, awaited: Option<WeakLock>) -> (Vec<Activity>, bool) {
+        let request = match awaited {
+            Some((pid, lock)) if self.backend.cluster_version() >= ClusterVersion::V12 => {
+                SessionRequest::ListAfterRelease(pid, lock)
+            }
+            Some(_) => {
+                tokio::time::sleep(UPGRADE_PAUSE).await;
+                SessionRequest::List
+            }
+            None => SessionRequest::List,
+        };
+        let ask = |node| self.backend.ask_sessions(node, request, self.user.context(NODE_WAIT));
         let answers = join_all(self.nodes().into_iter().map(ask)).await;
         let sessions = merge_forwarded(answers.iter().flatten().flatten().map(activity::from_message));
         (sessions, answers.iter().all(Result::is_ok))

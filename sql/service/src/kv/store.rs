@@ -36,7 +36,7 @@ use trandb_sql::kv::{
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
     Activity, Begin, CATALOG, KeyspaceHome, Notification, PackedPuts, Page, Placement, PolicyOptions, Put,
-    ReadAt, Signal, Snapshot, TransactionSize,
+    ReadAt, Signal, Snapshot, TransactionSize, WeakLock,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -457,14 +457,14 @@ impl AccessControl for Source {
 impl ClusterSessions for Source {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(async move {
-            let (mut sessions, _) = self.list_sessions().await;
+            let (mut sessions, _) = self.list_sessions(None).await;
             sessions.retain(|session| !session.database.is_empty());
             sessions
         })
     }
 
-    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)> {
-        Box::pin(self.list_sessions())
+    fn sessions_and_jobs(&self, awaited: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)> {
+        Box::pin(self.list_sessions(awaited))
     }
 
     fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {

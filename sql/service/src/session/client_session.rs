@@ -6,7 +6,7 @@ use super::admission::{SessionOptions, admit};
 use super::client::{Abort, Client, End, RowFormat};
 use super::interrupts::Interrupts;
 use super::portals::{Binding, FunctionCall, Parameter, Portals};
-use super::runner::{KEEP_ALIVE, Runner};
+use super::runner::Runner;
 use crate::connection::SessionMessage;
 use crate::engine::SqlEngine;
 use crate::kv::store::User;
@@ -14,7 +14,6 @@ use crate::kv::watch::Limits;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use std::sync::Arc;
-use tokio::time::{Instant, sleep_until};
 use trandb_backend::Place;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
@@ -33,8 +32,6 @@ pub struct ClientSession {
     scope: Scope,
     is_skipping: bool,
     is_replication: bool,
-    /// When the next keep-alive is due during [`Self::wait_listening`].
-    keep_alive_at: Option<Instant>,
     cancel_key: (i32, i32),
     /// Counts against the user's connection limit.
     _place: Place,
@@ -76,7 +73,6 @@ impl ClientSession {
                 scope: Scope { zone: session.zone.clone(), watch: Arc::new(Limits::of(&backend)) },
                 runner: Runner::new(session, registered, backend, user, options.profile, options.trace),
                 is_skipping: false,
-                keep_alive_at: None,
                 cancel_key: (pid, secret),
                 _place,
             })
@@ -292,26 +288,16 @@ impl ClientSession {
         self.portals.close(name);
     }
 
-    /// Waits for the client's input. Keeps the transaction and advisory locks alive meanwhile, and enforces
-    /// `idle_in_transaction_session_timeout`.
+    /// Waits for the client's input, and enforces `idle_in_transaction_session_timeout`.
     pub async fn wait<T>(&mut self, input: impl Future<Output = Result<T, End>>) -> Result<T, End> {
-        if !self.runner.session.has_to_stay() {
+        let Some(limit) = self.settings().known().idle_timeout.filter(|_| self.status() != Status::Idle)
+        else {
             return input.await;
-        }
-        let mut left = self.settings().known().idle_timeout.filter(|_| self.status() != Status::Idle);
-        let mut input = std::pin::pin!(input);
-        loop {
-            let wait = left.unwrap_or(KEEP_ALIVE).min(KEEP_ALIVE);
-            if let Some(input) = self.runner.timer.limit(|| wait, &mut input).await {
-                return input;
-            }
-            left = left.map(|left| left - wait);
-            if left.is_some_and(|left| left.is_zero()) {
-                let why = "terminating connection due to idle-in-transaction timeout";
-                return Err(End::Fatal(SqlError::new(state::IDLE_IN_TRANSACTION, why)));
-            }
-            self.keep_alive().await;
-        }
+        };
+        self.runner.timer.limit(|| limit, std::pin::pin!(input)).await.unwrap_or_else(|| {
+            let why = "terminating connection due to idle-in-transaction timeout";
+            Err(End::Fatal(SqlError::new(state::IDLE_IN_TRANSACTION, why)))
+        })
     }
 
     /// Whether it listens to a channel and has no open transaction, so that it can receive notifications.
@@ -322,14 +308,9 @@ impl ClientSession {
     /// Replaces [`Self::wait`] while the session is listening. Cancels `input` and returns none if there may
     /// be notifications to deliver.
     pub async fn wait_listening<T>(&mut self, input: impl Future<Output = T>) -> Option<T> {
-        let keep_alive_at = *self.keep_alive_at.get_or_insert_with(|| Instant::now() + KEEP_ALIVE);
         tokio::select! {
             biased;
             input = input => Some(input),
-            () = sleep_until(keep_alive_at), if self.runner.session.has_to_stay() => {
-                self.keep_alive().await;
-                None
-            }
             () = self.runner.notifications.wait() => None,
         }
     }
@@ -337,12 +318,6 @@ impl ClientSession {
     /// Passes on the notifications that have arrived. The session must be listening.
     pub fn deliver_notifications(&mut self, client: &mut dyn Client) {
         self.runner.notifications.deliver(&self.runner.session, client);
-    }
-
-    #[inline(never)]
-    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        self.keep_alive_at = None;
-        Box::pin(self.runner.session.keep_alive())
     }
 
     /// Returns false if the step is to be skipped.
@@ -364,7 +339,7 @@ impl ClientSession {
     }
 
     async fn end_batch(&mut self, client: &mut dyn Client) {
-        (self.is_skipping, self.keep_alive_at) = (false, None);
+        self.is_skipping = false;
         self.runner.finish(client).await;
         self.close_ended_portals();
     }

@@ -37,9 +37,6 @@ const LOG_TARGET: &str = "trandb_gateway::postgres::running";
 /// How often a long statement checks that its client is still connected.
 const CONNECTION_CHECK: Duration = Duration::from_secs(1);
 
-/// How often an idle session renews its transaction and its advisory locks.
-pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(1);
-
 pub(super) struct Runner {
     /// The entry in `pg_stat_activity`.
     registered: Registered,
@@ -326,15 +323,9 @@ impl Runner {
         Ok(Err(error))
     }
 
-    /// Keeps the transaction alive for as long as the client takes.
     async fn next_copy_input(&mut self, client: &mut dyn Client) -> Result<CopyInput, End> {
-        let mut input = client.copy_input();
-        loop {
-            match timeout(KEEP_ALIVE, &mut input).await {
-                Ok(input) => return input.and_then(|input| self.check_terminated().map(|()| input)),
-                Err(_) => self.session.keep_alive().await,
-            }
-        }
+        let input = client.copy_input().await?;
+        self.check_terminated().map(|()| input)
     }
 
     fn record(&mut self, prepared: &Prepared, took: Duration, result: &Result<Answer>) {

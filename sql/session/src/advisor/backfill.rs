@@ -104,7 +104,7 @@ impl Session {
         let mut start = backfills.resume(index, &*self.shared.catalog(true).await?);
         let (deadline, mut rows) = (database.now() + SLICE, ROWS_AT_ONCE);
         while database.now() < deadline && !database.is_under_pressure() {
-            self.go_on().await?;
+            self.check_cancelled()?;
             let environment = self.environment(self.committed_catalog(false).await?);
             let is_wanted = |table: &&Arc<Table>| table.indexes.contains(index);
             let Some(table) = environment.catalog.table(table).filter(is_wanted) else { break };

@@ -127,7 +127,7 @@ impl Session {
                 && key.iter().all(|part| table.column(part.column).is_some())
         };
         for _ in 0..ATTEMPTS_MAX {
-            self.go_on().await?;
+            self.check_cancelled()?;
             if !self.shared.catalog(true).await?.table(seen.id).is_some_and(|table| is_unchanged(table)) {
                 break;
             }

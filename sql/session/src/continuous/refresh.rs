@@ -60,7 +60,7 @@ impl Refresh {
         let name = aggregate(self.id, &*session.catalog(false).await?)?.0.name.clone();
         let mut retries = 0;
         while self.log.is_some() || self.window.is_some() {
-            session.go_on().await?;
+            session.check_cancelled()?;
             let stepped = Box::pin(self.clone().step(session)).await;
             session.roll_back().await;
             match stepped {

@@ -270,8 +270,7 @@ async fn read_changes(
 ) -> Result<()> {
     let mut decoder = Decoder::open(session, sink.progress.confirmed, options).await?;
     while !sink.is_full() && !decoder.advance(session, Some(upto), sink).await? {
-        session.keep_alive().await;
-        session.go_on().await?;
+        session.check_cancelled()?;
     }
     if consumes {
         // A retry of the statement would not see these changes again.

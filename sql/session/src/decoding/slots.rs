@@ -147,7 +147,7 @@ impl Session {
         }
         loop {
             match self.replication()?.drop_slot(name).await {
-                Err(error) if waits && error.state() == state::OBJECT_IN_USE => self.go_on().await?,
+                Err(error) if waits && error.state() == state::OBJECT_IN_USE => self.check_cancelled()?,
                 result => {
                     return result.map(|()| {
                         self.shared.database.audit(&format!("DROP_REPLICATION_SLOT {name}"), None)

@@ -50,7 +50,7 @@ impl Session {
     }
 
     async fn run_chunk_step(&mut self, table: &Table, task: &mut Task) -> Result<bool> {
-        self.go_on().await?;
+        self.check_cancelled()?;
         let catalog = self.next_catalog().await?;
         self.lock_for_writing(table.id).await?;
         self.begin_statement().await?;
@@ -84,8 +84,7 @@ impl Session {
         let timeout = self.settings.all().get("lock_timeout").filter(|ms| *ms != "0").cloned();
         let lock_timeout = LockTimeout::new(timeout.as_ref().or(Some(&WAIT_MS.to_owned())));
         for attempt in 0..ATTEMPTS_MAX {
-            self.go_on().await?;
-            self.transaction().store.keep_alive().await;
+            self.check_cancelled()?;
             task.wait = if attempt < YIELDING_ATTEMPTS { LockWait::Fail } else { LockWait::Wait };
             let error = match worker.commit_chunk_step(table, task, lock_timeout).await {
                 Err(error) => error,

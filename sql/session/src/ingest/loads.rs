@@ -4,7 +4,7 @@ use super::{in_same_keyspace, interrupted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::store::Put;
-use trandb_sql_exec::kv::{Database, KvTransaction, SortedLoad};
+use trandb_sql_exec::kv::{Database, SortedLoad};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// The loads together may hold this much even if the node is short of memory.
@@ -19,20 +19,17 @@ pub(super) struct Loads {
     incomplete: BTreeSet<Arc<str>>,
 }
 
-/// Does the work of a load that is due, and keeps the transaction alive meanwhile.
+/// Does the work of a load that is due.
 async fn advance(
     keyspace: &Arc<str>,
     load: &mut SortedLoad,
     incomplete: &mut BTreeSet<Arc<str>>,
-    store: &mut dyn KvTransaction,
 ) -> Result<()> {
     // It stays incomplete if this future is dropped.
     if !incomplete.insert(keyspace.clone()) {
         return Err(interrupted());
     }
-    while load.advance().await? {
-        store.keep_alive().await;
-    }
+    while load.advance().await? {}
     incomplete.remove(keyspace);
     Ok(())
 }
@@ -52,7 +49,7 @@ impl Loads {
     }
 
     /// Takes puts that have values and cannot be duplicates.
-    pub(super) async fn write(&mut self, puts: Vec<Put>, store: &mut dyn KvTransaction) -> Result<()> {
+    pub(super) async fn write(&mut self, puts: Vec<Put>) -> Result<()> {
         for same in puts.chunk_by(in_same_keyspace) {
             let keyspace = &same[0].keyspace;
             if !self.running.contains_key(keyspace) {
@@ -65,13 +62,13 @@ impl Loads {
         drop(puts);
 
         for (keyspace, load) in &mut self.running {
-            advance(keyspace, load, &mut self.incomplete, store).await?;
+            advance(keyspace, load, &mut self.incomplete).await?;
         }
         while self.holds_too_much() {
             let largest = self.running.iter_mut().max_by_key(|(_, load)| load.bytes());
             let Some((keyspace, load)) = largest else { break };
             load.shrink();
-            advance(keyspace, load, &mut self.incomplete, store).await?;
+            advance(keyspace, load, &mut self.incomplete).await?;
         }
         Ok(())
     }
@@ -83,16 +80,16 @@ impl Loads {
     }
 
     /// Makes the writes of a keyspace durable.
-    pub(super) async fn flush(&mut self, keyspace: &str, store: &mut dyn KvTransaction) -> Result<()> {
+    pub(super) async fn flush(&mut self, keyspace: &str) -> Result<()> {
         let Some((keyspace, mut load)) = self.running.remove_entry(keyspace) else { return Ok(()) };
         load.flush();
-        advance(&keyspace, &mut load, &mut self.incomplete, store).await
+        advance(&keyspace, &mut load, &mut self.incomplete).await
     }
 
     /// Makes all writes durable. Fails if any were lost, also earlier.
-    pub(super) async fn flush_all(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
+    pub(super) async fn flush_all(&mut self) -> Result<()> {
         while let Some(keyspace) = self.running.keys().next().cloned() {
-            self.flush(&keyspace, store).await?;
+            self.flush(&keyspace).await?;
         }
         if self.incomplete.is_empty() { Ok(()) } else { Err(interrupted()) }
     }

@@ -91,7 +91,7 @@ impl Session {
         for store in &stores {
             let mut next = (!roles.is_empty()).then(Bytes::new);
             while let Some(start) = next {
-                self.go_on().await?;
+                self.check_cancelled()?;
                 let objects;
                 (objects, next) = self.storage(store).list(start).await?;
                 for object in objects {

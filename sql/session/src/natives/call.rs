@@ -98,7 +98,7 @@ impl Session {
         params: Vec<Typed>,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            self.go_on().await?;
+            self.check_cancelled()?;
             self.transaction().store.has_several_statements();
             self.run_dynamic(text, params, Demand::All).await
         })

@@ -105,7 +105,7 @@ impl Session {
         let ended = async {
             let mut first: Option<BTreeSet<_>> = None;
             loop {
-                let (sessions, _) = database.sessions_and_jobs().await;
+                let (sessions, _) = database.sessions_and_jobs(None).await;
                 let others = sessions.iter().filter(|session| session.pid != self.connection);
                 let work: BTreeSet<_> =
                     others.filter_map(|session| Some((session.pid, began(session)?))).collect();

@@ -21,7 +21,6 @@ use super::index_load::is_worth_loading;
 use super::migration::is_replaced;
 use super::table_steps::{Patience, Records};
 use dropped_indexes::dropped_indexes;
-use futures_util::future::{Either, select};
 use staging::{keeps_columns, with_additions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,9 +32,6 @@ use trandb_sql_types::parse::ast::{Ddl, LockMode, ObjectKind};
 
 /// The setting with which the first schema change of a transaction block runs online too.
 pub(super) const ONLINE_DDL: &str = "trandb.online_ddl";
-
-/// How often the statement's transaction is kept alive during a build, in microseconds.
-const KEEP_ALIVE_MICROS: u64 = 500_000;
 
 /// The hidden objects that a transaction has published in a table.
 pub(super) struct Staged {
@@ -153,24 +149,7 @@ impl Session {
         (builder.database, builder.settings) = (self.database.clone(), self.settings.clone());
         (builder.is_cancelled, builder.building_for) =
             (self.is_cancelled.clone(), Some(self.locks.transactions.clone()));
-        let database = self.shared.database.clone();
-        let mut work = Box::pin(builder.build_staged(before, &staged, &tables, &after));
-        let built = loop {
-            match select(&mut work, database.sleep(KEEP_ALIVE_MICROS)).await {
-                Either::Left((built, _)) => break built,
-                // The builder may hold a lock that this waits for.
-                Either::Right(_) => match select(&mut work, self.keep_alive()).await {
-                    Either::Left((built, alive)) => {
-                        alive.await;
-                        break built;
-                    }
-                    Either::Right(_) => {}
-                },
-            }
-        };
-        drop(work);
-
-        built?;
+        Box::pin(builder.build_staged(before, &staged, &tables, &after)).await?;
         self.adopt_staged(&staged).await
     }
 
@@ -192,7 +171,7 @@ impl Session {
         Ok(Some(table))
     }
 
-    /// Runs in a session of its own, so that the statement's transaction can be kept alive meanwhile.
+    /// Runs in a session of its own, whose transactions commit while the statement's stays open.
     async fn build_staged(
         &mut self,
         before: &Catalog,

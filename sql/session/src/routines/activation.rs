@@ -34,9 +34,6 @@ const STEPS_AT_ONCE: usize = 1024;
 /// The work that a statement counts for.
 pub(super) const STEP_UNITS: usize = 256;
 
-/// How often the transaction is kept alive while a function only computes.
-const KEEP_ALIVE_MICROS: i64 = 500_000;
-
 pub(crate) type Typed = (Value, Type);
 
 /// The state of the session for which plans were made. Equal states share one allocation.
@@ -394,7 +391,7 @@ impl<'a> Activation<'a> {
         spend(bytes)
     }
 
-    /// Counts a statement. Now and then it yields, keeps the transaction alive, and notices a cancellation.
+    /// Counts a statement. Now and then it yields, and notices a cancellation.
     pub(crate) async fn step(&mut self) -> Result<()> {
         if self.count_step()? { Box::pin(self.end_turn()).await } else { Ok(()) }
     }
@@ -410,11 +407,6 @@ impl<'a> Activation<'a> {
     pub(crate) async fn end_turn(&mut self) -> Result<()> {
         self.session.routines.steps = 0;
         trandb_sql_types::budget::yield_now().await;
-        let now = self.session.shared.database.now();
-        if now - self.session.routines.stayed >= KEEP_ALIVE_MICROS {
-            self.session.routines.stayed = now;
-            self.session.keep_alive().await;
-        }
         if self.session.is_cancelled.load(std::sync::atomic::Ordering::Relaxed) {
             Err(SqlError::canceled())
         } else {

@@ -88,6 +88,4 @@ pub(super) struct Routines {
     pub(super) unfetched: Option<Box<crate::cursors::Unfetched>>,
     /// Statements since other tasks last had a turn.
     steps: usize,
-    /// When the transaction was last kept alive.
-    stayed: i64,
 }

@@ -112,7 +112,7 @@ impl Session {
         for (position, (statement, _)) in self.parse(text).await?.into_iter().enumerate() {
             if position > 0 {
                 trandb_sql_types::budget::yield_now().await;
-                self.go_on().await?;
+                self.check_cancelled()?;
             }
             let prepared = Prepared::new(Some(statement), Vec::new(), None);
             let result = self.run_nested(&prepared, &variables, &values, demand).await;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
-    Activity, Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values,
+    Activity, Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values, WeakLock,
 };
 use trandb_sql_exec::kv::{
     AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
@@ -127,7 +127,7 @@ impl AccessControl for Unavailable {
 }
 
 impl ClusterSessions for Unavailable {
-    fn sessions_and_jobs(&self) -> BoxFuture<'_, (Vec<Activity>, bool)> {
+    fn sessions_and_jobs(&self, _: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)> {
         Box::pin(ready((Vec::new(), false)))
     }
 }

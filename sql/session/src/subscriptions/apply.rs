@@ -214,7 +214,7 @@ impl Session {
             for rows in target.statements(&step)? {
                 self.apply_rows(&target.table, &rows).await?;
                 yield_now().await;
-                self.go_on().await?;
+                self.check_cancelled()?;
             }
         }
         Ok(())

@@ -113,7 +113,7 @@ impl Worker<'_> {
     /// Rolls back and stores an error. Unless it is transient, it is counted and may disable the subscription.
     async fn record(&mut self, error: &SqlError, count: &(dyn Fn(&mut Progress) + Sync)) -> Result<()> {
         self.session.roll_back().await;
-        self.session.go_on().await?;
+        self.session.check_cancelled()?;
         self.require_current().await?;
         let is_counted = !is_transient(error);
         let store = |progress: &mut Progress| {

@@ -15,7 +15,7 @@ const POSITION_LINGER_MICROS: u64 = 200_000;
 /// A group of this age ends at the next opportunity, which bounds how long it holds its row locks.
 const GROUP_MICROS_MAX: u64 = 500_000;
 
-/// The longest wait for a message. The worker must keep its transaction alive, and notice a cancellation.
+/// The longest wait for a message. The worker must notice a cancellation.
 pub(super) const WAIT_MICROS_MAX: u64 = 200_000;
 
 /// The state of a replication stream.

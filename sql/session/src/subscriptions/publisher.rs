@@ -43,8 +43,7 @@ async fn wait_for<T>(mut request: BoxFuture<'_, Result<T>>, session: &mut Sessio
         {
             return result;
         }
-        session.go_on().await?;
-        session.keep_alive().await;
+        session.check_cancelled()?;
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! A job's lease does not keep two workers from overlapping. The epoch does: every commit locks the progress and checks it.
 
-use super::position::WAIT_MICROS_MAX;
 use crate::Session;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_exec::kv::Fault;
@@ -48,15 +47,13 @@ pub(super) struct Worker<'a> {
     pub(super) subscription: &'a Subscription,
     /// As of its last commit.
     pub(super) progress: Progress,
-    kept_alive_at: i64,
     messages: u64,
 }
 
 impl<'a> Worker<'a> {
     /// Begins a new epoch, in which no earlier worker can commit.
     pub(super) async fn start(session: &'a mut Session, subscription: &'a Subscription) -> Result<Self> {
-        let mut worker =
-            Self { session, subscription, progress: Progress::default(), kept_alive_at: 0, messages: 0 };
+        let mut worker = Self { session, subscription, progress: Progress::default(), messages: 0 };
         let stored = worker.lock_progress().await?;
         let pid = worker.session.connection;
         worker.commit_with(Progress { epoch: stored.epoch + 1, pid, copying: None, ..stored }).await?;
@@ -96,13 +93,7 @@ impl<'a> Worker<'a> {
         if self.messages.is_multiple_of(MESSAGES_PER_TURN) {
             yield_now().await;
         }
-
-        let now = self.session.shared.database.now();
-        if now.abs_diff(self.kept_alive_at) >= WAIT_MICROS_MAX {
-            self.kept_alive_at = now;
-            self.session.go_on().await?;
-            self.session.keep_alive().await;
-        }
+        self.session.check_cancelled()?;
         Ok(())
     }
 

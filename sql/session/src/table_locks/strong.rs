@@ -8,6 +8,7 @@ use super::{Wait, not_available, with_roots};
 use crate::table_steps::{Patience, Records};
 use crate::{Session, without_transaction};
 use bytes::Bytes;
+use futures_util::future::{Either, select};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{
@@ -29,8 +30,8 @@ const COMMIT_STEPS_MAX: usize = 25;
 /// The number of keys per lock request.
 const KEYS_AT_ONCE: usize = 1024;
 
-/// The first and the longest pause between two readings of the sessions' lists.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
+/// The pause before a request reads the sessions' lists again or starts again, in microseconds, if there is no lock to wait for.
+const PAUSE_MICROS: u64 = 25_000;
 
 /// A deadlock may be due only to the statements that queue behind a waiting request. So the request lets them pass, this many times.
 const YIELDS_MAX: u32 = 3;
@@ -85,7 +86,8 @@ impl Session {
             return Err(needs_upgrade("locking a table against writers"));
         }
         if open.store.locks.tables.companion.is_none() {
-            let companion = open.store.locks.tables.companion.insert(database.begin(Begin::default()).await?);
+            let companion =
+                open.store.locks.tables.companion.insert(database.begin(Begin::lock_holder()).await?);
             companion.join_session(&self.locks.transactions);
         }
         self.register_table_user();
@@ -110,7 +112,7 @@ impl Session {
             if yields > YIELDS_MAX {
                 return Err(SqlError::new(state::DEADLOCK_DETECTED, "deadlock detected"));
             }
-            database.sleep((PAUSES.1 / 4 * yields).as_micros() as u64).await;
+            database.sleep(PAUSE_MICROS * u64::from(yields)).await;
         }
     }
 
@@ -210,8 +212,7 @@ impl Session {
             if wait == Wait::No || wait == Wait::AtCommit && steps == COMMIT_STEPS_MAX {
                 return Err(not_available(table, wait, &open.catalog));
             }
-            KvTransaction::keep_alive(&mut *open.store).await;
-            self.go_on().await?;
+            self.check_cancelled()?;
         }
         Ok(())
     }
@@ -229,27 +230,39 @@ impl Session {
         let token = waiter_token(database.random());
         let _token = self.locks.unlocked_tables.insert(token);
 
-        let (mut lock_timeout, mut credit) = (self.settings.known().lock_timeout, Duration::ZERO);
-        let (mut pause, mut before) = (PAUSES.0, TableUsers::Running);
+        let (mut lock_timeout, mut step) = (self.settings.known().lock_timeout, None);
+        let (mut sessions, mut is_complete) = database.sessions_and_jobs(None).await;
+        let mut was_deadlocked = false;
         loop {
-            let (sessions, is_complete) = database.sessions_and_jobs().await;
             let users = table_users(token, &sessions);
-            match (before, users) {
-                (_, TableUsers::Ended) if is_complete || grant.token.is_none() => return Ok(true),
-                (_, TableUsers::Ended) => break,
+            let awaited = match users {
+                TableUsers::Ended if is_complete || grant.token.is_none() => return Ok(true),
+                TableUsers::Ended => break,
                 _ if wait == Wait::No => return Err(not_available(grant.tables[0], wait, &catalog)),
                 // The nodes answer at different moments, so a cycle must be seen twice.
-                (TableUsers::Deadlocked, TableUsers::Deadlocked) => return Ok(false),
-                _ => before = users,
-            }
+                TableUsers::Deadlocked if was_deadlocked => return Ok(false),
+                TableUsers::Deadlocked => None,
+                TableUsers::Running(lock) => lock,
+            };
+            was_deadlocked = users == TableUsers::Deadlocked;
 
-            if credit.is_zero() {
-                credit = lock_timeout.step()?;
-            }
-            database.sleep(pause.min(credit).as_micros() as u64).await;
-            (credit, pause) = (credit.saturating_sub(pause), PAUSES.1.min(2 * pause));
-            self.keep_alive().await;
-            self.go_on().await?;
+            let mut listing = Box::pin(async {
+                if awaited.is_none() {
+                    database.sleep(PAUSE_MICROS).await;
+                }
+                database.sessions_and_jobs(awaited).await
+            });
+            (sessions, is_complete) = loop {
+                let mut timer = match step.take() {
+                    Some(timer) => timer,
+                    None => database.sleep(lock_timeout.step()?.as_micros() as u64),
+                };
+                if let Either::Right((listed, _)) = select(&mut timer, &mut listing).await {
+                    step = Some(timer);
+                    break listed;
+                }
+                self.check_cancelled()?;
+            };
         }
 
         let revoke = |catalog: &Catalog| {

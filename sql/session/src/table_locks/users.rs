@@ -3,7 +3,7 @@
 use crate::OfNode;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use trandb_sql_catalog::store::Activity;
+use trandb_sql_catalog::store::{Activity, WeakLock};
 
 /// See the [module](self).
 #[derive(Default)]
@@ -18,6 +18,16 @@ pub(crate) struct Registration {
 impl TableUsers {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<u64, Activity>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until this node's sessions of a process no longer have a lock.
+    pub async fn release_of(&self, (pid, lock): WeakLock) {
+        let lists = Vec::from_iter(
+            self.entries().values().filter(|user| user.pid == pid).map(|user| user.unlocked_tables.clone()),
+        );
+        for list in lists {
+            list.removal_of(&lock).await;
+        }
     }
 
     /// Adds the sessions that hold or await weak locks now, and that a list lacks.

@@ -238,7 +238,7 @@ impl Session {
         wait: Wait,
     ) -> Result<()> {
         let _waiting = self.locks.list.add(LockTarget::table(table, mode), false);
-        let mut gate = self.shared.database.begin(Begin::default()).await?;
+        let mut gate = self.shared.database.begin(Begin::lock_holder()).await?;
         gate.join_session(&self.locks.transactions);
         let waited =
             self.lock_keys(Some(&mut *gate), (&[holder_key(token)], KeyMode::Share), table, wait).await;

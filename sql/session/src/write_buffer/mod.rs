@@ -382,8 +382,6 @@ impl WriteBuffer {
                         listed = LockTarget::row(keyspace, lock)
                             .map(|row| self.session_locks.list.add(row, false));
                     }
-                    self.session_locks.keep_alive().await;
-                    self.locks.keep_alive().await;
                 }
             }
         }

@@ -308,13 +308,6 @@ impl KvTransaction for WriteBuffer {
         self.inner.set_lease(lease);
     }
 
-    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.locks.keep_alive().await;
-            self.inner.keep_alive().await;
-        })
-    }
-
     fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
             let result = match self.write_last().await {

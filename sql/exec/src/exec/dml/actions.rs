@@ -206,11 +206,11 @@ async fn run_as_owner(
         exec.memory_max,
     );
     (inner.written, inner.scratch) = (exec.written.take(), exec.scratch.take());
-    (inner.memory, inner.stayed, inner.worked) = (exec.memory, exec.stayed, exec.worked);
+    (inner.memory, inner.worked) = (exec.memory, exec.worked);
     let result = run_steps(steps, searches, writers, &mut inner).await;
 
     (exec.written, exec.scratch) = (inner.written.take(), inner.scratch.take());
-    (exec.memory, exec.stayed, exec.worked) = (inner.memory, inner.stayed, inner.worked);
+    (exec.memory, exec.worked) = (inner.memory, inner.worked);
     drop(inner);
     exec.store.0.act_as(caller);
     result

@@ -4,7 +4,7 @@
 //! push, push, … ─▶ advance, until false ─▶ push, push, … ─▶ flush ─▶ advance, until false
 //! ```
 //!
-//! Each call of `advance` is short, so that the caller can keep its transaction alive. After an error, any of the puts may be missing.
+//! Each call of `advance` is short, so that the caller can notice a cancellation. After an error, any of the puts may be missing.
 
 mod runs;
 mod stream;

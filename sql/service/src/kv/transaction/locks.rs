@@ -1,14 +1,13 @@
 //! Translates the lock requests of SQL.
 
 use super::{Transaction, values};
-use crate::kv::errors::translated;
+use crate::kv::errors::{lock_error, translated};
 use crate::kv::store::REQUEST_MAX;
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
 use trandb_backend::{KeyLocks, LockWait, SessionOp, SessionReply};
 use trandb_cluster::txn::{self, Keep};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ErrorCode, NodeId, Timestamp, TxnId};
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::lock_latest;
@@ -46,14 +45,9 @@ impl Transaction {
         others.map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) }).collect()
     }
 
-    /// Whether lost locks are revoked. Otherwise a transaction has to request them again to find out.
-    fn revokes_locks(&self) -> bool {
-        self.source.backend.cluster_version() >= ClusterVersion::V12
-    }
-
     /// See [`KvTransaction::holds_locks`](trandb_sql::kv::KvTransaction::holds_locks).
     pub(super) async fn verify_locks(&self, is_final: bool) -> Result<Option<bool>> {
-        if !self.revokes_locks() {
+        if !self.revokes_locks {
             return Ok(None);
         }
         let Some(txn) = &self.txn else { return Ok(Some(true)) };
@@ -73,10 +67,10 @@ impl Transaction {
     ) -> Result<Option<Values>> {
         let siblings = self.siblings();
         let wait = LockWait { limit, siblings: &siblings, is_cancelled };
-        let verifies = keyspace == CATALOG && !self.revokes_locks();
+        let verifies = keyspace == CATALOG && !self.revokes_locks;
         self.has_locked = true;
         let op = SessionOp::Lock { locks: key_locks(keyspace, keys, lock), wait, verifies };
-        match self.run(op).await.map_err(translated)? {
+        match self.run(op).await.map_err(|error| lock_error(error, keyspace))? {
             SessionReply::TimedOut => Ok(None),
             other => values(other).map(Some),
         }
@@ -119,7 +113,8 @@ impl Transaction {
             }
         };
         self.has_locked = true;
-        Ok(match self.run(op).await.map_err(translated)? {
+        let awaited = if let LockAhead::Rows { keyspace, .. } = ahead { &**keyspace } else { "" };
+        Ok(match self.run(op).await.map_err(|error| lock_error(error, awaited))? {
             SessionReply::Done => LockedAhead::Done,
             SessionReply::TimedOut => LockedAhead::TimedOut,
             SessionReply::Busy(busy) => LockedAhead::Busy(busy),

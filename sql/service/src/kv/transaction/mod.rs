@@ -18,6 +18,7 @@ use trandb_backend::{
 };
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_sql::change_record::{RECORD_LIFETIME, RECORDS};
@@ -39,6 +40,8 @@ pub(crate) struct Transaction {
     written: u32,
     /// It has asked for a lock, and so may have seen more than its snapshot.
     has_locked: bool,
+    /// Whether its lost locks are revoked. One that is older than cluster version 12 has to request them again to find out.
+    revokes_locks: bool,
     has_doubled_limits: bool,
     /// The numbers of the keyspaces that it has written to. A dropped keyspace has no name any more.
     keyspaces: BTreeMap<Arc<str>, KeyspaceId>,
@@ -71,6 +74,7 @@ impl Transaction {
     pub(crate) fn new(source: Source, begin: Begin) -> Self {
         Self {
             forwarded: source.worker.as_ref().and_then(|worker| worker.replace_commit(None)),
+            revokes_locks: source.backend.cluster_version() >= ClusterVersion::V12,
             source,
             txn: None,
             begin,
@@ -104,7 +108,8 @@ impl Transaction {
         };
         let (read_only, at) = (self.begin.read_only, self.begin.at.map(timestamp_of));
         let id = self.forwarded.as_ref().map(|forwarded| forwarded.txn);
-        let (backend, begin) = (&self.source.backend, BeginSession { id, isolation, read_only, at });
+        let (backend, is_lock_holder) = (&self.source.backend, self.begin.is_lock_holder);
+        let begin = BeginSession { id, isolation, read_only, at, is_lock_holder };
         let txn = self.source.ask(REQUEST_MAX, |context| backend.begin_session(begin, context)).await?;
         if let Some(session) = &self.session {
             session.entries().push(*self.listed.insert((txn.id().begin.0, txn.id().node.0)));

@@ -257,15 +257,6 @@ impl KvTransaction for Transaction {
         })
     }
 
-    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            if self.txn.is_some() {
-                // An empty write leaves a running statement's snapshot as it is. If the transaction has ended, the next request tells.
-                drop(self.run(SessionOp::Write(&[])).await);
-            }
-        })
-    }
-
     fn close<'a>(&'a mut self, keyspace: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             match self.ask(TxnOp::Close(keyspace.to_owned())).await {
