@@ -11,6 +11,9 @@ use trandb_sql_catalog::store::{Page, Range};
 use trandb_sql_catalog::stored::{row_key, row_value};
 use trandb_sql_types::error::Result;
 
+/// A page of this size gives way to other sessions. A scan of a local partition never has to wait, and would keep its thread.
+const YIELDING_ROWS: usize = 256;
+
 /// Marks a cursor as the key of a batch. No row key begins with it.
 const IN_BATCHES: &[u8] = &[u8::MAX];
 
@@ -32,6 +35,9 @@ pub fn scan_stored<'f>(
     Box::pin(async move {
         let (keyspace, how) = (range.keyspace.clone(), range.how);
         let page = store.scan(range).await?;
+        if page.entries.len() >= YIELDING_ROWS {
+            trandb_sql_types::budget::yield_now().await;
+        }
         load_page(store, &keyspace, page, how, is_wanted).await
     })
 }

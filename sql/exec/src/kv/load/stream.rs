@@ -102,11 +102,14 @@ impl Stream {
     pub(super) async fn advance(&mut self) -> Result<bool> {
         let count_max = BATCH_FACTOR * self.database.bulk_rows();
         if self.is_merging {
+            trandb_sql_types::budget::yield_now().await;
             self.merge(count_max).await?;
         } else if self.last_key.is_none() {
             if !self.is_flushing && !self.must_sort() {
                 return Ok(false);
             }
+            // Another thread takes over this one's sessions meanwhile.
+            trandb_sql_types::budget::yield_now().await;
             self.sort().await?;
         } else if self.gathered_count >= count_max
             || self.gathered.0.len() >= BATCH_BYTES
