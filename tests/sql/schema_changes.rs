@@ -518,9 +518,17 @@ fn an_expression_index_shows_an_older_snapshot_no_newer_rows() {
     assert_eq!(ask(&mut changer, "SELECT count(*) FROM t"), "2");
     assert_eq!(ask(&mut changer, build), "40001");
 
-    run(&mut changer, "ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ");
+    run(&mut changer, "ROLLBACK");
     run(&mut writer, "BEGIN; INSERT INTO t VALUES (4, 40)");
-    assert_eq!(ask_blocked(&mut changer, build, &mut writer, "COMMIT"), ["", ""]);
+    assert_eq!(
+        ask_blocked(
+            &mut changer,
+            &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {build}"),
+            &mut writer,
+            "COMMIT"
+        ),
+        ["", ""]
+    );
     assert_eq!(ask(&mut changer, "COMMIT; SELECT id FROM t WHERE n + 1 = 41"), "4");
 }
 

@@ -160,6 +160,25 @@ fn bulk_statements_take_their_values_together_and_return_the_rest() {
 
 #[test]
 #[ignore = "ci"]
+fn unrelated_schema_changes_leave_no_gaps_in_forwarded_inserts() {
+    let (cluster, mut sessions) = start(&[]);
+    let (mut changer, is_over) =
+        (connect(&cluster.nodes[leader(&cluster)].ports.postgres), AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        let _stop = StopOnDrop(&is_over);
+        scope.spawn(|| {
+            while !is_over.load(Ordering::Relaxed) {
+                run(&mut changer, "COMMENT ON SCHEMA public IS 'x'; COMMENT ON SCHEMA public IS NULL");
+            }
+        });
+        for expected in 1..=300 {
+            assert_eq!(number(&mut sessions[expected as usize % 3], INSERT), expected);
+        }
+    });
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_statement_draws_later_values_after_it_has_waited() {
     let (_cluster, mut sessions) = start(&[]);
     let [holder, waiter, _] = &mut sessions[..] else { unreachable!("there are three") };

@@ -154,6 +154,7 @@ impl Session {
         params: &[Value],
     ) -> Result<Ready> {
         let (catalog, is_new) = self.start_statement(statement, params).await?;
+        self.require_origin_catalog(catalog.version)?;
         if let Statement::Declare(declared) = statement {
             self.check_declaration(declared)?;
         }

@@ -30,6 +30,13 @@ fn pending(catalog: &Catalog) -> Vec<(ObjectId, RoleChange)> {
     all
 }
 
+/// Whether a change only adds markers, which have no effect without their records.
+fn only_marks(change: &RoleChange) -> bool {
+    let is_marker =
+        |granted: &Privileges| [Privileges::ROLE_MARKER, Privileges::ROW_SECURITY_MARKER].contains(granted);
+    matches!(change, RoleChange::Acls(all) if all.iter().all(|one| one.revoke.is_empty() && one.converted.is_none() && one.grant.values().all(is_marker)))
+}
+
 /// The error of a commit that has failed after it changed the cluster's users. It must not pass for a rollback, after which clients retry.
 pub(super) fn roles_remain(cause: &SqlError) -> SqlError {
     SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, "the commit failed after it had changed roles")
@@ -242,8 +249,9 @@ impl Session {
         }
         for (record, change) in pending(&open.catalog) {
             Arc::make_mut(&mut open.catalog).remove(record);
+            let is_marker = only_marks(&change);
             database.change_role(change).await?;
-            open.has_changed_roles = true;
+            open.has_changed_roles |= !is_marker;
         }
 
         // A node that lags behind the cluster may have taken a role's record for that of a dropped one.

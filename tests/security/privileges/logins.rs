@@ -71,7 +71,11 @@ fn nologin_and_valid_until_bind_every_protocol_on_every_node() {
     // These would lock out the last administrator.
     expect(
         &mut ada,
-        &[("ALTER USER ada NOLOGIN", "55000"), ("ALTER USER ada VALID UNTIL '2999-01-01'", "55000")],
+        &[
+            ("ALTER USER ada NOLOGIN", "55000"),
+            ("ALTER USER ada VALID UNTIL '2999-01-01'", "55000"),
+            ("CREATE ROLE early; ALTER USER ada NOLOGIN", "40003"),
+        ],
     );
     sign_in(node, "ada");
 }

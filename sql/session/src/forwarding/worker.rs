@@ -183,6 +183,16 @@ impl Session {
         Err(declined())
     }
 
+    /// Fails in a worker whose catalog is not the origin's, before the statement draws sequence values that would be lost.
+    pub(crate) fn require_origin_catalog(&mut self, version: i64) -> Result<()> {
+        match &self.forwarded {
+            Some(forwarded) if forwarded.catalog_version != version && !self.is_nested() => {
+                self.decline(false)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Fails in a worker. The statement then runs again in its client's session.
     pub(crate) fn refuse_if_forwarded(&mut self) -> Result<()> {
         self.decline(true)
