@@ -54,6 +54,14 @@ fn entries_that_a_sole_member_never_wrote_may_be_replaced() {
     assert!(ok, "{report}");
 }
 
+/// The partition of a dropped keyspace has decided a commit, and briefly loses its majority before the other partition knows.
+#[test]
+#[ignore = "ci/scenarios"]
+fn a_dropped_keyspace_keeps_its_decisions_through_an_outage() {
+    let (ok, report) = simulate(&["--seed", "405", "--scenario", "spread"]);
+    assert!(ok, "{report}");
+}
+
 /// No fault here makes an actor panic: the message would name the thread, which differs between runs.
 #[test]
 #[ignore = "ci/scenarios"]

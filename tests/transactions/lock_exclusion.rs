@@ -62,6 +62,8 @@ fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
     for last in ["INSERT INTO sales VALUES (1); COMMIT", "COMMIT"] {
         let (holders, mut of_session) = (hold_all(frozen), session(frozen));
         run(&mut of_session, "SELECT pg_advisory_lock(2), pg_advisory_lock(2)");
+        let mut releasing = session(frozen);
+        run(&mut releasing, "SELECT pg_advisory_lock(5)");
         let mut resuming = [(3, "lock"), (4, "unlock")].map(|(key, call)| (session(frozen), key, call));
         for (session, key, _) in &mut resuming {
             run(
@@ -78,7 +80,7 @@ fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
         for conflicting in CONFLICTS
             .map(|(_, conflicting)| conflicting)
             .into_iter()
-            .chain(["SELECT pg_advisory_xact_lock(generate_series(2, 4))"])
+            .chain(["SELECT pg_advisory_xact_lock(generate_series(2, 5))"])
         {
             eventually("the rival commits", || {
                 rival
@@ -100,6 +102,8 @@ fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
             run(&mut session, &format!("ROLLBACK TO s; SELECT pg_advisory_{call}({key})"));
             assert_eq!(ask(&mut session, "COMMIT"), "40001", "after {call}");
         }
+        assert_eq!(ask(&mut releasing, "SELECT pg_advisory_unlock(5)"), "f");
+        run(&mut releasing, "UPDATE seats SET id = id WHERE id = 9");
         assert_eq!(ask(&mut of_session, "SELECT"), "55P03");
         for too_little in ["SELECT", "SELECT pg_advisory_lock_shared(2)", "SELECT pg_advisory_unlock(2)"] {
             run(&mut of_session, too_little);

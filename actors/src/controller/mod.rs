@@ -255,7 +255,7 @@ impl Controller {
         tokio::spawn(async move {
             let database = &database;
             let empty = |keyspace| async move {
-                match database.empty_keyspace(keyspace).await {
+                match database.empty_keyspace(keyspace, None).await {
                     Ok(()) => tracing::info!(%keyspace, "dropped keyspace fully deleted"),
                     Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
                 }

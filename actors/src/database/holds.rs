@@ -48,6 +48,27 @@ pub(super) fn lost_for(
     downtimes.get(voters.len().saturating_sub(1) / 2).copied()
 }
 
+/// Whether an operator has given up a group that lacks a majority, by removing or decommissioning its nodes. `removing` is about to go too.
+pub(super) fn is_given_up(
+    context: &NodeContext,
+    state: &SystemState,
+    partition: PartitionId,
+    removing: Option<NodeId>,
+) -> bool {
+    let Some(lost) = lost_for(context, state, partition) else { return false };
+    let is_leaving = |node: &NodeId| {
+        removing == Some(*node) || state.layout.leaving.get(node) == Some(&Departure::Decommission)
+    };
+    let is_gone = |node: &&NodeId| {
+        state.nodes.get(node).is_some_and(|info| info.removed)
+            || is_leaving(node) && !context.is_node_up(**node)
+    };
+    let voters = voters(context, state, partition);
+    let planned = state.partitions.get(&partition).into_iter().flat_map(|info| &info.replicas);
+    2 * voters.iter().filter(is_gone).count() >= voters.len()
+        || lost >= DROPPED_LOST_AFTER && voters.iter().chain(planned).any(is_leaving)
+}
+
 /// The dropped keyspaces with a partition that is lost for good, or that would keep a node from being decommissioned.
 pub(crate) fn unservable_keyspaces(context: &NodeContext, state: &SystemState) -> BTreeSet<KeyspaceId> {
     if state.dropped_keyspaces.is_empty() {
@@ -117,7 +138,7 @@ impl Database {
             return Err(Error::unavailable("a history hold still needs a dropped keyspace on the node"));
         }
         for keyspace in lost {
-            self.empty_keyspace(keyspace).await?;
+            self.empty_keyspace(keyspace, Some(node)).await?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Keyspaces, as operators ask for them.
 
-use super::holds::lost_for;
+use super::holds::{is_given_up, lost_for};
 use super::{Database, RequestContext};
 use futures_util::future::try_join_all;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ impl Database {
                 let command = SystemCommand::DropKeyspace { name };
                 let id = self.change_keyspace(command, is_gone, context).await?;
                 // From then on nobody can write to it, whatever map he has.
-                self.drop_keys(id, context).await.map_err(|error| {
+                self.drop_keys(id, None, context).await.map_err(|error| {
                     Error::unknown(format!("the keyspace is being dropped, but {}", error.message))
                 })?;
                 Ok(KeyspaceResponse::Dropped)
@@ -173,18 +173,28 @@ impl Database {
 
     /// Takes a step of a dropped keyspace's removal in all partitions. Returns whether another step is needed.
     ///
-    /// Partitions of its own are removed as a whole, once the commits that they decided are resolved. Those without a majority are
-    /// skipped: they accept no writes, and waiting for them would make a lost replica block the drop for ever.
-    async fn drop_keys(&self, id: KeyspaceId, context: &RequestContext) -> Result<bool, Error> {
+    /// Partitions of its own are removed as a whole, once the commits that they decided are resolved. One without a majority is not
+    /// waited for, since it accepts no writes. It stays until it is [given up](is_given_up): other partitions may need its decisions.
+    async fn drop_keys(
+        &self,
+        id: KeyspaceId,
+        removing: Option<NodeId>,
+        context: &RequestContext,
+    ) -> Result<bool, Error> {
         loop {
-            match self.drop_keys_once(id, context).await {
+            match self.drop_keys_once(id, removing, context).await {
                 Err(error) if is_moved(&error) => {}
                 result => return result,
             }
         }
     }
 
-    async fn drop_keys_once(&self, id: KeyspaceId, context: &RequestContext) -> Result<bool, Error> {
+    async fn drop_keys_once(
+        &self,
+        id: KeyspaceId,
+        removing: Option<NodeId>,
+        context: &RequestContext,
+    ) -> Result<bool, Error> {
         let system = self.context.system();
         let keeps_history = system.jobs.journal.retains(id);
         let at_once = system.version() >= ClusterVersion::V3;
@@ -197,7 +207,7 @@ impl Database {
             let (step, system) = (&step, &*system);
             async move {
                 if is_removed() && lost_for(&self.context, system, partition).is_some() {
-                    return Ok(false);
+                    return Ok(!is_given_up(&self.context, system, partition, removing));
                 }
                 if keeps_history {
                     // A closed keyspace ignores the resolution of earlier commits, which its history must include.
@@ -226,18 +236,20 @@ impl Database {
     ///
     /// # Errors
     /// When a partition cannot be reached for long. To begin again goes on where it ended.
-    pub(crate) async fn empty_keyspace(&self, id: KeyspaceId) -> Result<(), Error> {
+    pub(crate) async fn empty_keyspace(&self, id: KeyspaceId, removing: Option<NodeId>) -> Result<(), Error> {
         /// For one step.
         const WITHIN: Duration = Duration::from_secs(5);
         let context = || RequestContext::until(Instant::now() + WITHIN);
         let system = self.context.system();
         let has_own = system.active_partitions().any(|(_, info)| info.territory.keyspace == Some(id));
-        while self.drop_keys(id, &context()).await? {
+        while self.drop_keys(id, removing, &context()).await? {
             if has_own
                 || self.partitions_of(id).iter().any(|it| self.context.system().is_of_dropped_keyspace(*it))
             {
                 // The controller tries again, so that a stalled partition costs one entry per attempt.
-                return Err(Error::unavailable("commits that its partitions decided are not resolved yet"));
+                return Err(Error::unavailable(
+                    "the partitions of a dropped keyspace may have decided commits that are not resolved yet",
+                ));
             }
             tokio::time::sleep(REST).await;
         }
