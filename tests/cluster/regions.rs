@@ -268,3 +268,22 @@ fn a_lost_region_takes_no_table_times_out_and_can_be_removed() {
         eventually(&command, || try_cli(&cluster.nodes[0].ports.native, &command));
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_policy_stays_unmet_when_its_node_is_dead() {
+    let regions = Ports::free(4).into_iter().zip(["us", "eu", "eu", "eu"]).collect();
+    let mut cluster = Cluster::start_in_regions(regions, "127.0.0.1", &[]);
+    run(
+        &mut connect(&cluster.nodes[0].ports.postgres),
+        "CREATE TABLE people (id int PRIMARY KEY) WITH (regions = 'eu')",
+    );
+    cli(&cluster, "cluster policy list --wait");
+    cli(&cluster, "setting set node.dead_after 10s");
+    cluster.nodes[3].kill9();
+    std::thread::sleep(Duration::from_secs(13));
+    eventually("the report", || match listed(&cluster, "cluster policy list").pop() {
+        Some(row) if row["state"].as_str().is_some_and(|state| state.starts_with("unmet")) => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+}

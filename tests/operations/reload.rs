@@ -137,3 +137,24 @@ fn a_lower_memory_limit_evicts_keys_and_keeps_them_readable() {
         assert_eq!(client.get(key.to_string()).expect("it is read").expect("it exists").value, value(key));
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn neither_a_hangup_nor_telemetry_ends_a_start() {
+    let (once, key) = (NamedTempFile::new().expect("a file"), "0123456789abcdef".repeat(4));
+    let environment = vec![
+        (
+            "TRANDB_STORAGE__KEY_COMMAND",
+            format!("rm {} && kill -HUP $PPID; echo {key}", once.path().display()),
+        ),
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:1/a b\n".to_owned()),
+        ("RUST_LOG", "trandb_gateway=debug".to_owned()),
+        ("TRANDB_NODE__LOG_LEVEL", "info".to_owned()),
+    ];
+    let cluster = Cluster::start_with(1, &["--partitions", "1"], environment);
+    let node = &cluster.nodes[0];
+    node.wait_logged("traces are not exported");
+    node.wait_logged("reloaded the configuration");
+    connect(&node.ports.postgres).batch_execute("SELECT 1").expect("is answered");
+    assert!(!node.log().contains("DEBUG"), "{}", node.log());
+}

@@ -103,7 +103,7 @@ fn a_holder_that_has_lost_its_lock_cannot_commit_after_its_rival() {
             assert_eq!(ask(&mut session, "COMMIT"), "40001", "after {call}");
         }
         assert_eq!(ask(&mut releasing, "SELECT pg_advisory_unlock(5)"), "f");
-        run(&mut releasing, "UPDATE seats SET id = id WHERE id = 9");
+        run(&mut releasing, "INSERT INTO gate VALUES (1)");
         assert_eq!(ask(&mut of_session, "SELECT"), "55P03");
         for too_little in ["SELECT", "SELECT pg_advisory_lock_shared(2)", "SELECT pg_advisory_unlock(2)"] {
             run(&mut of_session, too_little);

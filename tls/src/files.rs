@@ -2,8 +2,10 @@
 
 use crate::TlsError;
 use rustls::RootCertStore;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::ParsedCertificate;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -71,4 +73,16 @@ pub(crate) fn written(directory: &Path) -> Vec<(PathBuf, Option<SystemTime>)> {
         (path, at)
     };
     files.into_iter().map(at).collect()
+}
+
+/// Fails unless a server with this chain would be trusted at a time, by the authorities in a directory.
+pub(crate) fn verify(directory: &Path, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), TlsError> {
+    let unfit = |error: rustls::Error| TlsError::Unfit {
+        directory: directory.to_owned(),
+        reason: format!("the certificate is not valid under ca.pem: {error}"),
+    };
+    let (first, rest) = chain.split_first().ok_or_else(|| unfit(rustls::Error::NoCertificatesPresented))?;
+    let (parsed, authorities) = (ParsedCertificate::try_from(first).map_err(unfit)?, authorities(directory)?);
+    let algorithms = crate::provider().signature_verification_algorithms.all;
+    verify_server_cert_signed_by_trust_anchor(&parsed, &authorities, rest, now, algorithms).map_err(unfit)
 }

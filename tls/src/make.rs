@@ -5,6 +5,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose,
 };
+use rustls::pki_types::UnixTime;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -123,7 +124,17 @@ fn authority(directory: &Path, now: SystemTime) -> Result<Issuer<'static, KeyPai
         prepare(&certificate, &signed.pem())?;
         [&key, &certificate].into_iter().try_for_each(|path| put_in_place(path))?;
     }
-    Ok(Issuer::new(authority, signer))
+
+    // Another authority has another name, and what is signed under this one would lock everybody out.
+    let (issuer, probe_key) = (Issuer::new(authority, signer), KeyPair::generate().map_err(unfit)?);
+    let probe = params(&[NODE_NAME], "node", 1, now)
+        .and_then(|probe| probe.signed_by(&probe_key, &issuer))
+        .map_err(unfit)?;
+    let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
+    crate::files::verify(directory, std::slice::from_ref(probe.der()), now).map_err(|_| {
+        wrong(&certificate, "this authority was not created by TranDB with ca.key, so issue the certificates with its own tools")
+    })?;
+    Ok(issuer)
 }
 
 fn client_params(wanted: &Wanted<'_>) -> Result<CertificateParams, rcgen::Error> {

@@ -7,7 +7,7 @@ use crate::{Certificate, NODE_NAME, Policy, TlsError, USER_SUFFIX, provider};
 use futures_rustls::TlsAcceptor;
 use rustls::ServerConfig;
 use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -145,7 +145,9 @@ impl NodeTls {
             state.looked = Instant::now();
             let written = files::written(&self.directory);
             if written != state.written {
-                match Made::of(&self.directory, &self.policy) {
+                let verified = files::own(&self.directory, "node")
+                    .and_then(|own| files::verify(&self.directory, &own.chain, UnixTime::now()));
+                match verified.and_then(|()| Made::of(&self.directory, &self.policy)) {
                     Ok(made) => state.made = made,
                     // They may be written at this moment, one after the other: the next look tells.
                     Err(error) => failed = Some(error),

@@ -111,6 +111,9 @@ async fn new_certificates_count_without_a_restart() {
     assert!(node.renew().is_some());
     refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "is not signed by");
     take("node.pem");
+    tokio::time::advance(Duration::from_secs(2)).await;
+    assert!(node.renew().is_some_and(|error| error.to_string().contains("not valid under ca.pem")));
+    fine(client(&node, Asks::Clients, ours.path(), "localhost").await);
     take("ca.pem");
     tokio::time::advance(Duration::from_secs(2)).await;
     fine(client(&node, Asks::Clients, next.path(), "localhost").await);
@@ -144,4 +147,18 @@ async fn names_and_expiry_times_are_read_back() {
     assert_eq!(issued(directory.path()).expect("is read"), Issued { hosts, client: Some("ada".to_owned()) });
     let expiry = NodeTls::from_directory(directory.path()).expect("certificates").expiry();
     assert_eq!(expiry, Some(Expiry { node_s: made_s + 30 * 86_400, authority_s: made_s + 7300 * 86_400 }));
+}
+
+#[test]
+fn a_foreign_authority_signs_nothing() {
+    let (ours, key) = (directory(now()), rcgen::KeyPair::generate().expect("a key"));
+    let foreign = rcgen::CertificateParams::default().self_signed(&key).expect("is signed");
+    std::fs::write(ours.path().join("ca.key"), key.serialize_pem()).expect("is written");
+    std::fs::write(ours.path().join("ca.pem"), foreign.pem()).expect("is written");
+    let certificate = || std::fs::read(ours.path().join("node.pem")).expect("is read");
+    let (before, wanted) = (certificate(), Wanted { hosts: &[], client: "ada", days: 30, now: now() });
+
+    let error = make(ours.path(), &wanted).expect_err("is refused");
+    assert!(error.to_string().contains("was not created by TranDB"), "{error}");
+    assert_eq!(certificate(), before);
 }

@@ -130,7 +130,7 @@ fn row(
             |node: &NodeId| nodes.contains(node) || !is_placed && policy.allows(regions.of_node(*node));
         let mut members = state.members().map(|(node, _)| node);
         members
-            .find(|node| is_needed(node) && survey.status(*node) == Status::Down)
+            .find(|node| is_needed(node) && matches!(survey.status(*node), Status::Down | Status::Dead))
             .map_or(Ok(()), |node| Err(format!("{node} is down")))
     };
     let compliance = match check() {

@@ -4,7 +4,7 @@ use super::drive::EX_INTERRUPTED;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use trandb_runtime::config::Config;
 use trandb_runtime::descriptors;
@@ -41,16 +41,21 @@ pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
     Ok(receiver)
 }
 
-/// Reloads the configuration at each SIGHUP from now on. Needs a runtime.
-pub(super) fn reload_on_hangup(control: Arc<ProcessControl>) -> io::Result<()> {
-    let mut hangup = signal(SignalKind::hangup())?;
+/// Catches SIGHUP from now on, which would end the process. Any later runtime delivers it.
+pub(super) fn catch_hangup() -> io::Result<Signal> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let _entered = runtime.enter();
+    signal(SignalKind::hangup())
+}
+
+/// Reloads the configuration at each SIGHUP, also for one that has arrived during the start. Needs a runtime.
+pub(super) fn reload_on_hangup(mut hangup: Signal, control: Arc<ProcessControl>) {
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
             // The reload logs its outcome.
             let _ = control.reload().await;
         }
     });
-    Ok(())
 }
 
 /// Has the system send SIGTERM when the process that started this one has ended. Only Linux does that.

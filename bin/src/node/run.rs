@@ -11,6 +11,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::signal::unix::Signal;
 use trandb_cli::NodeArgs;
 use trandb_runtime::config::{Config, EX_CONFIG, Sources};
 use trandb_runtime::process_control::ProcessControl;
@@ -43,6 +44,7 @@ where
     S: Service,
     F: Future<Output = Result<S, Failure>>,
 {
+    let hangup = process::catch_hangup();
     let matches = NodeArgs::command().version(LONG_VERSION).get_matches();
     let args = NodeArgs::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (repair, recovery) = (args.repair(), args.recovery());
@@ -52,13 +54,19 @@ where
     let sources = args.sources();
     let code = match (Config::load(&sources), recovery) {
         (Ok(config), Some(confirmation)) => recover::run(config, &confirmation),
-        (Ok(config), None) => run_with(sources, config, repair, start),
+        (Ok(config), None) => run_with(sources, config, repair, hangup, start),
         (Err(error), _) => refuse(&error),
     };
     ExitCode::from(code)
 }
 
-fn run_with<S, F>(sources: Sources, config: Config, repair: bool, mut start: impl FnMut(Launch) -> F) -> u8
+fn run_with<S, F>(
+    sources: Sources,
+    config: Config,
+    repair: bool,
+    hangup: std::io::Result<Signal>,
+    mut start: impl FnMut(Launch) -> F,
+) -> u8
 where
     S: Service,
     F: Future<Output = Result<S, Failure>>,
@@ -93,7 +101,10 @@ where
     let control = Arc::new(ProcessControl::new(sources, config.clone(), telemetry.logs().clone()));
     tracing::info!(version = VERSION, commit = COMMIT, "starting");
     let code = runtime.block_on(async {
-        let mut signals = match process::reload_on_hangup(control.clone()).and_then(|()| process::signals()) {
+        let mut signals = match hangup
+            .map(|hangup| process::reload_on_hangup(hangup, control.clone()))
+            .and_then(|()| process::signals())
+        {
             Ok(signals) => signals,
             Err(error) => {
                 tracing::error!(%error, "cannot listen for signals");

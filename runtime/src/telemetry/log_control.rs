@@ -59,11 +59,10 @@ impl LogControl {
     }
 }
 
-/// The setting comes last and so wins: a reload could not change the level of a node that has `RUST_LOG` otherwise.
+/// The setting replaces the variable: a reload could not change the level of a node that has `RUST_LOG` otherwise.
 fn filter(rust_log: Option<&str>, config: &Config, is_traced: bool) -> Result<EnvFilter, TelemetryError> {
-    let parts = [rust_log.unwrap_or_default(), config.node.log_level.as_str()];
-    let directives: Vec<_> = parts.into_iter().filter(|part| !part.trim().is_empty()).collect();
-    logs::filter(Some(&directives.join(",")), is_traced)
+    let setting = Some(config.node.log_level.as_str()).filter(|level| !level.trim().is_empty());
+    logs::filter(setting.or(rust_log), is_traced)
 }
 
 /// Keeps events in memory, and exports them.

@@ -112,8 +112,12 @@ impl Telemetry {
     /// A filter or variable that cannot be honoured, or a second start.
     pub fn start(options: &TelemetryOptions, config: &Config) -> Result<Self, TelemetryError> {
         let version = options.version;
-        let tracer = options.traces.as_ref().map(|to| trace::provider(to, version)).transpose()?;
-        let log_exporter = options.logs.as_ref().map(|to| log_export::provider(to, version)).transpose()?;
+        let tracer = options.traces.as_ref().map(|to| trace::provider(to, version)).transpose();
+        let log_exporter = options.logs.as_ref().map(|to| log_export::provider(to, version)).transpose();
+        // An exporter that cannot be built must not keep the database down.
+        let failures = [("traces", tracer.as_ref().err()), ("logs", log_exporter.as_ref().err())]
+            .map(|(signal, error)| Some((signal, error?.to_string())));
+        let (tracer, log_exporter) = (tracer.unwrap_or_default(), log_exporter.unwrap_or_default());
         let logger = log_exporter.as_ref().map(|provider| provider.logger("trandb"));
         let node = NodeLabel::default();
         let (logs, log_layer) = LogControl::new(options, config, node.clone(), logger)?;
@@ -124,6 +128,9 @@ impl Telemetry {
             .with(layers)
             .try_init()
             .map_err(|error| TelemetryError::AlreadyStarted(error.to_string()))?;
+        for (signal, error) in failures.into_iter().flatten() {
+            tracing::warn!(error, "{signal} are not exported");
+        }
         let metrics = Metrics::install(options.version, options.commit)?;
         Ok(Self { metrics, node, logs, tracer, log_exporter })
     }

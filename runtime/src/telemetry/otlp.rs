@@ -72,14 +72,16 @@ impl OtlpOptions {
         signal: &Signal,
         lookup: impl Fn(&'static str) -> Option<String>,
     ) -> Result<Option<Self>, TelemetryError> {
-        let lookup = |variable| lookup(variable).filter(|value| !value.trim().is_empty());
+        let lookup = |variable| {
+            lookup(variable).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+        };
         if lookup("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             return Ok(None);
         }
         let exporter = lookup(signal.exporter_variable);
         let specific = lookup(signal.endpoint_variable);
         let shared = lookup("OTEL_EXPORTER_OTLP_ENDPOINT");
-        match exporter.as_deref().map(str::trim) {
+        match exporter.as_deref() {
             Some("none") => return Ok(None),
             Some("otlp") => {}
             Some(other) => {

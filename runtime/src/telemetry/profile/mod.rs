@@ -21,8 +21,9 @@ const FREQUENCY_MAX: u32 = 99;
 /// The frequency falls so that all cores together cannot yield more samples. Each distinct one takes 4 KiB until it is resolved.
 const SAMPLES_MAX: u32 = 10_000;
 
-/// Libraries in which unwinding could deadlock or crash.
-const NOT_UNWOUND: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
+/// Libraries in which unwinding could deadlock or crash. Each is matched anywhere in a path, also in that of the program.
+const NOT_UNWOUND: [&str; 7] =
+    ["/libc.so", "/libc-2.", "/libgcc_s", "/libpthread", "/libsystem_", "/ld-musl-", "vdso.so"];
 
 /// The frame that stands for the samples in those libraries.
 const NOT_UNWOUND_FRAME: &str = "[system calls and C library]";
