@@ -54,10 +54,10 @@ fn entries_that_a_sole_member_never_wrote_may_be_replaced() {
     assert!(ok, "{report}");
 }
 
-/// The partition of a dropped keyspace has decided a commit, and briefly loses its majority before the other partition knows.
+/// A keyspace is dropped and created again while the leader of its partition is isolated, and that node then gets a write.
 #[test]
 #[ignore = "ci/scenarios"]
-fn a_dropped_keyspace_keeps_its_decisions_through_an_outage() {
+fn a_write_for_a_reused_name_does_not_reach_the_dropped_keyspace() {
     let (ok, report) = simulate(&["--seed", "405", "--scenario", "spread"]);
     assert!(ok, "{report}");
 }

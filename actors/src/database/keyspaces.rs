@@ -23,6 +23,16 @@ const REST: Duration = Duration::from_millis(2);
 /// How long the other nodes are waited for after a change: then they know it, or cannot be reached.
 const HEARD_MAX: Duration = Duration::from_secs(1);
 
+/// What a step of a dropped keyspace's removal has left to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Remaining {
+    Nothing,
+    /// Keys, or commits to resolve.
+    Work,
+    /// A partition without a majority, which may not know of the drop.
+    LostPartition,
+}
+
 impl Database {
     /// Makes, alters, lists and drops keyspaces.
     ///
@@ -76,6 +86,9 @@ impl Database {
     ) -> Result<KeyspaceResponse, Error> {
         self.can_audit(&new.settings)?;
         let name = new.name.clone();
+        if home.is_none() {
+            Box::pin(self.close_predecessors(&name, context)).await?;
+        }
         let command = match home.filter(|_| self.context.cluster_version() >= ClusterVersion::V9) {
             Some(home) => {
                 self.decide_colocation(context).await?;
@@ -92,6 +105,26 @@ impl Database {
         self.until_led(id, context).await?;
         self.until_readable(id, context).await?;
         Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
+    }
+
+    /// Before a name is reused. A node with an old map must not commit a write for the new keyspace in the dropped one.
+    async fn close_predecessors(&self, name: &str, context: &RequestContext) -> Result<(), Error> {
+        let system = self.context.system();
+        if system.keyspaces.contains_key(name) || system.dropped_names.used_before(name).is_none() {
+            return Ok(());
+        }
+        // It is not recorded which of them had the name. Holds may retain thousands in the shared partitions.
+        for id in Vec::from_iter(system.dropped_keyspaces.iter().copied()) {
+            let is_dedicated = || self.partitions_of(id).iter().any(|it| system.is_of_dropped_keyspace(*it));
+            if (!system.jobs.journal.retains(id) || is_dedicated())
+                && self.drop_keys(id, None, context).await? == Remaining::LostPartition
+            {
+                return Err(Error::unavailable(format!(
+                    "the name {name} cannot be reused while a dropped keyspace has no majority: start or remove its nodes, or use another name"
+                )));
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn can_audit(&self, settings: &KeyspaceSettings) -> Result<(), Error> {
@@ -171,7 +204,7 @@ impl Database {
         self.routes.borrow().table.map().partitions_of(id).collect()
     }
 
-    /// Takes a step of a dropped keyspace's removal in all partitions. Returns whether another step is needed.
+    /// Takes a step of a dropped keyspace's removal in all partitions.
     ///
     /// Partitions of its own are removed as a whole, once the commits that they decided are resolved. One without a majority is not
     /// waited for, since it accepts no writes. It stays until it is [given up](is_given_up): other partitions may need its decisions.
@@ -180,7 +213,7 @@ impl Database {
         id: KeyspaceId,
         removing: Option<NodeId>,
         context: &RequestContext,
-    ) -> Result<bool, Error> {
+    ) -> Result<Remaining, Error> {
         loop {
             match self.drop_keys_once(id, removing, context).await {
                 Err(error) if is_moved(&error) => {}
@@ -194,7 +227,7 @@ impl Database {
         id: KeyspaceId,
         removing: Option<NodeId>,
         context: &RequestContext,
-    ) -> Result<bool, Error> {
+    ) -> Result<Remaining, Error> {
         let system = self.context.system();
         let keeps_history = system.jobs.journal.retains(id);
         let at_once = system.version() >= ClusterVersion::V3;
@@ -207,13 +240,14 @@ impl Database {
             let (step, system) = (&step, &*system);
             async move {
                 if is_removed() && lost_for(&self.context, system, partition).is_some() {
-                    return Ok(!is_given_up(&self.context, system, partition, removing));
+                    let is_over = is_given_up(&self.context, system, partition, removing);
+                    return Ok(if is_over { Remaining::Nothing } else { Remaining::LostPartition });
                 }
                 if keeps_history {
                     // A closed keyspace ignores the resolution of earlier commits, which its history must include.
                     self.settle(partition, id, context).await?;
                 }
-                match self.txn_step_once(partition, step, context).await {
+                let has_work = match self.txn_step_once(partition, step, context).await {
                     Ok(TxnApplied::KeysDropped { has_unresolved, has_more, .. }) if is_removed() => {
                         Ok(has_unresolved && !is_planted(Planted::DropIgnoresIntents)
                             || has_more && !is_owned)
@@ -226,10 +260,11 @@ impl Database {
                     // The controller was faster.
                     Err(_) if self.context.system().is_dropped(partition) => Ok(false),
                     Err(error) => Err(error),
-                }
+                };
+                Ok::<_, Error>(if has_work? { Remaining::Work } else { Remaining::Nothing })
             }
         });
-        Ok(try_join_all(steps).await?.contains(&true))
+        Ok(try_join_all(steps).await?.into_iter().max().unwrap_or(Remaining::Nothing))
     }
 
     /// Removes all keys of a dropped keyspace, a few at a time, and then the last that was known of it.
@@ -242,7 +277,7 @@ impl Database {
         let context = || RequestContext::until(Instant::now() + WITHIN);
         let system = self.context.system();
         let has_own = system.active_partitions().any(|(_, info)| info.territory.keyspace == Some(id));
-        while self.drop_keys(id, removing, &context()).await? {
+        while self.drop_keys(id, removing, &context()).await? != Remaining::Nothing {
             if has_own
                 || self.partitions_of(id).iter().any(|it| self.context.system().is_of_dropped_keyspace(*it))
             {

@@ -31,7 +31,7 @@ impl DroppedNames {
     }
 
     /// The timestamp before which this name may have referred to another keyspace.
-    pub(super) fn used_before(&self, name: &str) -> Option<Timestamp> {
+    pub fn used_before(&self, name: &str) -> Option<Timestamp> {
         self.recent.iter().find(|(known, _)| known == name).map(|&(_, before)| before).or(self.forgotten)
     }
 }
