@@ -23,7 +23,7 @@ const REST: Duration = Duration::from_millis(2);
 /// How long the other nodes are waited for after a change: then they know it, or cannot be reached.
 const HEARD_MAX: Duration = Duration::from_secs(1);
 
-/// What a step of a dropped keyspace's removal has left to do.
+/// The work that remains after one step in the removal of a dropped keyspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Remaining {
     Nothing,

@@ -99,7 +99,7 @@ impl<T> Default for Entries<T> {
     }
 }
 
-/// The waiters that a list remembers. Those that have given up stay until the next removal, so the oldest ones make room.
+/// The maximum number of waiters per list. A waiter that has timed out stays until the next removal, so a full list evicts its oldest.
 const WAITERS_MAX: usize = 64;
 
 impl<T: Clone + PartialEq> SharedList<T> {

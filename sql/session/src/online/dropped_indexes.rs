@@ -76,7 +76,7 @@ impl Session {
         self.rebase(&committed).await
     }
 
-    /// Drops the keyspaces of indexes that the catalog no longer has. Those that may still be in use are left to the job that drops orphans.
+    /// Drops the keyspaces of dropped indexes. If a transaction may still use them, the job for orphaned keyspaces drops them later.
     pub(crate) async fn drop_index_keyspaces(&mut self, keyspaces: Vec<String>) {
         let tables: BTreeSet<ObjectId> =
             keyspaces.iter().filter_map(|name| table_of_keyspace(name)).collect();

@@ -40,7 +40,7 @@ pub(crate) struct Transaction {
     written: u32,
     /// It has asked for a lock, and so may have seen more than its snapshot.
     has_locked: bool,
-    /// Whether its lost locks are revoked. One that is older than cluster version 12 has to request them again to find out.
+    /// The transaction began at cluster version 12 or later. An older transaction detects lost locks by requesting them again.
     revokes_locks: bool,
     has_doubled_limits: bool,
     /// The numbers of the keyspaces that it has written to. A dropped keyspace has no name any more.
