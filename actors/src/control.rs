@@ -1,7 +1,7 @@
 //! A node's door for other nodes: what is asked of the node as a whole rather than of a partition.
 
 use crate::context::{Fatal, NodeContext, propose_here};
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, LocalPartition, PartitionMessage};
 use crate::replica::{deliver, hand_over, reconfigure};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
@@ -77,6 +77,11 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         ControlCall::WantClosed => {
             context.closed.want(false, context.uptime_ms());
             Ok(ControlAnswer::Done)
+        }
+        ControlCall::Compact(group) => {
+            let actor = context.partition(group).ok_or("no replica runs here")?;
+            let request = PartitionMessage::Local(LocalPartition::Compact);
+            actor.cast(request).map(|()| ControlAnswer::Done).map_err(|error| error.to_string())
         }
         ControlCall::Workload => {
             Ok(ControlAnswer::Workload(context.sql.workload(context.is_under_pressure())))

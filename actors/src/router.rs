@@ -134,6 +134,7 @@ impl RouterState {
             Arc::make_mut(&mut self.routes.leads).retain(|id, _| is_kept(id));
         }
         self.publish();
+        self.context.accounts.update_users(|user| self.routes.describe_user(user));
         self.context.transactions.locking().held.follow(self.routes.table.map());
         self.gossip();
         if is_new {
@@ -240,12 +241,14 @@ impl RouterState {
             stopping.extend(gossip.stopping.then_some(node));
             full.extend(gossip.full.then_some(node));
             epochs.insert(node, gossip.epoch);
-            snapshots.extend(gossip.oldest_snapshot.map(|oldest| (node, oldest)));
+            snapshots.insert(node, gossip.oldest_snapshot);
             let impairments = Impaired {
                 cut_off: gossip.cut_off.clone(),
                 read_only: gossip.read_only,
                 stalled: gossip.stalled.clone(),
                 catching_up: gossip.catching_up,
+                unfit: gossip.unfit,
+                disk_short: gossip.disk_short,
             };
             if impairments != Impaired::default() {
                 impaired.insert(node, impairments);
@@ -260,7 +263,7 @@ impl RouterState {
             self.routes.loads = Arc::new(loads.collect());
             self.tell_quietly();
         }
-        self.context.transactions.hear_snapshots(snapshots);
+        self.context.transactions.hear_snapshots(snapshots, self.context.now());
         if *self.routes.stopping != stopping || *self.routes.full != full {
             (self.routes.stopping, self.routes.full) = (Arc::new(stopping), Arc::new(full));
             self.publish();
@@ -354,6 +357,8 @@ impl RouterState {
             usage,
             stalled: (*self.context.replica_health.stalled()).clone(),
             catching_up: self.context.replica_health.catching_up().is_some(),
+            unfit: self.context.unfit(),
+            disk_short: self.context.storage.is_short(),
         };
         let bytes = Bytes::from(wire::encode(&gossip));
         self.context.hub.gossip().send_if_modified(|current| {

@@ -138,7 +138,7 @@ impl<'a> Survey<'a> {
         let stays =
             |node: &NodeId| self.state.partitions.get(&id).is_none_or(|info| info.replicas.contains(node));
         let can_lead =
-            |node: &NodeId| self.status(*node) == Status::Up && !routes.is_catching_up(*node) && stays(node);
+            |node: &NodeId| self.status(*node) == Status::Up && !routes.is_catching_up(*node) && stays(node) && !self.context.steps_aside(*node, id);
         let voters = routes.voters(id).unwrap_or_default().iter().copied();
         voters.filter(|node| self.state.layout.regions.of_node(*node) == region && can_lead(node)).collect()
     }

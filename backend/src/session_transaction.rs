@@ -15,7 +15,7 @@ use trandb_cluster::{Error, Timestamp, TxnId};
 pub const IN_KEYSPACE: &str = ", in the keyspace ";
 
 /// How a session's transaction begins.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct BeginSession {
     /// The ID that another node has chosen for it. A read-only transaction takes its own.
     pub id: Option<TxnId>,
@@ -27,6 +27,8 @@ pub struct BeginSession {
     pub at: Option<Timestamp>,
     /// It only holds locks, and never commits. So it retains no history.
     pub is_lock_holder: bool,
+    /// Its memory is charged to this account, or else to that of its user.
+    pub account: Option<trandb_memory::Account>,
 }
 
 /// The time as of which keys are read.

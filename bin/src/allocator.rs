@@ -7,7 +7,7 @@
 
 use std::ffi::{CStr, c_char};
 use std::ptr;
-use trandb_cluster::memory::Usage;
+use trandb_memory::Usage;
 use trandb_runtime::memory::{Meter, SystemMeter, mapped_bytes};
 
 #[global_allocator]

@@ -1,7 +1,7 @@
 //! Memory pressure for tests, in debug builds only.
 
 use std::sync::Arc;
-use trandb_cluster::memory::Usage;
+use trandb_memory::Usage;
 use trandb_runtime::memory::Meter;
 
 /// The number of allocated bytes to report instead of the real one. Near the limit, the node evicts every key that it can.

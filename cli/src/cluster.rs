@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
 use trandb_client::{Client, ClusterView, NodeId, VerifyReport};
+use trandb_cluster::health::IS_UNFIT;
 use trandb_cluster::health::{Health, PartitionsHealth};
 
 #[derive(clap::Subcommand)]
@@ -220,7 +221,10 @@ pub(crate) async fn health(
         .collect();
     match global.output {
         Format::Table => {
-            writeln!(out, "{}", if ready { "healthy" } else { "unhealthy" })?;
+            let unfit = Vec::from_iter(details.iter().filter(|line| line.contains(IS_UNFIT)));
+            let serving = if unfit.is_empty() { "healthy" } else { "degraded" };
+            writeln!(out, "{}", if ready { serving } else { "unhealthy" })?;
+            unfit.into_iter().try_for_each(|line| writeln!(out, "{line}"))?;
             writeln!(out, "partitions: {}", served(&partitions))?;
             for (what, reads) in [("only reads", true), ("nothing", false)] {
                 if let Some(ids) = named(&partitions, reads) {

@@ -182,6 +182,8 @@ pub enum Planted {
     ClosingIgnoresIntents,
     /// A transaction commits although its locks were revoked.
     RevokedLocksCommit,
+    /// An unfit node never transfers leadership.
+    UnfitLeaderStays,
 }
 
 /// All of them, by name.
@@ -271,6 +273,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("closing-ignores-writes", Planted::ClosingIgnoresWrites),
     ("closing-ignores-intents", Planted::ClosingIgnoresIntents),
     ("revoked-locks-commit", Planted::RevokedLocksCommit),
+    ("unfit-leader-stays", Planted::UnfitLeaderStays),
 ];
 
 #[cfg(debug_assertions)]

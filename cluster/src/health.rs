@@ -14,6 +14,51 @@ pub const PARTITIONS_NAMED_MAX: usize = 32;
 /// How long a leader may hold entries without applying any before its group counts as stalled. Far above a slow sync or an election.
 pub const STALL_MS: u64 = 5_000;
 
+/// Follows a node's name in the line of [`Health::details`] that reports its verdict.
+pub const IS_UNFIT: &str = " is unfit to lead: ";
+
+/// Why a node judges itself unfit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Unfit {
+    /// A sync of its log does not end.
+    DiskStalled,
+    /// Its syncs are slow, or were so recently.
+    DiskSlow,
+    /// Its disk has only the reserve left, or nothing.
+    DiskFull,
+    /// Its disk takes no changes.
+    DiskReadOnly,
+    /// Its memory stays full, or did so recently.
+    OutOfMemory,
+}
+
+impl Unfit {
+    /// All reasons.
+    pub const ALL: [Self; 5] = [Self::DiskStalled, Self::DiskSlow, Self::DiskFull, Self::DiskReadOnly, Self::OutOfMemory];
+
+    /// The label of `trandb_unfit`.
+    pub fn label(self) -> &'static str {
+        ["disk_stalled", "disk_slow", "disk_full", "disk_read_only", "out_of_memory"][self as usize]
+    }
+
+    /// Whether its disk takes no puts.
+    pub fn lacks_disk_space(self) -> bool {
+        matches!(self, Self::DiskFull | Self::DiskReadOnly)
+    }
+}
+
+impl std::fmt::Display for Unfit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::DiskStalled => "its disk is not responding",
+            Self::DiskSlow => "its disk is slow",
+            Self::DiskFull => "its disk is full",
+            Self::DiskReadOnly => "its disk is read-only",
+            Self::OutOfMemory => "it is out of memory",
+        })
+    }
+}
+
 /// Whether a node can serve, and which partitions it cannot serve in full.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {

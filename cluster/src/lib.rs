@@ -41,7 +41,6 @@ pub mod layout;
 pub mod learned;
 pub mod limits;
 pub mod log_bounds;
-pub mod memory;
 pub mod metadata;
 pub mod mvcc;
 pub mod oracle;

@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use sysinfo::{MemoryRefreshKind, System};
-use trandb_cluster::memory::Usage;
+use trandb_memory::Usage;
 
 /// Says what the process uses.
 pub trait Meter: Send + Sync + 'static {

@@ -3,16 +3,24 @@
 //! A file has no name, so nothing is left of it when its node dies. What is in it is encrypted with a key that nobody keeps.
 
 use crate::cipher::Cipher;
-use crate::disk::has_room;
-use crate::priority::can_wait;
+use crate::disk::space;
+use crate::pool::Pool;
 use crate::random::Random;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, mpsc};
-use tokio::sync::oneshot;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The threads that read and write all files.
+const THREADS_MAX: usize = 4;
+
+/// At most one part in so many of a small disk is kept free.
+const FREE_PART: u64 = 20;
+
+/// The files that may be open at once.
+const FILES_MAX: u64 = 4096;
 
 /// Why something was not kept, or is not there.
 #[derive(Debug, thiserror::Error)]
@@ -23,20 +31,30 @@ pub enum ScratchError {
     /// The disk needs its room for other things.
     #[error("less than {0} bytes would be free on disk")]
     NoRoom(u64),
+    /// As many files are open as may be.
+    #[error("the node has {FILES_MAX} temporary files, which is the limit")]
+    TooMany,
     /// The disk says no.
     #[error("{0}")]
     Io(#[from] io::Error),
 }
 
 /// The files of a node.
-#[derive(Debug)]
 pub struct Scratch {
     directory: PathBuf,
     bytes_max: u64,
     /// What stays free on the disk, for the log.
     free_min: u64,
     used: AtomicU64,
+    files: AtomicU64,
     random: Random,
+    threads: Pool,
+}
+
+impl std::fmt::Debug for Scratch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Scratch({})", self.directory.display())
+    }
 }
 
 /// Where something stands in a file.
@@ -46,55 +64,41 @@ pub struct Place {
     length: usize,
 }
 
-enum Job {
-    Write(Vec<u8>, oneshot::Sender<io::Result<Place>>),
-    Read(Place, oneshot::Sender<io::Result<Vec<u8>>>),
-}
-
-/// A file with a thread of its own, which goes when this does.
-#[derive(Debug)]
+/// A file, which is deleted when this is dropped.
 pub struct ScratchFile {
     scratch: Arc<Scratch>,
-    jobs: mpsc::Sender<Job>,
+    sealed: Arc<Mutex<Sealed>>,
     used: u64,
 }
 
 impl Scratch {
     /// Files in that directory, with so many bytes together at the most, and so many that stay free on the disk.
     pub fn new(directory: PathBuf, bytes_max: u64, free_min: u64, random: Random) -> Arc<Self> {
-        Arc::new(Self { directory, bytes_max, free_min, used: AtomicU64::new(0), random })
+        let ((used, files), threads) = (Default::default(), Pool::threads("trandb-scratch", THREADS_MAX, true));
+        Arc::new(Self { directory, bytes_max, free_min, used, files, random, threads })
     }
 
-    /// A new file, which is made when something is written.
-    ///
-    /// # Errors
-    /// When the system gives no thread.
-    #[allow(clippy::disallowed_methods, reason = "this is the door: the simulation has no such files")]
-    pub fn file(self: &Arc<Self>) -> Result<ScratchFile, ScratchError> {
-        let (jobs, queue) = mpsc::channel();
-        let scratch = self.clone();
-        let work = move || {
-            can_wait();
-            let Scratch { directory, random, .. } = &*scratch;
-            serve(
-                Sealed { directory, random, cipher: Cipher::temporary(random), file: None, end: 0 },
-                &queue,
-            );
-        };
-        std::thread::Builder::new().name("trandb-scratch".into()).spawn(work)?;
-        Ok(ScratchFile { scratch: self.clone(), jobs, used: 0 })
+    /// A new file, which is created when something is written.
+    pub fn file(self: &Arc<Self>) -> ScratchFile {
+        let sealed = Sealed { cipher: Cipher::temporary(&self.random), file: None, end: 0 };
+        ScratchFile { scratch: self.clone(), sealed: Arc::new(Mutex::new(sealed)), used: 0 }
     }
 
-    /// Counts bytes that are about to be written.
-    fn take(&self, bytes: u64) -> Result<(), ScratchError> {
-        if !has_room(&self.directory, self.free_min + bytes) {
-            return Err(ScratchError::NoRoom(self.free_min));
+    /// Counts bytes that are about to be written, and the file if they are its first.
+    fn take(&self, bytes: u64, is_first: bool) -> Result<(), ScratchError> {
+        if let Some(space) = space(&self.directory).filter(|space| space.total > 0) {
+            let free_min = self.free_min.min(space.total / FREE_PART);
+            if space.free < free_min + bytes {
+                return Err(ScratchError::NoRoom(free_min));
+            }
+        }
+        if is_first && self.files.load(Ordering::Relaxed) >= FILES_MAX {
+            return Err(ScratchError::TooMany);
         }
         let more = |used: u64| Some(used + bytes).filter(|used| *used <= self.bytes_max);
-        self.used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
-            .map(drop)
-            .map_err(ScratchError::Full)
+        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).map_err(ScratchError::Full)?;
+        self.files.fetch_add(is_first.into(), Ordering::Relaxed);
+        Ok(())
     }
 }
 
@@ -104,11 +108,11 @@ impl ScratchFile {
     /// # Errors
     /// See [`ScratchError`].
     pub async fn write(&mut self, bytes: Vec<u8>) -> Result<Place, ScratchError> {
-        let count = bytes.len() as u64;
-        self.scratch.take(count)?;
+        let count = (bytes.len() as u64).max(1);
+        self.scratch.take(count, self.used == 0)?;
         self.used += count;
-        let (reply, written) = oneshot::channel();
-        self.ask(Job::Write(bytes, reply), written).await
+        let scratch = self.scratch.clone();
+        self.run(move |sealed| sealed.write(&scratch, &bytes)).await
     }
 
     /// Reads what was written at once.
@@ -116,37 +120,42 @@ impl ScratchFile {
     /// # Errors
     /// See [`ScratchError`].
     pub async fn read(&mut self, place: Place) -> Result<Vec<u8>, ScratchError> {
-        let (reply, read) = oneshot::channel();
-        self.ask(Job::Read(place, reply), read).await
+        self.run(move |sealed| sealed.read(place)).await
     }
 
-    async fn ask<T>(&self, job: Job, answer: oneshot::Receiver<io::Result<T>>) -> Result<T, ScratchError> {
-        let gone = || io::Error::other("the thread of a temporary file has exited");
-        self.jobs.send(job).map_err(|_| gone())?;
-        Ok(answer.await.map_err(|_| gone())??)
+    async fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut Sealed) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ScratchError> {
+        let sealed = self.sealed.clone();
+        Ok(self.scratch.threads.run(move || job(&mut sealed.lock().unwrap_or_else(PoisonError::into_inner))).await?)
     }
 }
 
 impl Drop for ScratchFile {
     fn drop(&mut self) {
-        self.scratch.used.fetch_sub(self.used, Ordering::Relaxed);
+        if self.used > 0 {
+            self.scratch.used.fetch_sub(self.used, Ordering::Relaxed);
+            self.scratch.files.fetch_sub(1, Ordering::Relaxed);
+            // Closing a large file takes long.
+            let sealed = self.sealed.clone();
+            self.scratch.threads.submit(move || sealed.lock().unwrap_or_else(PoisonError::into_inner).file = None);
+        }
     }
 }
 
-/// The file as its thread has it.
-struct Sealed<'a> {
-    directory: &'a Path,
-    random: &'a Random,
+/// An encrypted file.
+struct Sealed {
     cipher: Cipher,
     file: Option<File>,
     end: u64,
 }
 
-impl Sealed<'_> {
-    fn write(&mut self, plain: &[u8]) -> io::Result<Place> {
+impl Sealed {
+    fn write(&mut self, scratch: &Scratch, plain: &[u8]) -> io::Result<Place> {
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(open(self.directory, self.random)?),
+            none => none.insert(open(&scratch.directory, &scratch.random)?),
         };
         let sealed = self.cipher.seal(&[], &[], plain);
         file.write_all_at(&sealed, self.end)?;
@@ -169,16 +178,6 @@ fn open(directory: &Path, random: &Random) -> io::Result<File> {
     let file = File::options().read(true).write(true).create_new(true).open(&path)?;
     std::fs::remove_file(&path)?;
     Ok(file)
-}
-
-fn serve(mut file: Sealed<'_>, queue: &mpsc::Receiver<Job>) {
-    while let Ok(job) = queue.recv() {
-        // Whoever asked may have gone.
-        match job {
-            Job::Write(plain, reply) => drop(reply.send(file.write(&plain))),
-            Job::Read(place, reply) => drop(reply.send(file.read(place))),
-        }
-    }
 }
 
 #[cfg(test)]

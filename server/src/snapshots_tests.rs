@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
-use trandb_cluster::memory::Usage;
+use trandb_memory::Usage;
 use trandb_runtime::disk::SimDisk;
 use trandb_runtime::memory::Meter;
 

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
-use trandb_cluster::memory::Usage;
+use trandb_memory::Usage;
 use trandb_cluster::{InstanceId, NodeId};
 use trandb_runtime::config::{Config, Secret};
 use trandb_runtime::datadir::Identity;

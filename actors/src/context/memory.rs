@@ -1,9 +1,8 @@
 //! A node's memory: measured up to ten times a second, and what may be put until the next time.
 //!
 //! [`Budget`] decides; here is what carries it out. Leaders ask before they take values (`Memory::admit`); what cannot
-//! be refused any more, since it is part of a commit under way, is counted all the same (`Memory::charge`). Followers
-//! cannot refuse what their leader has put in the log, so a full node says so with its heartbeats, and then leaders put
-//! nothing in partitions that it keeps.
+//! be refused any more, since it is part of a commit under way, is counted all the same (`Memory::charge`). A full
+//! node says so with its heartbeats. Leaders then wait for it, or [go on without it](super::fitness) once it is unfit.
 //!
 //! Before it is full, a node evicts unused keys and slows its writers down. While eviction makes progress, a put that finds no room waits
 //! ([`NodeContext::is_freeing_memory`]). So only data that cannot be evicted makes a node reject puts.
@@ -22,8 +21,9 @@ use metrics::{counter, gauge};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
+use trandb_cluster::access::UserId;
 use trandb_cluster::keyspace::SQL_CATALOG;
-use trandb_cluster::memory::{Budget, CacheAdvice, Usage};
+use trandb_memory::{Account, Budget, CacheAdvice, Usage};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, PartitionId};
 use trandb_runtime::memory::{Meter, meter_for};
@@ -225,24 +225,14 @@ impl NodeContext {
         self.memory.is_full().then(|| Error::out_of_memory(why()))
     }
 
-    /// Why no value may be put in a partition for lack of memory at another node that keeps it.
-    fn no_memory_at(&self, partition: PartitionId) -> Option<Error> {
-        let routes = self.routes.borrow().clone();
-        if routes.full.is_empty() {
-            return None;
-        }
-        let peers = self.hub.states().borrow().clone();
-        // What a node said before it was lost is of the past.
-        let full = |node| routes.full.contains(&node) && peers.get(&node).is_some_and(|peer| peer.is_up());
-        let node = routes.voters(partition)?.iter().copied().find(|&node| full(node))?;
-        Some(Error::out_of_memory(format!(
-            "{partition} rejects puts: {node}, which holds a replica, has no memory left"
-        )))
+    /// Whether memory is used up here, or at another node that the partition waits for.
+    pub(crate) fn lacks_memory(&self, partition: PartitionId) -> bool {
+        self.memory.is_full() || self.rejection_at(partition).is_some_and(|error| error.out_of_memory)
     }
 
-    /// Whether memory is used up here, or at another node that keeps the partition.
-    pub(crate) fn lacks_memory(&self, partition: PartitionId) -> bool {
-        self.memory.is_full() || self.no_memory_at(partition).is_some()
+    /// The account of a user for work outside of SQL sessions.
+    pub(crate) fn account_of(&self, user: Option<UserId>) -> Account {
+        self.accounts.of_user(user.map(|user| u64::from(user.0)), |id| self.routes.borrow().describe_user(id))
     }
 
     /// Whether memory or disk space is short, so that optional work should wait.
@@ -273,7 +263,7 @@ impl NodeContext {
             return own_ms;
         }
         let lacks_memory = !self.can_evict() && (self.memory.is_short() || self.lacks_memory(partition));
-        let wanted_ms = if lacks_memory || self.storage.is_short() {
+        let wanted_ms = if lacks_memory || self.is_disk_short(partition) {
             let now = self.turn_now(partition);
             let age_ms = now.oldest_snapshot.map_or(0, |at| now.clock_ms.saturating_sub(at.millis()));
             (before_ms / 4).max(SHORT_HISTORY_MS + age_ms.min(SHORT_SNAPSHOT_MS_MAX))
@@ -296,14 +286,20 @@ impl NodeContext {
     ) -> Result<(), Rejection> {
         let is_catalog =
             || keyspace.is_some() && keyspace == self.routes.borrow().table.keyspace(Some(SQL_CATALOG)).ok();
-        if let Some(error) = self.no_disk_space().filter(|_| !is_catalog()) {
+        let elsewhere = self.rejection_at(partition);
+        let needs_disk = || {
+            let routes = self.routes.borrow().clone();
+            !is_catalog() && (self.unfit().is_none() || !self.can_do_without_full(&routes, partition))
+        };
+        let no_disk_space = self.no_disk_space().filter(|_| needs_disk());
+        if let Some(error) = no_disk_space.or(elsewhere.clone().filter(|error| !error.out_of_memory && !is_catalog())) {
             return Err(Rejection { error, is_transient: false });
         }
-        if !self.storage.admit(bytes) && !is_catalog() {
+        if !self.storage.admit(bytes) && needs_disk() {
             let why = format!("{} temporarily rejects puts because its disk is nearly full", self.node);
             return Err(Rejection { error: Error::unavailable(why), is_transient: true });
         }
-        let refused = match self.no_memory_at(partition) {
+        let refused = match elsewhere {
             None if self.memory.admit(count, bytes) => return Ok(()),
             None => self.no_memory().unwrap_or_else(|| {
                 let why = "temporarily rejects puts because its memory is nearly used up";
@@ -352,11 +348,21 @@ fn follow(context: &NodeContext, mut advice: CacheAdvice) {
     }
 }
 
-/// Whether this node lacks room for puts and frees none, or another node is full.
+fn size_client_pools(context: &NodeContext, budget: &mut Budget, usage: Usage) {
+    let (held, local) = (context.accounts.bytes() as u64, context.local.load());
+    let cached = local.values().filter(|_| context.can_evict()).map(|replica| replica.load().resident_bytes());
+    let (pool, spill_pool) = budget.client_pools(usage, held + cached.sum::<u64>());
+    context.accounts.set_pool(pool as usize, spill_pool as usize);
+    gauge!("trandb_memory_client_bytes").set(held as f64);
+}
+
+/// Whether this node lacks room for puts and frees none, or a partition waits for another node that is full.
 fn lacks_progress(context: &NodeContext) -> bool {
     let memory = &context.memory;
     let freed = memory.evicted_bytes.swap(0, Ordering::Relaxed);
-    let is_other_full = context.routes.borrow().full.iter().any(|&node| node != context.node);
+    let routes = context.routes.borrow().clone();
+    let is_other_full = !routes.full.is_empty()
+        && routes.table.partitions().any(|id| context.rejection_at(id).is_some_and(|error| error.out_of_memory));
     let is_flushing = memory.limit().is_some_and(|limit| context.storage.unflushed_bytes() > limit / 32);
     let lacks_room = memory.is_full()
         || memory.wanted_bytes.load(Ordering::Relaxed) > 0
@@ -404,6 +410,7 @@ pub(crate) async fn watch_memory(
 
         let changed = context.memory.read(&mut budget, usage);
         follow(&context, budget.advise(usage));
+        size_client_pools(&context, &mut budget, usage);
         if let Some(allocated) = usage.allocated {
             gauge!("trandb_memory_allocated_bytes").set(allocated as f64);
         }

@@ -1,4 +1,4 @@
-//! Request rates, connections and memory of users and keyspaces that have limits.
+//! Request rates and connections of users and keyspaces that have limits.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,38 +21,6 @@ pub(crate) enum Whose {
 pub(crate) struct Meters {
     meters: Mutex<BTreeMap<Whose, Meter>>,
     connections: Arc<Mutex<BTreeMap<UserId, u32>>>,
-    memory: Arc<Mutex<BTreeMap<UserId, usize>>>,
-}
-
-/// Counts the bytes that one transaction of a user holds. When dropped, they count no more.
-pub(crate) struct Held {
-    user: UserId,
-    bytes: usize,
-    memory: Arc<Mutex<BTreeMap<UserId, usize>>>,
-}
-
-impl Held {
-    /// It holds so many bytes now.
-    pub(crate) fn set(&mut self, bytes: usize) {
-        let mut memory = lock(&self.memory);
-        let all = memory.entry(self.user).or_default();
-        *all = *all - self.bytes + bytes;
-        self.bytes = bytes;
-        if *all == 0 {
-            memory.remove(&self.user);
-        }
-    }
-
-    /// The bytes of all transactions of the same user.
-    pub(crate) fn by_user(&self) -> usize {
-        lock(&self.memory).get(&self.user).copied().unwrap_or_default()
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        self.set(0);
-    }
 }
 
 /// A place among a user's connections, free again when dropped.
@@ -94,11 +62,6 @@ impl Meters {
         }
     }
 
-    /// Counts what a transaction of a user is going to hold.
-    pub(crate) fn hold(&self, user: UserId) -> Held {
-        Held { user, bytes: 0, memory: self.memory.clone() }
-    }
-
     /// Takes one of the connections that a user may have.
     pub(crate) fn enter(&self, user: UserId, max: Option<u32>) -> Option<Entered> {
         let mut connections = lock(&self.connections);
@@ -136,20 +99,5 @@ mod tests {
         drop(first);
         assert!(meters.enter(UserId(1), Some(1)).is_some());
         assert!(lock(&meters.connections).is_empty());
-    }
-
-    #[test]
-    fn what_the_transactions_of_a_user_hold_counts_together() {
-        let meters = Meters::default();
-        let [mut first, mut second, mut other] = [1, 1, 2].map(|user| meters.hold(UserId(user)));
-        first.set(10);
-        second.set(5);
-        other.set(100);
-        second.set(7);
-        assert_eq!((first.by_user(), second.by_user(), other.by_user()), (17, 17, 100));
-        drop(first);
-        assert_eq!(second.by_user(), 7);
-        drop((second, other));
-        assert!(lock(&meters.memory).is_empty());
     }
 }

@@ -8,6 +8,7 @@ mod cluster_clock;
 mod cpu;
 mod fatal;
 mod feeds;
+mod fitness;
 mod granted;
 mod headroom;
 mod held;
@@ -46,7 +47,7 @@ pub(crate) use headroom::Headroom;
 pub(crate) use large_responses::LargeResponses;
 pub(crate) use load::{Load, tell_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
-pub(crate) use meters::{Held, Meters, Whose};
+pub(crate) use meters::{Meters, Whose};
 pub(crate) use observed::Observed;
 pub(crate) use others::{Gathered, Others};
 pub(crate) use primary_client::{FROM_PRIMARY, at_primary};
@@ -60,7 +61,7 @@ pub(crate) use sweeps::Sweep;
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
-    CoordinatorRef, GATHER_MAX, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, PendingCall,
+    Anchored, CoordinatorRef, GATHER_MAX, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, PendingCall,
     RunningCommit, Transactions, find_deadlocks, follow_map, gather_locks, own_claims, watch_exits,
 };
 pub(crate) use version::VersionFence;
@@ -78,6 +79,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
 use tokio::time::Instant;
+use trandb_cluster::health::Unfit;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::switchover::WriteFence;
@@ -86,6 +88,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::Announcement;
 use trandb_cluster::wire::{Fields, Message};
 use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
+use trandb_memory::Accounts;
 use trandb_replica::Now;
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
@@ -98,7 +101,7 @@ use trandb_runtime::peer::PeerHub;
 use trandb_runtime::process_control::ProcessControl;
 use trandb_runtime::random::Random;
 use trandb_runtime::runs::RunStore;
-use trandb_runtime::wal::{WalError, WalReader};
+use trandb_runtime::wal::{WalError, WalReader, Writer};
 
 /// A node's parts and settings.
 pub(crate) struct NodeContext {
@@ -148,6 +151,12 @@ pub(crate) struct NodeContext {
     pub(crate) storage: StorageLoad,
     /// The turns of this node's partitions, and its log: all groups write through them.
     pub(crate) turns: Turns,
+    /// The write-ahead log, for its measurements.
+    pub(crate) log: Writer,
+    /// This node's verdict on its own fitness.
+    pub(crate) unfit: ArcSwapOption<Unfit>,
+    /// The memory that clients hold.
+    pub(crate) accounts: Accounts,
     /// Reads from the write-ahead log.
     pub log_reader: WalReader,
     /// Why the write-ahead log waits, as long as it does: its disk is full or read-only.
@@ -245,6 +254,9 @@ impl NodeContext {
             lease: self.granted_lease(),
             no_room: self.no_room(),
             lacks_memory: self.lacks_memory(partition) && !self.is_freeing_memory(),
+            steps_aside: self.steps_aside(self.node, partition),
+            is_stalled: self.unfit() == Some(Unfit::DiskStalled),
+            lags: self.lags(partition),
             has_spare_memory: self.memory.has_spare(),
             write_rate: None,
             oldest_snapshot: self.oldest_snapshot(),
@@ -307,9 +319,16 @@ impl NodeContext {
     /// Checks that this node's users and keyspaces are not those from before its start.
     ///
     /// # Errors
-    /// `unavailable` until it has caught up with the system group.
+    /// `unavailable` until it has caught up with the system group, and while a stalled disk keeps it from following that.
     pub(crate) fn check_caught_up(&self) -> Result<(), Error> {
+        let is_behind = || {
+            let routes = self.routes.borrow();
+            routes.epochs.values().any(|epoch| *epoch > routes.table.epoch())
+        };
         match self.caught_up.initialized() {
+            true if self.unfit() == Some(Unfit::DiskStalled) && is_behind() => {
+                Err(Error::unavailable(format!("{} is behind the system group: {}", self.node, Unfit::DiskStalled)))
+            }
             true => Ok(()),
             false => {
                 Err(Error::unavailable("the node has not caught up with the system group since it started"))
@@ -333,9 +352,9 @@ impl NodeContext {
         matches!(&*self.log_full.borrow(), Some(WalError::ReadOnly { .. }))
     }
 
-    /// Whether leaders are in good hands here.
+    /// Whether this node can take further replicas and leaders at all.
     pub(crate) fn may_lead(&self) -> bool {
-        !self.is_stopping() && self.log_full.borrow().is_none() && !self.storage.is_full()
+        !self.is_stopping() && !self.unfit().is_some_and(|unfit| unfit.lacks_disk_space() || unfit == Unfit::DiskStalled)
     }
 
     /// Says why the node can go on no more. The first reason is the one that counts: those after it are its consequences.

@@ -3,6 +3,8 @@
 use crate::mailboxes::Lead;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use trandb_cluster::access::UserId;
+use trandb_cluster::health::Unfit;
 use trandb_cluster::keyspace::Usage;
 use trandb_cluster::placement::CpuReport;
 use trandb_cluster::table::RoutingTable;
@@ -45,9 +47,19 @@ pub(crate) struct Impaired {
     pub stalled: BTreeSet<PartitionId>,
     /// Its replicas have not caught up since it started.
     pub catching_up: bool,
+    /// Its verdict on its own fitness.
+    pub unfit: Option<Unfit>,
+    /// Its disk is nearly full.
+    pub disk_short: bool,
 }
 
 impl Routes {
+    /// The name and the memory limit of a user.
+    pub(crate) fn describe_user(&self, id: u64) -> Option<(String, Option<u64>)> {
+        let (name, limits) = self.table.rules().about(UserId(id.try_into().ok()?))?;
+        Some((name.to_owned(), limits.memory_bytes))
+    }
+
     /// Who leads a group.
     pub(crate) fn leader(&self, group: PartitionId) -> Option<NodeId> {
         self.leads.get(&group).and_then(|lead| lead.leader)

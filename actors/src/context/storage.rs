@@ -4,8 +4,8 @@
 //! |---|---|
 //! | unflushed versions take over an eighth of `memory.limit`, eviction is behind, or a partition has too many runs | leaders pace their batches |
 //! | puts since the last measurement take an eighth of the space above the reserve | further puts wait for the next measurement |
-//! | the disk has less than 1.5 times its reserve left | history is shortened; after a minute, a hold that causes the shortage ends |
-//! | the disk has only its reserve left | the node transfers leadership, or rejects puts; deletes, drops and compaction use the reserve |
+//! | the disk has less than 1.5 times its reserve left | history is shortened, garbage is merged early, and snapshots that keep it fail; after a minute, so does such a hold |
+//! | the disk has only its reserve left | the node is [unfit](super::fitness); deletes, drops and compaction use the reserve |
 
 use super::{Checkpointed, NodeContext, ReplicaState};
 use metrics::gauge;
@@ -14,8 +14,9 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::Instant;
+use trandb_backend::MemoryReservation;
 use trandb_cluster::run::{Leveled, Tier, compaction_debt, level_count};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, PartitionId};
@@ -49,8 +50,8 @@ pub(crate) struct StorageLoad {
     exhausted: Notify,
     is_short: AtomicBool,
     is_full: AtomicBool,
-    /// Announces changes of `is_full`.
-    fullness: watch::Sender<bool>,
+    /// The space that running merges may take.
+    merging_bytes: Arc<AtomicU64>,
 }
 
 /// The free space that puts must leave.
@@ -72,7 +73,7 @@ fn allowance(free: u64, reserve: u64) -> u64 {
 
 impl StorageLoad {
     pub(crate) fn new(is_volatile: bool) -> Self {
-        let (unflushed_bytes, is_short, is_full, fullness) = Default::default();
+        let (unflushed_bytes, is_short, is_full, merging_bytes) = Default::default();
         Self {
             is_volatile,
             unflushed_bytes,
@@ -82,7 +83,7 @@ impl StorageLoad {
             exhausted: Notify::new(),
             is_short,
             is_full,
-            fullness,
+            merging_bytes,
         }
     }
 
@@ -114,9 +115,15 @@ impl StorageLoad {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Follows [`Self::is_full`].
-    pub(crate) fn fullness(&self) -> watch::Receiver<bool> {
-        self.fullness.subscribe()
+    /// The size up to which another merge fits beside the running ones.
+    pub(crate) fn merge_room(&self) -> u64 {
+        let room = if self.is_short() { self.free_bytes() / 8 * 7 } else { self.free_bytes() / 4 * 3 };
+        room.saturating_sub(self.merging_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Sets space aside for a merge.
+    pub(crate) fn reserve_merge(&self, bytes: u64) -> MemoryReservation {
+        MemoryReservation::add_to(&self.merging_bytes, bytes).0
     }
 
     /// Whether history has to give way to current data on the disk.
@@ -138,9 +145,7 @@ impl StorageLoad {
         self.free_bytes.store(free, Ordering::Relaxed);
         let missing = if is_short { (reserve + reserve / 2 - free).max(reserve / 4) } else { 0 };
         self.missing_bytes.store(missing, Ordering::Relaxed);
-        if self.is_full.swap(is_full, Ordering::Relaxed) != is_full {
-            self.fullness.send_replace(is_full);
-        }
+        self.is_full.store(is_full, Ordering::Relaxed);
         self.allowance.store(allowance(free, reserve) as i64, Ordering::Relaxed);
         if !self.is_short.swap(is_short, Ordering::Relaxed) && is_short {
             tracing::warn!(

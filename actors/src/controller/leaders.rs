@@ -5,7 +5,7 @@ use super::{Controller, ControllerMessage};
 use crate::database::Database;
 use crate::mailboxes::ControlCall;
 use crate::survey::Survey;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::placement::rebalance_leaders;
 use trandb_cluster::version::ClusterVersion;
@@ -75,7 +75,7 @@ impl Controller {
     /// Transfers leadership to this node, which issues the timestamps, where its replica is ready for that.
     pub(super) fn gather(&mut self, survey: &Survey<'_>) {
         let me = self.context.node;
-        if !self.up_since.contains_key(&me) || survey.status(me) != Status::Up {
+        if !self.up_since.contains_key(&me) || survey.status(me) != Status::Up || self.context.unfit().is_some() {
             return;
         }
         for group in survey.gathered() {
@@ -141,8 +141,11 @@ impl Controller {
         replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
         // A partition takes no writes while its next leader fetches what it lacks.
         let is_fit =
-            |node: &NodeId| !routes.is_catching_up(*node) && !state.layout.leaving.contains_key(node);
-        let up = self.up_since.keys().copied().filter(is_fit).collect();
+            |node: &NodeId| self.context.is_fit(&routes, *node) && !routes.is_catching_up(*node) && !state.layout.leaving.contains_key(node);
+        let up: BTreeSet<NodeId> = self.up_since.keys().copied().filter(is_fit).collect();
+        // An unfit node decides by itself which groups it keeps.
+        leaders.retain(|_, leader| self.context.unfit_at(&routes, *leader).is_none());
+        replicas.retain(|id, _| leaders.contains_key(id));
         let rates: BTreeMap<_, _> =
             state.live_partitions().map(|(id, _)| (id, survey.observed.rate(id).0)).collect();
         let transfers = match rates.values().sum::<u64>() > BUSY_RATE {
@@ -163,7 +166,7 @@ impl Controller {
                 continue;
             };
             let heirs: Vec<NodeId> =
-                lead.voters.iter().copied().filter(|node| survey.status(*node) == Status::Up).collect();
+                lead.voters.iter().copied().filter(|node| survey.status(*node) == Status::Up && !self.context.steps_aside(*node, group)).collect();
             if let Some(&to) = heirs.get(self.context.random.next_u64() as usize % heirs.len().max(1)) {
                 self.ask(group, leader, ControlCall::Transfer { group, to });
             }

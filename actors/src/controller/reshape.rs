@@ -3,8 +3,10 @@
 use super::copy::{Copier, request};
 use crate::database::Database;
 use futures_util::future::try_join_all;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_cluster::health::names;
 use trandb_cluster::layout::{LayoutCommand, Reshape};
 use trandb_cluster::reshape::{Inheritance, ReshapeStatus, ReshapeStep, Stage};
 use trandb_cluster::span::Span;
@@ -21,14 +23,18 @@ const PASSES_MAX: u32 = 8;
 const DRAIN: Duration = Duration::from_millis(100);
 const DRAIN_ATTEMPTS_MAX: u32 = 5;
 
-/// How often a relocation runs through these attempts. It closes many sources, and an attempt fails if one of them has prepared a
-/// transaction that another one refuses.
+/// How often a relocation runs through these attempts. It closes many sources, so an attempt fails more often.
 const RELOCATION_ROUNDS: u32 = 4;
 
-/// Round trips between regions that a pass takes for each source, and that a transaction takes from its prepare to its resolution. They are
-/// added to the times above.
-const PASS_ROUND_TRIPS: u32 = 6;
-const DRAIN_ROUND_TRIPS: u32 = 8;
+/// The commits that a pass takes, and that a transaction takes from its prepare to its resolution. Their measured time is added to the times above.
+const PASS_COMMITS: u32 = 6;
+const DRAIN_COMMITS: u32 = 8;
+
+/// Commits wait no longer for one attempt.
+const DRAIN_MAX: Duration = Duration::from_secs(8);
+
+/// The sources whose newest writes are copied concurrently.
+const SOURCES_AT_ONCE: usize = 8;
 
 /// Between two questions whether they have drained.
 const POLL: Duration = Duration::from_millis(2);
@@ -118,38 +124,37 @@ impl Driver<'_> {
         };
         reach("reshape-filled");
 
-        let context = self.copier.database.context();
-        let distance = if context.system().layout.regions.are_several() {
-            context.hub.round_trip()
-        } else {
-            Duration::ZERO
-        };
-        let pass_max = PASS_MAX + distance * PASS_ROUND_TRIPS * sources.len() as u32;
-
         let mut copied = filled;
         let rounds = if self.reshape.relocation.is_some() { RELOCATION_ROUNDS } else { 1 };
         for attempt in (0..rounds).flat_map(|_| 0..DRAIN_ATTEMPTS_MAX) {
+            let began = Instant::now();
+            self.all(sources, ReshapeStep::Pin).await?;
+            let (commit_time, mut last_pass) = (began.elapsed(), Duration::MAX);
             for _ in 0..PASSES_MAX {
                 let (began, upto) = (Instant::now(), self.copier.database.timestamp(&request()).await?);
                 self.copy_all(Some(copied), upto, copied == filled).await?;
                 copied = upto;
-                if began.elapsed() < pass_max {
+                let took = began.elapsed();
+                if took < PASS_MAX + commit_time * PASS_COMMITS || took >= std::mem::replace(&mut last_pass, took) {
                     break;
                 }
             }
 
-            let patience = DRAIN * (1 << attempt) + distance * DRAIN_ROUND_TRIPS;
-            let until = Instant::now() + patience;
+            let patience = ((DRAIN + commit_time * DRAIN_COMMITS) * (1 << attempt)).min(DRAIN_MAX.max(commit_time * 4));
+            let (until, mut busy) = (Instant::now() + patience, Vec::new());
             while Instant::now() < until {
                 let closed = self.all(sources, ReshapeStep::Close(patience.as_millis() as u64)).await?;
-                if closed.iter().all(|status| status.is_drained)
+                busy = sources.iter().zip(closed).filter(|(_, status)| !status.is_drained).map(|((id, _), _)| *id).collect();
+                if busy.is_empty()
                     && is_retired(&self.copier.step(sources[0].0, ReshapeStep::Fence(copied)).await?)
                 {
                     return Ok(Some(copied));
                 }
                 sleep(POLL).await;
             }
-            sleep(patience * 4).await;
+            let (reshape, partitions) = (self.copier.id, names(&busy));
+            tracing::info!(reshape, partitions, ?patience, ?commit_time, "a split or merge waits for prepared transactions");
+            sleep((patience * 4).min(DRAIN_MAX)).await;
         }
         Ok(None)
     }
@@ -160,10 +165,9 @@ impl Driver<'_> {
         upto: Timestamp,
         is_throttled: bool,
     ) -> Result<(), Error> {
-        for (source, _) in &self.reshape.sources {
-            self.copier.copy(*source, (since, upto), is_throttled).await?;
-        }
-        Ok(())
+        let copies = self.reshape.sources.iter().map(|(source, _)| self.copier.copy(*source, (since, upto), is_throttled));
+        let at_once = if is_throttled { 1 } else { SOURCES_AT_ONCE };
+        stream::iter(Vec::from_iter(copies)).buffer_unordered(at_once).try_for_each(|_| std::future::ready(Ok(()))).await
     }
 
     async fn fence_and_copy_rest(

@@ -1,9 +1,11 @@
-//! Checkpoints on demand: before a node is stopped for long, or its disk copied.
+//! Checkpoints and compaction on demand: before a node is stopped for long or its disk is copied, and for `VACUUM`.
 
 use super::{Database, RequestContext};
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use futures_util::future::join_all;
+use std::collections::BTreeSet;
 use tokio::time::Instant;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::CheckpointReport;
 use trandb_cluster::{Error, NodeId, PartitionId};
 
@@ -30,6 +32,21 @@ impl Database {
         });
         let replicas = join_all(asked).await;
         Ok(CheckpointReport { complete: replicas.iter().all(|(_, _, reached)| reached.is_ok()), replicas })
+    }
+
+    /// Has the replicas of these keyspaces merge away their garbage. One that cannot be reached is left to the ordinary rules.
+    pub(super) async fn compact_keyspaces(&self, names: &[String], request: &RequestContext) -> Result<(), Error> {
+        let (context, table) = (&self.context, self.routes.borrow().table.clone());
+        let keyspaces = names.iter().filter_map(|name| table.keyspace(Some(name)).ok());
+        let partitions: BTreeSet<PartitionId> = keyspaces.flat_map(|id| table.map().partitions_of(id)).collect();
+        let places = partitions.iter().flat_map(|&id| table.replicas(id).iter().map(move |&node| (id, node)));
+        let understands = |node: NodeId| node == context.node || context.cluster_version() >= ClusterVersion::V12;
+        let ask = |(id, node)| {
+            let make = move |reply| ControlMessage::Control(ControlCall::Compact(id), reply);
+            context.hub.call(node, "control", request.deadline.saturating_duration_since(Instant::now()), CALL_BYTES, make)
+        };
+        join_all(places.filter(|(_, node)| understands(*node) && context.is_node_up(*node)).map(ask)).await;
+        Ok(())
     }
 
     async fn checkpoint_at(

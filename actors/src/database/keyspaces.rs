@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::colocation::TableHome;
+use trandb_cluster::health::Unfit;
 use trandb_cluster::keyspace::{
     KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, is_hidden,
 };
@@ -163,8 +164,10 @@ impl Database {
         let heard_by = context.deadline.min(Instant::now() + HEARD_MAX);
         let mut routes = self.routes.clone();
         let knows = |(node, known): (&NodeId, &Epoch)| *known >= epoch || !self.context.is_node_up(*node);
-        let all_know =
-            routes.wait_for(|routes| routes.table.epoch() >= epoch && routes.epochs.iter().all(knows));
+        let all_know = routes.wait_for(|routes| {
+            let is_stalled = |node| self.context.unfit_at(routes, node) == Some(Unfit::DiskStalled);
+            routes.table.epoch() >= epoch && routes.epochs.iter().all(|peer| knows(peer) || is_stalled(*peer.0))
+        });
         // A node that cannot be reached learns of it later.
         let _ = tokio::time::timeout_at(heard_by, all_know).await;
     }

@@ -83,6 +83,7 @@ impl Database {
                     read_only: *read_only,
                     at: *at,
                     is_lock_holder: false,
+                    account: None,
                 };
                 let idle = self.idle_timeout(*idle_timeout_ms);
                 let begun = Box::pin(begin(self, options, false, idle, context)).await?;

@@ -5,7 +5,7 @@ use crate::group_health::GroupHealth;
 use std::collections::BTreeMap;
 use trandb_backend::Endpoint;
 use trandb_cluster::access::is_sql_keyspace;
-use trandb_cluster::health::{Health, PartitionsHealth, names};
+use trandb_cluster::health::{Health, IS_UNFIT, PartitionsHealth, Unfit, names};
 use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::limits::LISTED_KEYSPACES_MAX;
 use trandb_cluster::span::Span;
@@ -149,7 +149,7 @@ impl Database {
         if self.context.is_stopping() {
             reasons.push("the node is stopping".to_owned());
         }
-        reasons.extend(self.context.no_room().map(|why| why.message));
+        reasons.extend(self.context.why_log_is_stuck());
         let state = self.context.system();
         if state.cluster_id.is_none() {
             reasons.push("the node does not know its cluster yet".to_owned());
@@ -161,11 +161,21 @@ impl Database {
         }
         let partitions = state.live_partitions().map(|(id, _)| (id, leaders.of(id)));
         let (partitions, lacking) = PartitionsHealth::assess(leaders.of(PartitionId::SYSTEM), partitions);
+        // No other node could serve a partition that depends on an unfit one, so that is no reason to avoid this node.
+        let unfit_at = |node| self.context.unfit_at(&leaders.routes, node).filter(|_| leaders.is_up(node));
+        let depends_on_unfit = |id| leaders.routes.voters(id).unwrap_or_default().iter().any(|&node| unfit_at(node).is_some());
+        let serves = |id| PartitionsHealth::assess(leaders.of(id), []).1.is_empty();
+        let is_excused = !lacking.is_empty()
+            && partitions.reads_and_writes > 0
+            && state.live_partitions().all(|(id, _)| serves(id) || depends_on_unfit(id));
+        let (lacking, excused) = if is_excused { (Vec::new(), lacking) } else { (lacking, Vec::new()) };
         reasons.extend(lacking);
         let is_behind = self.context.check_caught_up().err().map(|why| why.message);
         reasons.extend(is_behind.or_else(|| self.context.replica_health.catching_up()));
         // Others serve in place of wrong replicas.
         let mut details = self.context.alarms.texts();
+        let verdict = |(node, _)| unfit_at(node).map(|reason: Unfit| format!("{node}{IS_UNFIT}{reason}"));
+        details.extend(state.members().filter_map(verdict).chain(excused));
         // Reads and deletes go on, and no other node would take the values.
         details.extend(
             [self.context.no_memory(), self.context.no_disk_space()]

@@ -112,6 +112,10 @@ pub(crate) enum LocalPartition {
     Merged(Vec<u64>, bool),
     /// Write a checkpoint now, if there is anything to write.
     Checkpoint,
+    /// `VACUUM` wants the garbage merged away.
+    Compact,
+    /// A scan of the runs has passed so many tombstones.
+    PassedTombstones(usize),
     /// Let log entries go up to that index, however few stay for followers.
     Purge(u64),
     /// What a checkpoint that is being written needs next.

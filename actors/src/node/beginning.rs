@@ -6,7 +6,7 @@ use super::parts::Parts;
 use super::root::{self, RootArguments};
 use super::status::NodeStatus;
 use super::storage::Storage;
-use super::{Addresses, StartError, catching_up, first_admin, members, monitor, readiness, room, upgrade};
+use super::{Addresses, StartError, catching_up, first_admin, fitness, members, monitor, readiness, room, upgrade};
 use crate::alarms::Alarms;
 use crate::context::{
     ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
@@ -89,7 +89,7 @@ impl Beginning {
         let memory = Memory::new(self.memory_bytes);
         let writer = storage.take_writer();
         let (log_failed, log_full) = (writer.failed(), writer.full());
-        let (wal_actor, sink) = root::start_wal(writer).await?;
+        let (wal_actor, sink) = root::start_wal(writer.clone()).await?;
         parts.wal = Some(wal_actor.clone());
         let turns = Turns::begin(Arc::new(sink));
         let sign_ins = SignIns::new(&self.random);
@@ -118,6 +118,9 @@ impl Beginning {
             turns,
             log_reader: storage.reader(),
             log_full,
+            log: writer,
+            unfit: ArcSwapOption::default(),
+            accounts: Default::default(),
             started,
             started_since_boot: self.started_since_boot,
             owed_lease: self.owed_lease,
@@ -183,7 +186,7 @@ impl Beginning {
             tokio::spawn(catching_up::watch(context.clone(), system.clone())),
             tokio::spawn(crate::retention::keep_log_short(context.clone(), system, wal_actor)),
             tokio::spawn(room::watch_log(context.clone())),
-            tokio::spawn(room::watch_reserve(context.clone())),
+            tokio::spawn(fitness::watch(context.clone())),
             tokio::spawn(members::heed_reverted(context.clone())),
             tokio::spawn(upgrade::follow_version(context.clone())),
             tokio::spawn(watch_clocks(context.clone())),

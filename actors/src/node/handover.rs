@@ -1,4 +1,4 @@
-//! Giving leadership away: a node that stops, or that can write nothing, is of no use as a leader.
+//! Giving leadership away: a node that stops, or that is unfit, is of no use as a leader.
 
 use crate::context::NodeContext;
 use crate::mailboxes::{ControlCall, ControlMessage};
@@ -24,8 +24,8 @@ pub(super) async fn hand_over(context: &NodeContext) {
     let _ = tokio::time::timeout(HAND_OVER_MAX, give_away(context, false)).await;
 }
 
-/// The same, for as long as this is waited for: whoever may not lead now may do so in a moment.
-pub(super) async fn keep_handing_over(context: &NodeContext) {
+/// Gives away the groups that have a fit majority without this node, for as long as this is awaited.
+pub(super) async fn step_aside(context: &NodeContext) {
     give_away(context, true).await;
 }
 
@@ -34,7 +34,14 @@ async fn give_away(context: &NodeContext, for_ever: bool) {
     let mut handover = Handover::default();
     let mut under_way = FuturesUnordered::new();
     loop {
-        let (led, fit) = (led(context), fit(context));
+        let (mut led, mut fit) = (led(context), successors(context));
+        let routes = context.routes.borrow().clone();
+        if for_ever {
+            led.retain(|&group, _| context.steps_aside(context.node, group));
+        }
+        if for_ever || fit.iter().any(|&node| context.is_fit(&routes, node)) {
+            fit.retain(|&node| context.is_fit(&routes, node));
+        }
         for (group, to) in handover.next(ms_since(begun), &led, &fit) {
             under_way.push(transfer(context, group, to));
         }
@@ -62,7 +69,7 @@ fn led(context: &NodeContext) -> BTreeMap<PartitionId, Vec<NodeId>> {
 }
 
 /// The other nodes that are up, neither stopping nor without room on their disks.
-fn fit(context: &NodeContext) -> BTreeSet<NodeId> {
+fn successors(context: &NodeContext) -> BTreeSet<NodeId> {
     let routes = context.routes.borrow().clone();
     let states = context.hub.states();
     let states = states.borrow();

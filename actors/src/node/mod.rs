@@ -15,6 +15,7 @@ mod beginning;
 mod catching_up;
 mod error;
 mod first_admin;
+mod fitness;
 mod forming;
 mod handover;
 mod kill;

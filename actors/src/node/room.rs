@@ -1,7 +1,7 @@
 //! What a node does while its disk is full or read-only, and when it takes writes again.
 //!
 //! The log waits by itself ([`trandb_runtime::wal`]) and loses nothing. Meanwhile the node acknowledges nothing, refuses
-//! writes with the reason, gives leadership away to nodes that can write, and answers reads. A storage engine that
+//! writes with the reason, is [unfit](super::fitness) to lead, and answers reads. A storage engine that
 //! met such a disk is good for nothing until it is opened anew, which takes a new start of the node: so that is
 //! asked for once the disk takes writes. Until then the log is kept.
 //!
@@ -12,7 +12,6 @@
 //! - That a disk has become read-only is noticed when something is to be written.
 //! - A file system that made itself read-only after an error may stay so until it is unmounted, for which the node has to be stopped.
 
-use super::handover::keep_handing_over;
 use crate::context::Fatal;
 use crate::context::NodeContext;
 use crate::mailboxes::{LocalPartition, PartitionMessage, RouterMessage};
@@ -41,26 +40,8 @@ pub(super) async fn watch_log(context: Arc<NodeContext>) {
             // One that died meanwhile has dropped whoever waited.
             let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));
         }
-        let has_room = tokio::select! {
-            waited = full.wait_for(Option::is_none) => waited.is_ok(),
-            // It goes on by itself for as long as it is waited for.
-            () = keep_handing_over(&context) => true,
-        };
-        if !has_room {
+        if full.wait_for(Option::is_none).await.is_err() {
             return;
-        }
-        context.tell_router(RouterMessage::Publish);
-    }
-}
-
-/// Transfers leadership while only the disk's reserve is left, because a leader then rejects puts. Runs until the node stops.
-pub(super) async fn watch_reserve(context: Arc<NodeContext>) {
-    let mut fullness = context.storage.fullness();
-    while fullness.wait_for(|is_full| *is_full).await.is_ok() {
-        context.tell_router(RouterMessage::Publish);
-        tokio::select! {
-            _ = async { fullness.wait_for(|is_full| !is_full).await.is_ok() } => {}
-            () = keep_handing_over(&context) => {}
         }
         context.tell_router(RouterMessage::Publish);
     }

@@ -8,10 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::keyspace::SQL_CATALOG;
+use trandb_cluster::partition::Loaded;
 use trandb_cluster::partition::Load;
 use trandb_cluster::run::{Access, Run, RunError};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_replica::Input;
+
+/// A scan that passes fewer tombstones does not count towards a merge.
+const TOMBSTONES_REPORTED_MIN: usize = 256;
 
 /// History stays in memory for this long, so that short transactions never read the disk.
 const HOT_HISTORY_MS: u64 = 1_000;
@@ -92,6 +96,11 @@ impl Partition {
                 };
                 let results: Vec<_> = job.iter().map(|load| (load.0, read(load))).collect();
                 for (number, result) in results {
+                    if let Ok(Loaded::Range(page)) = &result
+                        && page.tombstones >= TOMBSTONES_REPORTED_MIN
+                    {
+                        let _ = seat.actor().cast(PartitionMessage::Local(LocalPartition::PassedTombstones(page.tombstones)));
+                    }
                     turns.give(&seat, Input::Loaded(number, result));
                 }
             });

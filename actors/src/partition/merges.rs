@@ -2,6 +2,7 @@
 //!
 //! A merge works in small steps on the background threads, so a long one delays neither short ones nor shutdown.
 
+use super::garbage::Garbage;
 use super::{Partition, manifest};
 use crate::context::{Checkpointed, NodeContext, ReplicaState};
 use crate::mailboxes::{LocalPartition, PartitionMessage};
@@ -12,6 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::MemoryReservation;
 use trandb_cluster::partition::Retention;
 use trandb_cluster::reshape::Stage;
 use trandb_cluster::run::{Candidate, Compaction, Leveled, Merge, Policy, RunError, reclaimable_at};
@@ -46,6 +48,7 @@ pub(super) struct Merges {
     pub(super) runs: usize,
     /// None with size-tiered compaction.
     leveled: Option<Leveled>,
+    pub(super) garbage: Garbage,
 }
 
 impl Partition {
@@ -56,10 +59,13 @@ impl Partition {
             self.merges.leveled = Some(Leveled::new(self.context.config.storage.run_bytes));
         }
         self.merges.runs = self.context.stacked_runs(&last);
-        self.merges.reclaimable_at = match &self.merges.leveled {
+        let (runs, floor) = (&last.manifest.runs, last.header.gc_floor);
+        self.merges.garbage.review(runs, last.at.id.index, floor, self.context.is_disk_short(self.id));
+        let by_rule = match &self.merges.leveled {
             Some(leveled) => leveled.reclaimable_at().filter(|at| *at > last.header.gc_floor),
             None => reclaimable_at(&last.manifest.runs, last.header.gc_floor),
         };
+        self.merges.reclaimable_at = by_rule.into_iter().chain(self.merges.garbage.next_floor(floor)).min();
         self.core(|core| {
             let floor = core.state().gc_floor();
             let newest = last.manifest.runs.iter().map(|run| run.summary.newest);
@@ -77,10 +83,10 @@ impl Partition {
         let now_ms = self.context.turn_now(self.id).clock_ms;
         let cold_after_ms =
             self.context.config.storage.cold_after_ms().ok().filter(|_| self.context.runs.has_cold_tier());
-        let policy = Policy {
+        let mut policy = Policy {
             floor: last.header.gc_floor,
             cold_before_ms: cold_after_ms.map(|after_ms| now_ms.saturating_sub(after_ms)),
-            room_bytes: self.context.storage.free_bytes() / 4 * 3,
+            room_bytes: self.context.storage.merge_room(),
         };
         while let Some(plan) = self.plan_merge(&policy, &last, now_ms) {
             let strategy = if self.merges.leveled.is_some() { "leveled" } else { "size-tiered" };
@@ -89,7 +95,11 @@ impl Partition {
             self.merges.running += 1;
             self.merges.inputs.extend(&ids);
             let (context, replica, me) = (self.context.clone(), self.replica.clone(), self.me.clone());
-            let task = MergeTask { context, id: self.id, replica, me, ids };
+            let inputs = || plan.inputs(&last.manifest.runs);
+            let live_bytes = last.manifest.runs.last().map_or(0, |run| run.live_bytes);
+            let _space = context.storage.reserve_merge(inputs().map(|run| run.stored_bytes).sum::<u64>().min(live_bytes));
+            policy.room_bytes = context.storage.merge_room();
+            let task = MergeTask { context, id: self.id, replica, me, ids, _space };
             tokio::spawn(task.run(last.clone(), plan));
         }
     }
@@ -100,9 +110,23 @@ impl Partition {
             return None;
         }
         let candidates = self.candidates(last, now_ms);
-        match &mut self.merges.leveled {
-            Some(leveled) => leveled.plan(policy, &candidates),
-            None => policy.plan(&candidates),
+        let Merges { leveled, garbage, running, .. } = &mut self.merges;
+        let is_due = *running == 0 && garbage.is_due(&last.manifest.runs, policy.floor);
+        match leveled {
+            Some(leveled) => {
+                if is_due {
+                    leveled.request_sweep(policy.floor, &candidates);
+                    garbage.began_merge(policy.floor);
+                }
+                let plan = leveled.plan(policy, &candidates);
+                garbage.is_merging &= plan.is_some();
+                plan
+            }
+            None => {
+                garbage.is_merging &= *running > 0;
+                let requested = is_due.then(|| policy.requested(&candidates)).flatten();
+                requested.inspect(|_| garbage.began_merge(policy.floor)).or_else(|| policy.plan(&candidates))
+            }
         }
     }
 
@@ -134,6 +158,7 @@ impl Partition {
         self.merges.running -= 1;
         self.merges.inputs.retain(|id| !inputs.contains(id));
         if !has_succeeded {
+            self.merges.garbage.merge_failed();
             self.merges.not_before = Some(Instant::now() + RETRY_PAUSE);
         }
         self.context.delete_retired_runs();
@@ -148,6 +173,7 @@ struct MergeTask {
     me: ActorRef<PartitionMessage>,
     /// Of the runs of its span.
     ids: Vec<u64>,
+    _space: MemoryReservation,
 }
 
 impl MergeTask {

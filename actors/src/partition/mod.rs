@@ -17,6 +17,7 @@ mod digests;
 mod effects;
 mod fetch;
 mod forget;
+mod garbage;
 mod intake;
 #[cfg(test)]
 mod intake_tests;
@@ -264,6 +265,12 @@ impl Partition {
             LocalPartition::ReadFailed(error) => self.read_failed(&error),
             LocalPartition::Merged(inputs, has_succeeded) => self.merged(&inputs, has_succeeded),
             LocalPartition::Checkpoint => self.force_checkpoint(),
+            LocalPartition::Compact => {
+                self.merges.garbage.request(self.core(|core| core.applied().id.index));
+                self.force_checkpoint();
+                self.start_merges();
+            }
+            LocalPartition::PassedTombstones(count) => self.merges.garbage.passed_tombstones(count),
             LocalPartition::Purge(upto) => self.purge(upto),
             LocalPartition::CheckpointStep(step) => self.checkpoint_step(step),
             LocalPartition::Flip(key, with_digest, reply) => {

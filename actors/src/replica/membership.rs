@@ -94,6 +94,9 @@ async fn change(context: &NodeContext, id: PartitionId, members: Members) -> Res
 /// Has another voter lead a group that this node leads.
 pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId) -> Result<(), String> {
     let standing = context.standing(id)?;
+    if context.steps_aside(to, id) {
+        return Err(format!("{to} is unfit to lead"));
+    }
     if !id.is_system() && is_wrong(context, id, to, HAND_OVER_MAX).await {
         return Err(format!("the replica on {to} has diverged and is being rebuilt"));
     }

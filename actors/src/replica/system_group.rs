@@ -172,7 +172,9 @@ impl System {
     fn finish(&mut self) -> Result<(), ActorProcessingErr> {
         loop {
             let now = self.context.now();
+            let steps_aside = self.context.steps_aside(self.context.node, PartitionId::SYSTEM);
             let output = self.group(|group| {
+                group.set_steps_aside(steps_aside, now);
                 group.set_round_trip(self.context.hub.round_trip());
                 if group.next_due() <= now {
                     group.tick(now);
@@ -186,6 +188,7 @@ impl System {
             }
         }
         self.go_on_handing_over();
+        self.abandon_proposals();
         self.notice();
         self.wake();
         Ok(())
@@ -321,6 +324,15 @@ impl System {
         let _ = reply.send(outcome);
         self.context.timestamps.pause(false);
         let _ = self.context.oracle(OracleMessage::Local(LocalOracle::Retry));
+    }
+
+    /// A former leader whose log is stuck would never learn the outcome of its proposals.
+    fn abandon_proposals(&mut self) {
+        if !self.proposals.is_empty() && !self.context.may_lead() && !self.group(|group| group.leads()) {
+            for (_, reply) in self.proposals.drain(..) {
+                let _ = reply.send(Err("the system group's leader has stepped down".to_owned()));
+            }
+        }
     }
 
     /// Lets entries go that are in two checkpoints.

@@ -1,11 +1,15 @@
 //! The memory and size limits of the node.
 
+use crate::RequestContext;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_cluster::access::SignedIn;
 use trandb_cluster::txn::Bounds;
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_memory::{Account, Owner};
 
 /// Between two attempts to reserve memory.
 const RETRY: Duration = Duration::from_millis(10);
@@ -73,6 +77,31 @@ pub trait Resources {
     /// The node's `memory.limit` in bytes, if it has one.
     fn memory_limit(&self) -> Option<u64> {
         None
+    }
+
+    /// The memory account of a user.
+    fn memory_account(&self, _user: Option<SignedIn>) -> Account {
+        Account::default()
+    }
+
+    /// What the clients of this node hold. The caller checks who may see it.
+    fn memory_owners(&self) -> Vec<Owner> {
+        Vec::new()
+    }
+
+    /// Keeps the history of a snapshot until the result is dropped.
+    fn hold_snapshot(&self, _at: Timestamp) -> Box<dyn Send + Sync> {
+        Box::new(())
+    }
+
+    /// A time before which no open transaction of the cluster has begun.
+    fn open_since(&self) -> Timestamp {
+        Timestamp::ZERO
+    }
+
+    /// Has the replicas of these keyspaces merge away their garbage, in the background. Only for SQL.
+    fn compact(&self, _keyspaces: Vec<String>, _context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(std::future::ready(Err(Error::unavailable("the node has no storage"))))
     }
 
     /// Whether a restore is running. The catalog does not refer to the keyspaces of a restored database before its end.

@@ -2,6 +2,7 @@
 //!
 //! All of it is pure. Unlike the state machines of `trandb-cluster`, it need not be the same on all nodes: its results enter the system group's log.
 
+mod fitness;
 mod handover;
 mod leaders;
 mod planner;
@@ -10,6 +11,7 @@ mod planner_tests;
 mod policies;
 mod resize;
 
+pub use fitness::{Fitness, Sample, is_majority};
 pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
 pub use leaders::relieve_busiest;
 pub use planner::{NodeState, Placed, Planner, Status};

@@ -41,23 +41,24 @@ impl<C: Caller> Replica<C> {
         });
     }
 
-    /// Hands over once nothing is in flight, so that no operation is caught between two leaders.
+    /// Hands over once nothing is in flight, so that no operation is caught between two leaders. An unfit node does not depend on its disk for that.
     pub(crate) fn go_on_handing_over(&mut self, now: &Now, effects: &mut Effects<C>) {
         let Some(hand_over) = &mut self.hand_over else { return };
+        let is_forced = !hand_over.was_asked && now.steps_aside && (now.is_log_stuck() || now.time >= hand_over.until);
         let outcome = if !self.group.leads() {
             // Those who wait are told whom to ask, and the successor may still need this replica's vote.
             if self.group.leader().is_none() && now.time < hand_over.until {
                 return;
             }
             Ok(())
-        } else if now.time >= hand_over.until {
+        } else if now.time >= hand_over.until && !is_forced {
             self.group.keep_leading();
             Err(match hand_over.was_asked {
                 true => format!("{} did not take over within {HAND_OVER_MAX:?}", hand_over.to),
                 false => "operations in flight did not end in time".to_owned(),
             })
         } else {
-            if !hand_over.was_asked && self.writes.is_settled() {
+            if is_forced || !hand_over.was_asked && self.writes.is_settled() {
                 (hand_over.was_asked, hand_over.until) =
                     (true, now.time + HAND_OVER_MAX + self.group.round_trip() * 2);
                 self.group.hand_over(hand_over.to);

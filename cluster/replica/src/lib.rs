@@ -164,6 +164,7 @@ impl<C: Caller> Replica<C> {
         inputs: impl IntoIterator<Item = Input<C>>,
     ) -> Result<Effects<C>, RaftError> {
         let mut effects = Effects::default();
+        self.group.set_steps_aside(now.steps_aside, now.time);
         self.notice_exits(now, &mut effects);
         for input in inputs {
             self.take(input, now, &mut effects);
@@ -210,6 +211,7 @@ impl<C: Caller> Replica<C> {
             Input::Finished(txn) => self.finished(txn),
             Input::Loaded(number, result) => self.loaded(number, result, now, effects),
             Input::Peer(_, message) if message.is_in_order() && self.backlog.is_full() => {}
+            Input::Peer(_, message) if now.lags && message.has_data() => {}
             Input::Peer(from, message) => self.group.hear(now.time, from, message),
             Input::Synced(number) => self.group.synced(number),
             Input::PeerLost(node) => {
@@ -270,6 +272,9 @@ impl<C: Caller> Replica<C> {
         }
         if self.group.is_cut_off(now.time) {
             self.refuse_cut_off(effects);
+        }
+        if (now.is_log_stuck() || now.lags) && !self.group.leads() {
+            self.abandon_in_flight(format!("{} lost leadership during the write", self.id), effects);
         }
     }
 

@@ -26,7 +26,7 @@ impl<C: Caller> Replica<C> {
                     let time = begins.fold(Timestamp::from_millis(now.clock_ms), Timestamp::max);
                     // The floor follows issued timestamps only: a clock that is ahead would shorten the history.
                     let floor = now.gc_floor(self.state.last_timestamp(), self.history_ms);
-                    let command = Command::Unstamped(entry_of(&steps, time, floor));
+                    let command = Command::Unstamped(entry_of(&steps, time, floor, now));
                     self.propose(sequence, Batch::Steps(steps), command, now, effects);
                 }
             }
@@ -59,7 +59,7 @@ impl<C: Caller> Replica<C> {
                 batch.apply_fence(fence, &self.state, effects);
             }
 
-            let command = command_of(&batch, timestamp, now.gc_floor(timestamp, self.history_ms));
+            let command = command_of(&batch, timestamp, now.gc_floor(timestamp, self.history_ms), now);
             self.propose(sequence, batch, command, now, effects);
         }
     }
@@ -94,21 +94,21 @@ impl<C: Caller> Replica<C> {
     }
 }
 
-fn command_of<C>(batch: &Batch<C>, timestamp: Timestamp, gc_floor: Timestamp) -> Command {
+fn command_of<C>(batch: &Batch<C>, timestamp: Timestamp, gc_floor: Timestamp, now: &Now) -> Command {
     match batch {
         Batch::Writes(callers) => {
             let mut writes = Vec::with_capacity(batch.count());
             callers.iter().for_each(|caller| writes.extend_from_slice(&caller.writes));
             Command::Write(WriteBatch { timestamp, gc_floor, writes })
         }
-        Batch::Steps(steps) => Command::Txn(entry_of(steps, timestamp, gc_floor)),
+        Batch::Steps(steps) => Command::Txn(entry_of(steps, timestamp, gc_floor, now)),
         Batch::Floor => Command::Write(WriteBatch { timestamp, gc_floor, writes: Vec::new() }),
     }
 }
 
-fn entry_of<C>(steps: &[CallerStep<C>], timestamp: Timestamp, gc_floor: Timestamp) -> TxnEntry {
+fn entry_of<C>(steps: &[CallerStep<C>], timestamp: Timestamp, gc_floor: Timestamp, now: &Now) -> TxnEntry {
     let steps = steps.iter().map(|step| step.step.clone()).collect();
-    TxnEntry { timestamp, gc_floor, steps, packs_outcomes: true, in_steps: true }
+    TxnEntry { timestamp, gc_floor, steps, packs_outcomes: true, in_steps: true, has_leases: now.revocations.is_some() }
 }
 
 /// An estimate that avoids reallocation.

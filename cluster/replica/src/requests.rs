@@ -122,7 +122,11 @@ impl<C: Caller> Replica<C> {
         for read in self.reads.take_unconfirmed() {
             read.refuse(&refusal, effects);
         }
-        let why = format!("{} lost contact with its other replicas during the write", self.id);
+        self.abandon_in_flight(format!("{} lost contact with its other replicas during the write", self.id), effects);
+    }
+
+    /// Tells the callers of the proposed entries that their outcome is unknown.
+    pub(crate) fn abandon_in_flight(&mut self, why: String, effects: &mut Effects<C>) {
         let unknown = Refusal::Failed(Error::unknown(why));
         for flight in &mut self.writes.in_flight {
             // It stays in flight: no snapshot above its timestamp may be read before its outcome is known.

@@ -38,6 +38,12 @@ pub struct Now {
     pub no_room: Option<Error>,
     /// Memory is used up here or at another replica.
     pub lacks_memory: bool,
+    /// The node is unfit, and the group has a fit majority without it.
+    pub steps_aside: bool,
+    /// The node's disk does not respond.
+    pub is_stalled: bool,
+    /// A follower refuses further entries.
+    pub lags: bool,
     /// Memory has room for evicted keys.
     pub has_spare_memory: bool,
     /// Bytes per second that this partition may propose while checkpoints or compaction are behind.
@@ -59,6 +65,11 @@ pub struct Now {
 }
 
 impl Now {
+    /// Whether entries that are in flight may never be applied here.
+    pub(crate) fn is_log_stuck(&self) -> bool {
+        self.is_stalled || self.no_room.is_some()
+    }
+
     /// The GC floor for an entry with this timestamp.
     pub(crate) fn gc_floor(&self, timestamp: Timestamp, history_ms: u64) -> Timestamp {
         let snapshot = self.oldest_snapshot.filter(|_| !self.lacks_memory);

@@ -83,6 +83,8 @@ pub enum ControlCall {
     Closed(NodeId, Vec<ClosedPartitions>),
     /// The sender serves stale reads, so leaders should close timestamps. Needs cluster version 11.
     WantClosed,
+    /// Of a node with a replica of this partition: merge away its garbage. Needs cluster version 12.
+    Compact(PartitionId),
 }
 
 /// Partitions whose logs hold all versions up to a timestamp.

@@ -3,7 +3,7 @@
 use crate::access::SignedIn;
 use crate::txn::{TxnBatch, TxnResponse};
 use crate::wire::TraceContext;
-use crate::{Epoch, Error, NodeId, TxnId};
+use crate::{Epoch, Error, NodeId, PartitionId, TxnId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -25,6 +25,9 @@ pub struct ForwardCall {
     pub epoch: Epoch,
     /// The only transaction that the work may commit. None if it must not write.
     pub txn: Option<TxnId>,
+    /// The only partition that may decide it, unless the origin acknowledges another. Requires cluster version 12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<PartitionId>,
     /// The work to run.
     pub work: Work,
     /// The span that asked.
@@ -65,4 +68,7 @@ pub struct ProgressCall {
     pub call: u64,
     /// The result of work that commits next, if its log entry will not carry it.
     pub result: Option<Bytes>,
+    /// The partition that decides it, if that is not [`ForwardCall::anchor`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<PartitionId>,
 }

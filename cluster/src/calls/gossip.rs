@@ -48,4 +48,10 @@ pub struct Gossip {
     /// The load of its processors. Sent from cluster version 9 on.
     #[serde(default, skip_serializing_if = "CpuReport::is_empty")]
     pub cpu: CpuReport,
+    /// Its verdict on its own fitness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfit: Option<crate::health::Unfit>,
+    /// Its disk is nearly full.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_short: bool,
 }

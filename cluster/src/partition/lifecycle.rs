@@ -42,7 +42,7 @@ impl PartitionState {
         match (self.lifecycle.stage, step) {
             (Stage::Copying { closed_until }, TxnStep::Prepare(prepare)) => {
                 let has_parts = self.holdings.has_parts(prepare.txn);
-                (now < closed_until && !has_parts).then_some(Conflict::Moved)
+                (now < closed_until && !has_parts && !prepare.is_draining).then_some(Conflict::Moved)
             }
             (Stage::Serving | Stage::Copying { .. }, _) => None,
             (Stage::Retired { at, .. }, TxnStep::Commit { effects, .. }) if effects.is_empty() => {

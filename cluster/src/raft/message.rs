@@ -121,6 +121,11 @@ impl GroupMessage {
         self.kind == Kind::Append
     }
 
+    /// Whether it brings entries or offers a snapshot.
+    pub fn has_data(&self) -> bool {
+        !self.entries.is_empty() || self.snapshot.is_some()
+    }
+
     /// Whether it says that a follower has what it was sent.
     pub fn confirms(&self) -> bool {
         self.kind == Kind::Appended && !self.refused

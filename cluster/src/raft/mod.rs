@@ -72,6 +72,9 @@ const ALONE_PAUSE: Duration = Duration::from_millis(10);
 /// How long a follower that was offered a snapshot is left alone before it is offered again.
 const OFFER_AGAIN_AFTER: Duration = Duration::from_secs(3);
 
+/// How long a replica that steps aside leaves a group without a leader before it stands. The others may be unable to elect one.
+const STEP_ASIDE_MAX: Duration = Duration::from_secs(5);
+
 /// Records that are not durable yet, and what may leave only then.
 struct Unsynced {
     number: u64,
@@ -116,6 +119,8 @@ pub struct Group {
     /// The last term in which this replica led and began to hand over: others may have been elected since.
     given_away: u64,
     may_lead: bool,
+    /// See [`Group::set_steps_aside`]: since when, or since it last knew a leader.
+    steps_aside: Option<Duration>,
     /// The index of the last change of voters and the members before it, until it has settled.
     settling: Option<(u64, Members)>,
     offer: Option<SnapshotOffer>,
@@ -175,6 +180,7 @@ impl Group {
             offered: BTreeMap::new(),
             given_away: 0,
             may_lead: true,
+            steps_aside: None,
             settling: None,
             offer: None,
             sleep: Sleep::default(),
@@ -363,6 +369,12 @@ impl Group {
         self.may_lead = may_lead;
     }
 
+    /// Whether this replica leaves leadership to the others, because its node is unfit.
+    pub fn set_steps_aside(&mut self, steps_aside: bool, now: Duration) {
+        let since = self.steps_aside.filter(|_| !self.leads() && !self.sleeps()).unwrap_or(now);
+        self.steps_aside = steps_aside.then(|| since.max(self.heard.map_or(since, |heard| heard.at)));
+    }
+
     /// Lets entries up to that index go, which the state holds durably.
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.applied().index);
@@ -497,7 +509,8 @@ impl Group {
         };
         // A state that was restored in this turn is not among the unsynced records yet.
         let is_restoring = self.raw.snap().is_some();
-        self.may_lead && is_synced && !is_restoring && self.has_votes(now) && self.raw.raft.promotable()
+        let may_lead = self.may_lead && self.steps_aside.is_none_or(|since| now >= since + STEP_ASIDE_MAX);
+        may_lead && is_synced && !is_restoring && self.has_votes(now) && self.raw.raft.promotable()
     }
 
     /// Whether anything is to be done as soon as [`Group::synced`] is told that records are durable. If not, that may wait until there

@@ -19,6 +19,7 @@ mod census;
 mod compaction;
 mod cursor;
 mod filter;
+mod gaps;
 mod in_memory;
 mod merge;
 mod read;
@@ -153,6 +154,7 @@ pub struct Run {
     block_bytes: u64,
     /// The last key of its file.
     last_key: Box<[u8]>,
+    gaps: gaps::Gaps,
 }
 
 /// Above all keys.
@@ -174,6 +176,7 @@ impl Run {
             bytes: summary.bytes,
             block_bytes: summary.bytes / u64::from(summary.blocks.saturating_sub(2).max(1)),
             last_key: UNKNOWN_LAST_KEY.into(),
+            gaps: gaps::Gaps::default(),
         };
         // Damage to a data block is reported by the read that needs the block.
         if let Ok(Some(key)) = run.read_last_key() {
@@ -212,7 +215,7 @@ impl Run {
         let keyspaces = builder::keyspace_bytes(self.root.trailer()).map(|(keyspace, _)| keyspace);
         let slice = Some(slice.narrow(self.slice.as_ref(), keyspaces));
         let (root, blocks, last_key) = (self.root.clone(), self.blocks.clone(), self.last_key.clone());
-        Self { root, blocks, last_key, slice, bytes, ..*self }
+        Self { root, blocks, last_key, slice, bytes, gaps: gaps::Gaps::default(), ..*self }
     }
 
     /// None if all entries of its file are visible.

@@ -1,6 +1,7 @@
 //! Point reads and scans over all runs of a partition.
 
 use super::cursor::Cursor;
+use super::gaps::{self, Gap};
 use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
 use crate::key::EncodedKey;
@@ -83,6 +84,8 @@ pub struct RunPage {
     pub entries: Vec<StoredVersion>,
     /// The range may have keys after the last entry. There is at least one entry then.
     pub more: bool,
+    /// The tombstones that the scan has passed.
+    pub tombstones: usize,
 }
 
 impl RunPage {
@@ -101,6 +104,21 @@ impl RunPage {
 /// # Errors
 /// When a block in the range cannot be read.
 pub fn scan(runs: &[Arc<Run>], scan: &RunScan) -> Result<RunPage, RunError> {
+    let (mut page, mut rest) = (RunPage::default(), scan.clone());
+    while let Some(gap) = scan_to_gap(runs, &rest, &mut page)? {
+        match scan.is_reverse {
+            true => rest.end = EncodedKey::copied(&gap.first),
+            false => rest.start = EncodedKey::copied(&gap.last).successor(),
+        }
+        if rest.end <= rest.start {
+            break;
+        }
+    }
+    Ok(page)
+}
+
+/// Adds entries to the page until it is full, the range ends, or the scan reaches a known gap.
+fn scan_to_gap(runs: &[Arc<Run>], scan: &RunScan, page: &mut RunPage) -> Result<Option<Gap>, RunError> {
     let is_ahead = |key: &[u8], other: &[u8]| if scan.is_reverse { key > other } else { key < other };
     // A run is opened when the scan reaches its keys, so a level of many runs costs as much as one run.
     let is_read =
@@ -113,7 +131,8 @@ pub fn scan(runs: &[Arc<Run>], scan: &RunScan) -> Result<RunPage, RunError> {
 
     // Newest first.
     let mut inputs: Vec<Visible> = Vec::new();
-    let (mut page, mut bytes, mut key) = (RunPage::default(), 0, Vec::new());
+    let mut bytes: usize = page.entries.iter().map(StoredVersion::weight).sum();
+    let (mut key, mut gap) = (Vec::new(), None::<Gap>);
     loop {
         inputs.retain(|input| !input.is_done);
         // Of equal keys the first one wins, which is from the newest run.
@@ -127,10 +146,25 @@ pub fn scan(runs: &[Arc<Run>], scan: &RunScan) -> Result<RunPage, RunError> {
             inputs.insert(place, input);
             continue;
         }
-        let Some(entry) = next else { return Ok(page) };
+        if next.is_none_or(|entry| entry.value.is_some()) {
+            gaps::remember(runs, gap.take());
+        }
+        let Some(entry) = next else { return Ok(None) };
         if page.entries.len() >= scan.limit.max(1) || bytes >= scan.bytes_max.max(1) {
             page.more = true;
-            return Ok(page);
+            return Ok(None);
+        }
+        if entry.value.is_none() {
+            // The lookup takes a lock, so a long gap repeats it only now and then.
+            let passed = gap.as_ref().map_or(0, |gap| gap.tombstones);
+            if passed.is_multiple_of(64) && let Some(known) = gaps::find(runs, entry.key, scan.at) {
+                gaps::remember(runs, gap);
+                return Ok(Some(known));
+            }
+            let gap = gap.get_or_insert_with(|| Gap { first: entry.key.to_vec(), last: entry.key.to_vec(), from: entry.timestamp, until: scan.at, tombstones: 0 });
+            entry.key.clone_into(if scan.is_reverse { &mut gap.first } else { &mut gap.last });
+            (gap.from, gap.tombstones) = (gap.from.max(entry.timestamp), passed + 1);
+            page.tombstones += 1;
         }
         let has_expired = scan.at < Timestamp::MAX && entry.expires.is_some_and(|expires| expires <= scan.at);
         if entry.value.is_some() && !has_expired {

@@ -20,7 +20,6 @@ use super::{Plan, TxnId};
 use crate::error::Error;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
-use crate::limits::TXN_LIFE_MS_MAX;
 use crate::partition_map::PartitionMap;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
@@ -47,10 +46,10 @@ const LOCKED_MAX: Duration = Duration::from_secs(10);
 const OLDER_MAX: Duration = Duration::from_secs(1);
 
 /// How long a step waits for the end of a split or merge.
-const MOVED_MAX: Duration = Duration::from_secs(5);
+const MOVED_MAX: Duration = Duration::from_secs(20);
 
-/// How long a step waits for the commit of a spilled transaction, and the pause between its retries.
-const STAGED_MAX: Duration = Duration::from_millis(TXN_LIFE_MS_MAX);
+/// A step waits for the commit of a spilled transaction for as long as that keeps its lease, with this pause between its retries.
+const STAGED_MAX: Duration = Duration::from_secs(u32::MAX as u64);
 const STAGED_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Rerouted parts are numbered from here, above all planned ones.
@@ -208,7 +207,7 @@ impl Commit {
             unlocked.writes |= part.writes.iter().any(|write| !write.is_locked);
         }
         let parts = prepares.into_iter().map(|(partition, parts)| {
-            let prepare = |(part, effects)| Prepare { txn, anchor, part, effects, is_staged: false };
+            let prepare = |(part, effects)| Prepare { txn, anchor, part, effects, is_draining: false, is_staged: false };
             (partition, (0..).zip(parts).map(prepare).collect())
         });
         let parts: BTreeMap<_, _> = parts.collect();
@@ -446,7 +445,7 @@ impl Commit {
 
     fn add_part(&mut self, partition: PartitionId, effects: Effects) {
         let prepare =
-            Prepare { txn: self.txn, anchor: self.anchor, part: self.next_part, effects, is_staged: false };
+            Prepare { txn: self.txn, anchor: self.anchor, part: self.next_part, effects, is_draining: false, is_staged: false };
         self.next_part += 1;
         self.parts.entry(partition).or_default().push_back(prepare);
         if !self.others.contains(&partition) {

@@ -12,7 +12,6 @@
 use super::TxnId;
 use crate::fault::{Planted, is_planted};
 use crate::ids::NodeId;
-use crate::limits::TXN_LIFE_MS_MAX;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,9 +70,6 @@ impl Revocations {
         match revocation {
             Revocation::Node(node, before) => drop(self.nodes.insert(node, before.max(self.before(node)))),
             Revocation::Commit(txn, since) => {
-                // A transaction of this age cannot commit anyway.
-                let too_old = txn.begin.minus_millis(TXN_LIFE_MS_MAX + 1);
-                self.commits.retain(|(other, _)| other.begin > too_old);
                 self.commits.insert((txn, since));
                 if self.commits.len() > COMMITS_MAX
                     && let Some((oldest, since)) = self.commits.pop_first()

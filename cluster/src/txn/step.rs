@@ -51,6 +51,9 @@ pub struct TxnEntry {
     /// What was decided of a large transaction is done in several steps. As above.
     #[serde(default)]
     pub in_steps: bool,
+    /// A transaction of any age can commit while the GC floor has not passed its start. Requires cluster version 12.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_leases: bool,
 }
 
 /// A step of one transaction in one partition.
@@ -227,6 +230,9 @@ pub struct Prepare {
     /// and have no ranges. Requires cluster version 10.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_staged: bool,
+    /// The transaction is prepared in another source of the same merge, which drains only if this one admits it. Requires cluster version 12.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_draining: bool,
 }
 
 /// The reason that a partition records when it gets a [`TxnStep::Inquire`] about a transaction that it does not know.

@@ -343,6 +343,7 @@ impl Config {
             ("storage.checkpoint_interval_ms", storage.checkpoint_interval_ms, 100, TIME_MS_MAX),
             ("storage.checkpoint_log_bytes", storage.checkpoint_log_bytes, SEGMENT_BYTES_MIN, BYTES_MAX),
             ("storage.wal_segment_bytes", storage.wal_segment_bytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
+            ("storage.slow_sync_ms", storage.slow_sync_ms, 1, TIME_MS_MAX),
             ("storage.wal_lz4_bytes", storage.wal_lz4_bytes, 0, RECORD_BYTES_MAX as u64),
             ("storage.history_ms", storage.history_ms, HISTORY_MS_MIN, HISTORY_MS_MAX),
             ("storage.run_bytes", storage.run_bytes, 1 << 10, 1 << 30),

@@ -3,6 +3,7 @@
 use super::error::WalError;
 use super::format::{Location, Record};
 use super::log::Wal;
+use super::sync_meter::SyncMeter;
 use super::writer::{Done, WriterOptions};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -26,6 +27,7 @@ pub(super) enum Request {
 pub(super) struct Gauge {
     pub(super) options: WriterOptions,
     pub(super) queued_bytes: Arc<AtomicU64>,
+    pub(super) syncs: Arc<SyncMeter>,
     pub(super) pressure: Arc<watch::Sender<bool>>,
     pub(super) failed: Arc<watch::Sender<Option<WalError>>>,
     pub(super) full: Arc<watch::Sender<Option<WalError>>>,
@@ -100,6 +102,9 @@ impl Batches {
             let goes_on = bytes < self.gauge.options.batch_bytes_max;
             next = if goes_on { self.held.pop_front().or_else(&mut more) } else { None };
         }
+        if !self.records.is_empty() {
+            self.gauge.syncs.begin(bytes);
+        }
         bytes
     }
 
@@ -110,6 +115,7 @@ impl Batches {
             self.wal.poison();
             Err(WalError::Poisoned)
         });
+        self.gauge.syncs.end();
         if let Err(error) = &written
             && error.had_no_effect()
         {

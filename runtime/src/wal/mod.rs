@@ -68,6 +68,7 @@ mod recovery;
 #[cfg(test)]
 mod rot_tests;
 mod segment;
+mod sync_meter;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -80,4 +81,5 @@ pub use index::Pinned;
 pub use log::{Durable, Wal, WalOptions, WalStats};
 pub use reader::WalReader;
 pub use recovery::{Recovered, RecoveredGroup};
+pub use sync_meter::{SyncMeter, Syncs};
 pub use writer::{Done, Refused, Writer, WriterOptions};

@@ -9,6 +9,7 @@ use super::format::{Location, Record};
 use super::index::Pinned;
 use super::log::{Durable, Wal, WalStats};
 use super::reader::WalReader;
+use super::sync_meter::SyncMeter;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -59,6 +60,7 @@ struct Shared {
     mode: Mode,
     options: WriterOptions,
     queued_bytes: Arc<AtomicU64>,
+    syncs: Arc<SyncMeter>,
     pressure: Arc<watch::Sender<bool>>,
     failed: Arc<watch::Sender<Option<WalError>>>,
     full: Arc<watch::Sender<Option<WalError>>>,
@@ -118,8 +120,10 @@ impl Writer {
         let pressure = Arc::new(watch::Sender::new(false));
         let failed = Arc::new(watch::Sender::new(None));
         let full = Arc::new(watch::Sender::new(None));
+        let syncs = Arc::new(SyncMeter::default());
         let gauge = Gauge {
             options,
+            syncs: syncs.clone(),
             queued_bytes: queued_bytes.clone(),
             pressure: pressure.clone(),
             failed: failed.clone(),
@@ -127,7 +131,7 @@ impl Writer {
         };
         let runs = begin(Batches::new(wal, gauge))?;
         let mode = Mode::Queued { queue: Mutex::new(Some(queue)), runs: Mutex::new(Some(runs)) };
-        let shared = Arc::new(Shared { mode, options, queued_bytes, pressure, failed, full });
+        let shared = Arc::new(Shared { mode, options, queued_bytes, syncs, pressure, failed, full });
         Ok(Self { shared, reader, durable })
     }
 
@@ -139,6 +143,7 @@ impl Writer {
             mode: Mode::Inline(Box::new(Mutex::new(Some(wal)))),
             options: WriterOptions::default(),
             queued_bytes: Arc::default(),
+            syncs: Arc::default(),
             pressure: Arc::new(watch::Sender::new(false)),
             failed: Arc::new(watch::Sender::new(None)),
             full: Arc::new(watch::Sender::new(None)),
@@ -226,6 +231,16 @@ impl Writer {
     /// disk became read-only in the middle of a write: then the log fails when it is writable again, and is to be opened anew.
     pub fn full(&self) -> watch::Receiver<Option<WalError>> {
         self.shared.full.subscribe()
+    }
+
+    /// The bytes that wait to be written.
+    pub fn queued_bytes(&self) -> u64 {
+        self.shared.queued_bytes.load(Ordering::Relaxed)
+    }
+
+    /// How long batches take. An inline writer measures nothing.
+    pub fn syncs(&self) -> &SyncMeter {
+        &self.shared.syncs
     }
 
     /// Reads records that were written.

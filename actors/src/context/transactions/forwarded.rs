@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use trandb_cluster::calls::ProgressCall;
+use trandb_cluster::{NodeId, PartitionId, TxnId};
 
 /// Forwarded work that a leader runs at once. It declines more, which then runs where it was received.
 const SERVED_MAX: usize = 256;
@@ -16,6 +17,17 @@ struct Pending {
     is_cancelled: Option<Arc<AtomicBool>>,
     heard_at: Instant,
     result: Option<Bytes>,
+    anchor: Option<PartitionId>,
+}
+
+/// Forwarded work that this node runs, and that only one partition may decide.
+#[derive(Debug, Clone)]
+pub(crate) struct Anchored {
+    pub(crate) origin: NodeId,
+    pub(crate) call: u64,
+    pub(crate) anchor: PartitionId,
+    /// Set if the origin has not answered.
+    pub(crate) is_unreachable: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -23,11 +35,12 @@ pub(crate) struct Forwarding {
     /// At most one for each request of a client.
     pending: Mutex<BTreeMap<u64, Pending>>,
     served: Arc<Semaphore>,
+    anchored: Mutex<BTreeMap<TxnId, Anchored>>,
 }
 
 impl Default for Forwarding {
     fn default() -> Self {
-        Self { pending: Mutex::default(), served: Arc::new(Semaphore::new(SERVED_MAX)) }
+        Self { pending: Mutex::default(), served: Arc::new(Semaphore::new(SERVED_MAX)), anchored: Mutex::default() }
     }
 }
 
@@ -41,18 +54,37 @@ impl Forwarding {
         self.served.clone().try_acquire_owned().ok()
     }
 
+    /// Records the anchor of work that this node runs, until the result is dropped.
+    pub(crate) fn anchor(&self, txn: TxnId, anchored: Anchored) -> impl Drop + '_ {
+        struct Entry<'a>(&'a Forwarding, TxnId);
+        impl Drop for Entry<'_> {
+            fn drop(&mut self) {
+                self.0.anchored.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+            }
+        }
+        self.anchored.lock().unwrap_or_else(PoisonError::into_inner).insert(txn, anchored);
+        Entry(self, txn)
+    }
+
+    /// The record of a transaction, if it is one of forwarded work.
+    pub(crate) fn anchored(&self, txn: TxnId) -> Option<Anchored> {
+        let is_serving = self.served.available_permits() < SERVED_MAX;
+        is_serving.then(|| self.anchored.lock().unwrap_or_else(PoisonError::into_inner).get(&txn).cloned())?
+    }
+
     /// Lists a call until the result is dropped.
     pub(crate) fn register(&self, call: u64, is_cancelled: Option<Arc<AtomicBool>>) -> PendingCall<'_> {
-        self.pending().insert(call, Pending { is_cancelled, heard_at: Instant::now(), result: None });
+        self.pending().insert(call, Pending { is_cancelled, heard_at: Instant::now(), result: None, anchor: None });
         PendingCall { forwarding: self, call }
     }
 
     /// Records a leader's report. Returns whether its work may continue.
-    pub(crate) fn progress(&self, ProgressCall { call, result }: ProgressCall) -> bool {
+    pub(crate) fn progress(&self, ProgressCall { call, result, anchor }: ProgressCall) -> bool {
         let mut all = self.pending();
         let Some(pending) = all.get_mut(&call) else { return false };
         pending.heard_at = Instant::now();
         pending.result = result.or(pending.result.take());
+        pending.anchor = anchor.or(pending.anchor);
         !pending.is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 }
@@ -69,9 +101,9 @@ impl PendingCall<'_> {
         self.forwarding.pending().get(&self.call).map(|pending| pending.heard_at)
     }
 
-    /// Returns the result that the leader has delivered. No later one is acknowledged.
-    pub(crate) fn abandon(self) -> Option<Bytes> {
-        self.forwarding.pending().remove(&self.call)?.result
+    /// Returns the result and the anchor that the leader has reported. No later ones are acknowledged.
+    pub(crate) fn abandon(self) -> (Option<Bytes>, Option<PartitionId>) {
+        self.forwarding.pending().remove(&self.call).map_or((None, None), |pending| (pending.result, pending.anchor))
     }
 }
 
@@ -89,7 +121,7 @@ mod tests {
     async fn a_result_is_acknowledged_only_while_its_call_waits() {
         let (forwarding, is_cancelled) = (Forwarding::default(), Arc::new(AtomicBool::new(false)));
         let report = |result: Option<&'static str>| {
-            forwarding.progress(ProgressCall { call: 7, result: result.map(Bytes::from) })
+            forwarding.progress(ProgressCall { call: 7, result: result.map(Bytes::from), anchor: None })
         };
         let call = forwarding.register(7, Some(is_cancelled.clone()));
         assert!(report(Some("rows")) && report(None));
@@ -97,7 +129,7 @@ mod tests {
         assert!(!report(None));
 
         is_cancelled.store(false, Ordering::Relaxed);
-        assert_eq!(call.abandon(), Some(Bytes::from("rows")));
+        assert_eq!(call.abandon(), (Some(Bytes::from("rows")), None));
         assert!(!report(Some("late")));
     }
 }

@@ -10,7 +10,7 @@ mod snapshots;
 
 pub(crate) use commits::RunningCommit;
 pub(crate) use exits::watch_exits;
-pub(crate) use forwarded::PendingCall;
+pub(crate) use forwarded::{Anchored, PendingCall};
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
 pub(crate) use locking::{GATHER_MAX, find_deadlocks, follow_map, gather_locks, own_claims};
 pub(crate) use snapshots::OpenSnapshot;

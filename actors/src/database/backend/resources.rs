@@ -1,11 +1,15 @@
 //! The memory and size limits of the node.
 
+use crate::context::OpenSnapshot;
 use crate::database::Database;
 use crate::database::coordinators::UNLIMITED;
-use trandb_backend::{MemoryReservation, Resources};
+use futures_util::future::BoxFuture;
+use trandb_backend::{MemoryReservation, RequestContext, Resources};
+use trandb_cluster::access::SignedIn;
 use trandb_cluster::jobs::JobSpec;
 use trandb_cluster::txn::Bounds;
 use trandb_cluster::{Error, Timestamp};
+use trandb_memory::{Account, Owner};
 use trandb_runtime::maintenance;
 
 impl Resources for Database {
@@ -22,6 +26,31 @@ impl Resources for Database {
     /// Needs no right: it only reads the configuration.
     fn memory_limit(&self) -> Option<u64> {
         self.context.memory.limit()
+    }
+
+    /// Needs no right: it only counts.
+    fn memory_account(&self, user: Option<SignedIn>) -> Account {
+        self.context.account_of(user.map(|signed| signed.user))
+    }
+
+    /// Needs no right: SQL shows a user only its own rows.
+    fn memory_owners(&self) -> Vec<Owner> {
+        self.context.accounts.owners()
+    }
+
+    /// Needs no right: the reads at the snapshot are checked.
+    fn hold_snapshot(&self, at: Timestamp) -> Box<dyn Send + Sync> {
+        Box::new(OpenSnapshot::new(self.context.clone(), at))
+    }
+
+    /// Needs no right: it reveals no data.
+    fn open_since(&self) -> Timestamp {
+        self.context.open_since()
+    }
+
+    /// Needs no right: SQL has checked the ownership of the tables.
+    fn compact(&self, keyspaces: Vec<String>, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move { self.compact_keyspaces(&keyspaces, &context).await })
     }
 
     /// Needs no right: it reveals nothing of the job.

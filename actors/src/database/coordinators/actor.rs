@@ -109,7 +109,7 @@ impl Drop for Room<'_> {
 /// `overloaded` when too many are open, `unavailable` without a timestamp.
 pub(crate) async fn begin(
     database: &Database,
-    BeginSession { id, isolation, read_only, at, is_lock_holder }: BeginSession,
+    BeginSession { id, isolation, read_only, at, is_lock_holder, account }: BeginSession,
     defers_snapshot: bool,
     idle_timeout: Duration,
     request: &RequestContext,
@@ -154,8 +154,9 @@ pub(crate) async fn begin(
         Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql: database.is_sql };
     let own =
         Database { is_sql: false, coordinates_sql: database.is_sql, staleness: None, ..database.clone() };
-    let snapshot = (!is_lock_holder).then(|| OpenSnapshot::new(context.clone(), txn, read_at));
-    *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, owner, snapshot));
+    let snapshot = (!is_lock_holder).then(|| OpenSnapshot::new(context.clone(), read_at.min(txn.begin)));
+    let memory = (!database.is_job).then(|| account.unwrap_or_else(|| context.account_of(owner)).charge(trandb_memory::Kind::Transaction));
+    *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, memory, snapshot));
     room.1 = Some((txn, handle.clone()));
     Ok(Begun { txn, read_at, handle, slot })
 }

@@ -16,7 +16,7 @@ use tracing::Span;
 use trandb_backend::IN_KEYSPACE;
 use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
-use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, TxnApplied, TxnStep};
+use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, Prepare, TxnApplied, TxnStep};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
@@ -150,6 +150,9 @@ async fn commit_with(
         database.context.gauges.committed(CommitKind::Several, began.elapsed());
         return Ok(at);
     }
+    if let Plan::Commit { anchor, .. } = &plan {
+        database.confirm_anchor(core.txn(), *anchor).await.map_err(refused)?;
+    }
     let partitions = plan.partitions();
     let (kind, result) = match Commit::new(core.txn(), plan, again) {
         None => {
@@ -195,7 +198,10 @@ async fn commit_spilled(
 ) -> Result<Timestamp, Failed> {
     let txn = core.txn();
     let _committing = database.context.transactions.begin_commit(txn);
-    let opened = database.open_staging(core).await.map_err(Failed::before_decision)?;
+    let mut opened = database.open_staging(core).await.map_err(Failed::before_decision)?;
+    if let Err(error) = database.confirm_anchor(txn, opened.anchor).await {
+        opened.failure.get_or_insert(error);
+    }
     let mut commit = Commit::staged(txn, plan, opened.anchor, &opened.partitions);
     set_options(&mut commit, database, options);
 
@@ -244,7 +250,10 @@ struct Run {
     commit: Commit,
     began: Instant,
     trace: Option<TraceContext>,
-    calls: FuturesUnordered<BoxFuture<'static, (u32, Result<TxnApplied, Error>)>>,
+    calls: FuturesUnordered<BoxFuture<'static, (u32, PartitionId, Result<TxnApplied, Error>)>>,
+    /// The partitions that have prepared a part, and whether one has refused a part because of a split or merge.
+    prepared: Vec<PartitionId>,
+    has_met_reshape: bool,
     /// The phase that is being traced and timed, and since when.
     phase: Option<(Phase, Instant)>,
     span: Span,
@@ -262,6 +271,8 @@ impl Run {
             began,
             trace,
             calls: FuturesUnordered::new(),
+            prepared: Vec::new(),
+            has_met_reshape: false,
             phase: None,
             span: Span::none(),
             request: RequestContext { trace, ..RequestContext::until(began) },
@@ -350,12 +361,14 @@ impl Run {
         let wake = self.commit.wake().map(|at| self.began + at);
         tokio::select! {
             biased;
-            Some((id, answer)) = self.calls.next() => {
+            Some((id, partition, answer)) = self.calls.next() => {
                 let has_prepared = matches!(answer, Ok(TxnApplied::Prepared | TxnApplied::PreparedUntil(_)));
                 if has_prepared && self.commit.phase() == Phase::Preparing {
+                    self.prepared.extend(Some(partition).filter(|partition| !self.prepared.contains(partition)));
                     reach("one-prepared");
                 }
                 if answer == Ok(TxnApplied::Refused(Conflict::Moved)) {
+                    self.has_met_reshape = true;
                     let table = self.database.routes.borrow().table.clone();
                     return self.commit.moved(self.began.elapsed(), id, table.map());
                 }
@@ -385,6 +398,9 @@ impl Run {
             TxnStep::Resolve { txn, committed: Some(at) } if is_planted(Planted::ResolveWrongTimestamp) => {
                 Arc::new(TxnStep::Resolve { txn: *txn, committed: Some(at.plus_millis(WRONG_MS)) })
             }
+            TxnStep::Prepare(prepare) if self.has_met_reshape && self.blocks_merge_of(call.partition) => {
+                Arc::new(TxnStep::Prepare(Prepare { is_draining: true, ..prepare.clone() }))
+            }
             _ => call.step,
         };
         self.calls.push(Box::pin(async move {
@@ -392,8 +408,17 @@ impl Run {
                 metrics::counter!("trandb_txn_retries_total", "kind" => "step").increment(1);
                 tokio::time::sleep_until(at).await;
             }
-            (call.id, database.leased_step(call.partition, step, &request).await)
+            (call.id, call.partition, database.leased_step(call.partition, step, &request).await)
         }));
+    }
+
+    /// Whether it is prepared in another source of the merge that this partition is a source of. See [`Prepare::is_draining`].
+    fn blocks_merge_of(&self, partition: PartitionId) -> bool {
+        let state = self.database.context.system();
+        let blocks = |sources: &[(PartitionId, _)]| {
+            sources.iter().any(|(id, _)| *id == partition) && sources.iter().any(|(id, _)| self.prepared.contains(id))
+        };
+        state.version() >= ClusterVersion::V12 && state.layout.reshapes.values().any(|reshape| blocks(&reshape.sources))
     }
 
     /// Ends the last phase's span and begins the next one's.

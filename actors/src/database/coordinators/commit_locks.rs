@@ -6,8 +6,7 @@
 use crate::context::Known;
 use crate::database::{Database, RequestContext};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
-use trandb_cluster::limits::TXN_LIFE_MS_MAX;
+use tokio::time::sleep;
 use trandb_cluster::txn::{LOCKS_REVOKED, Revocation};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, Timestamp, TxnId};
@@ -59,8 +58,7 @@ impl Drop for CommitLocks<'_> {
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         let (database, revocation) = (self.database.clone(), Revocation::Commit(self.txn, since));
         runtime.spawn(async move {
-            let too_old = Instant::now() + Duration::from_millis(TXN_LIFE_MS_MAX);
-            while database.revoke(revocation).await.is_err() && Instant::now() < too_old {
+            while database.revoke(revocation).await.is_err() {
                 if database.context.is_stopping() {
                     return;
                 }

@@ -130,6 +130,7 @@ impl Actor for CoordinatorsActor {
             CoordinatorsMessage::Tick => {
                 end_orphans(context);
                 locks::keep_locks(context);
+                context.review_snapshot_leases();
                 if context.transactions.has_snapshot_news() {
                     context.tell_router(RouterMessage::Publish);
                 }

@@ -1,5 +1,5 @@
-//! What became of a transaction that no coordinator knows: the partitions are asked, all of them, by entries in their
-//! logs. Where none has anything of it, none will ever commit it afterwards.
+//! What became of a transaction that no coordinator knows: its anchor is asked if that is known, and otherwise all
+//! partitions, by entries in their logs. Where none has anything of it, none will ever commit it afterwards.
 
 use crate::database::{Database, RequestContext};
 use bytes::Bytes;
@@ -27,18 +27,19 @@ impl Database {
     /// # Errors
     /// `unavailable` when some partition does not answer within the deadline.
     pub(crate) async fn inquire(&self, txn: TxnId, request: &RequestContext) -> Result<TxnOutcome, Error> {
-        self.inquire_with_result(txn, request).await.map(|(outcome, _)| outcome)
+        self.inquire_with_result(txn, None, request).await.map(|(outcome, _)| outcome)
     }
 
     /// The same, with the result that its commit has carried, while that is retained.
     pub(crate) async fn inquire_with_result(
         &self,
         txn: TxnId,
+        known_anchor: Option<PartitionId>,
         request: &RequestContext,
     ) -> Result<(TxnOutcome, Option<Bytes>), Error> {
         metrics::counter!("trandb_txn_inquiries_total").increment(1);
         loop {
-            let (mut asked, known) = (self.partitions(), self.context().system());
+            let (mut asked, known) = (known_anchor.map_or_else(|| self.partitions(), |anchor| vec![anchor]), self.context().system());
             asked.retain(|id| !known.layout.is_starting(*id));
             let answers = self.inquire_at(&asked, txn, request).await?;
             if let Some(committed) = answers.last().and_then(commit_of) {
@@ -50,7 +51,7 @@ impl Database {
             });
             let Some((anchor, expires)) = held else {
                 // The successor of a retired partition may have decided it.
-                if self.context().cluster_version() >= ClusterVersion::V5 {
+                if known_anchor.is_none() && self.context().cluster_version() >= ClusterVersion::V5 {
                     let state = self.current_state(request).await?;
                     if state.partitions.keys().any(|id| !asked.contains(id) && !state.layout.is_starting(*id))
                     {

@@ -6,15 +6,16 @@ use super::queued_lock::QueuedLock;
 use super::spill::Spiller;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::{commit, ops, session_ops};
-use crate::context::{CoordinatorRef, Held, Idle, NodeContext, OpenSnapshot, Over};
+use crate::context::{CoordinatorRef, Idle, NodeContext, OpenSnapshot, Over};
 use crate::database::{Database, RequestContext};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_backend::{SessionOp, SessionReply};
-use trandb_cluster::access::UserId;
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
-use trandb_cluster::txn::{Coordinator, DEADLOCK, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Conflict, Coordinator, DEADLOCK, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
+use trandb_memory::{Charge, Exhausted};
 
 /// The reason that is recorded for an abort by the client.
 pub(super) const ABORTED_BY_CLIENT: &str = "its client aborted it";
@@ -34,15 +35,16 @@ pub(super) struct Session {
     /// The lock request that timed out last, unless another request has followed it.
     queued: Option<QueuedLock>,
     idle: Arc<Idle>,
-    began_ms: u64,
+    /// The uptime after which it cannot commit, if it began below cluster version 12.
+    expires_ms: Option<u64>,
     /// An operation is running, or was cancelled. Its lock request may still be on its way.
     is_running: bool,
     /// The last operation was one of SQL, which releases locks by itself after a deadlock and may go on from a savepoint.
     survives_deadlock: bool,
     /// The conflict that its last operation has lost.
     lost: Option<String>,
-    /// Its part of what the user who began it may hold.
-    held: Option<(UserId, Held)>,
+    /// Its memory. None if it belongs to a job.
+    memory: Option<Charge>,
     /// See [`SessionTransaction::commit`](trandb_backend::SessionTransaction::commit).
     pub(super) logged_result: Option<Bytes>,
     /// The transactions whose locks its commit relies on too.
@@ -58,20 +60,20 @@ impl Session {
         spiller: Option<Spiller>,
         coordinator: CoordinatorRef,
         idle: Arc<Idle>,
-        owner: Option<UserId>,
+        memory: Option<Charge>,
         snapshot: Option<OpenSnapshot>,
     ) -> Self {
         let context = &database.context;
         Self {
             keyspaces: SnapshotKeyspaces::new(&database, &core),
             queued: None,
-            began_ms: context.uptime_ms(),
+            expires_ms: (context.cluster_version() < ClusterVersion::V12).then(|| context.uptime_ms() + TXN_LIFE_MS_MAX),
             is_running: false,
             survives_deadlock: false,
             lost: None,
             logged_result: None,
             siblings: Vec::new(),
-            held: owner.map(|user| (user, context.meters.hold(user))),
+            memory,
             _snapshot: snapshot,
             database,
             core,
@@ -101,7 +103,7 @@ impl Session {
     /// Frees its memory if that is due.
     async fn spill(&mut self, request: &RequestContext) -> Result<(), Error> {
         let Some(spiller) =
-            self.spiller.as_mut().filter(|spiller| spiller.is_due(&self.database, &self.core))
+            self.spiller.as_mut().filter(|spiller| spiller.is_due(&self.database, &self.core, self.memory.as_ref()))
         else {
             return Ok(());
         };
@@ -215,8 +217,8 @@ impl Session {
     }
 
     fn answered<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
-        if let Some((_, held)) = &mut self.held {
-            held.set(self.core.bytes());
+        if let Some(memory) = &mut self.memory {
+            memory.set(self.core.bytes());
         }
         self.idle.answered(self.context().uptime_ms());
         result.map_err(|error| {
@@ -257,6 +259,9 @@ impl Session {
     /// Ends a wait for a lock, and moves the rest of a spilled transaction to its files.
     async fn prepare_commit(&mut self) -> Result<Origin, Error> {
         self.stop_queued().await?;
+        if self.has_expired() && self.core.needs_commit() {
+            return Err(Error::conflict(Conflict::TooOld.to_string()));
+        }
         match self.spiller.as_mut().filter(|_| self.core.has_spilled() && self.core.needs_commit()) {
             Some(spiller) => {
                 Box::pin(spiller.finish(&self.database, &mut self.core)).await?;
@@ -280,11 +285,11 @@ impl Session {
         if let Some(session) = slot.as_mut().filter(|session| session.queued.is_some()) {
             let _ = Box::pin(session.stop_queued()).await;
         }
-        let Some(Self { database, core, coordinator, idle, is_running, held, .. }) = slot.take() else {
+        let Some(Self { database, core, coordinator, idle, is_running, memory, .. }) = slot.take() else {
             return Releases::default();
         };
         // Its room is free before its client hears of the end: the next transaction may need it at once.
-        drop(held);
+        drop(memory);
         idle.end();
         database.context.transactions.end(core.txn(), outcome);
         let releases = match is_running {
@@ -303,28 +308,28 @@ impl Session {
         }
     }
 
-    /// Whether the user who began it may hold so many more bytes.
+    /// Checks that it may hold so many more bytes. One that can spill is limited only by its user.
     fn has_room(&self, adds: impl FnOnce() -> usize) -> Result<(), Error> {
-        let Some((user, held)) = &self.held else { return Ok(()) };
-        let rules = self.database.rules();
-        let Some((name, max)) =
-            rules.about(*user).and_then(|(name, limits)| Some((name, limits.memory_bytes?)))
-        else {
-            return Ok(());
-        };
-        if (held.by_user() + adds()) as u64 <= max {
-            return Ok(());
+        let node = self.database.node();
+        match self.memory.as_ref().map(|memory| memory.check(self.core.bytes() + adds())) {
+            Some(Err(Exhausted::User(name, max))) => Err(Error::overloaded(format!(
+                "the open transactions of the user {name} are limited to {max} bytes on {node}: end one, and try again"
+            ))),
+            Some(Err(share)) if self.spiller.is_none() => {
+                Err(Error::out_of_memory(format!("{node} has no memory for the transaction: {share}")))
+            }
+            _ => Ok(()),
         }
-        Err(Error::overloaded(format!(
-            "the open transactions of the user {name} are limited to {max} bytes on {}: end one, and try again",
-            self.database.node()
-        )))
+    }
+
+    fn has_expired(&self) -> bool {
+        self.expires_ms.is_some_and(|expires_ms| self.context().uptime_ms() > expires_ms)
     }
 
     /// Why it must be aborted, if it has been open or idle for too long.
     pub(super) fn timed_out(&self) -> Option<String> {
         let now_ms = self.context().uptime_ms();
-        let (cause, why) = if now_ms.saturating_sub(self.began_ms) > TXN_LIFE_MS_MAX {
+        let (cause, why) = if self.has_expired() {
             ("too_old", format!("it was open for longer than {} s", TXN_LIFE_MS_MAX / 1000))
         } else {
             match self.idle.over(now_ms)? {

@@ -12,6 +12,7 @@ use trandb_cluster::run::Tier;
 use trandb_cluster::txn::{Bounds, Coordinator, SpillFile, SpillJob, SpillPage, SpillRead};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error};
+use trandb_memory::Charge;
 use trandb_runtime::config::TxnConfig;
 use trandb_runtime::pool::Pool;
 use trandb_runtime::runs::RunStore;
@@ -21,6 +22,9 @@ const MEMORY_SHARE: u64 = 16;
 
 /// While memory is short, a transaction that has spilled does so again at one part in so many of its threshold.
 const SHORT_SHARE: usize = 8;
+
+/// A smaller transaction does not spill for the sake of others.
+const SMALL_BYTES: usize = 1 << 20;
 
 /// A limit that no transaction reaches, even if it is doubled.
 pub(crate) const UNLIMITED: usize = usize::MAX / 4;
@@ -117,9 +121,11 @@ impl Spiller {
     }
 
     /// Whether [`Self::spill`] should precede the next operation.
-    pub(super) fn is_due(&self, database: &Database, core: &Coordinator) -> bool {
+    pub(super) fn is_due(&self, database: &Database, core: &Coordinator, memory: Option<&Charge>) -> bool {
         let is_short = core.has_spilled() && database.context().memory.is_short();
-        core.should_spill(if is_short { self.bytes_max.div_ceil(SHORT_SHARE) } else { self.bytes_max })
+        let bytes_max = if is_short { self.bytes_max.div_ceil(SHORT_SHARE) } else { self.bytes_max };
+        let is_small = core.bytes() < SMALL_BYTES;
+        core.should_spill(memory.filter(|_| !is_small).map_or(bytes_max, |memory| memory.spill_bytes().min(bytes_max)))
     }
 
     /// Frees the transaction's memory before an operation.

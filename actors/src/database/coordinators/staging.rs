@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::wait_for_memory;
-use trandb_cluster::limits::{TXN_LIFE_MS_MAX, TXN_STAGED_LEASE_MS};
-use trandb_cluster::memory::RESERVE_BYTES;
+use trandb_cluster::limits::TXN_STAGED_LEASE_MS;
+use trandb_memory::RESERVE_BYTES;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{
@@ -57,7 +57,7 @@ pub(super) struct Opened {
     /// The table that assigns the keys to them.
     table: Arc<RoutingTable>,
     /// Why not all could be opened. It is the first round, so the commit aborts and releases them.
-    failure: Option<Error>,
+    pub(super) failure: Option<Error>,
 }
 
 /// The position of [`Database::staged_rounds`].
@@ -75,11 +75,10 @@ impl Database {
     async fn await_staging_turn(&self, core: &Coordinator) {
         let mut written = core.spilled_extents();
         written.retain(|_, (_, has_writes)| *has_writes);
-        let until = Instant::now() + Duration::from_millis(TXN_LIFE_MS_MAX);
         for keyspace in written.into_keys() {
             let key = EncodedKey::from_parts(keyspace, b"");
             let lock = KeyLock { key, mode: LockMode::Exclusive, keep: Keep::All, held: None };
-            while Instant::now() < until && self.routes.borrow().table.has_keyspace(keyspace) {
+            while self.routes.borrow().table.has_keyspace(keyspace) {
                 let when_busy = WhenBusy::Wait { ms: TURN_WAIT_MS, is_resumed: false };
                 let (txn, floor, keys) = (core.txn(), core.checks_at(), vec![lock.clone()]);
                 let wanted = LockRequest { txn, floor, keys, when_busy, condition: None };

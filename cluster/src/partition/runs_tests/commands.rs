@@ -91,7 +91,7 @@ impl Commands {
         let skips_oracle = |step: &TxnStep| matches!(step, TxnStep::Prepare(_) | TxnStep::Resolve { .. });
         let is_unstamped = steps.iter().all(skips_oracle) && timestamp.0.is_multiple_of(2);
         let entry =
-            TxnEntry { timestamp, gc_floor, steps, packs_outcomes: true, in_steps: dice.below(8) > 0 };
+            TxnEntry { timestamp, gc_floor, steps, has_leases: true, packs_outcomes: true, in_steps: dice.below(8) > 0 };
         if is_unstamped { Command::Unstamped(entry) } else { Command::Txn(entry) }
     }
 
@@ -182,7 +182,7 @@ impl Commands {
                     anchor: PartitionId(9),
                     part: part as u32,
                     effects,
-                    is_staged: false,
+                    is_draining: false, is_staged: false,
                 })
             }
             _ => TxnStep::Commit {

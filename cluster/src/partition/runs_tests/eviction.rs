@@ -44,7 +44,7 @@ impl Bench {
             timestamp,
             gc_floor,
             steps,
-            packs_outcomes: true,
+            has_leases: true, packs_outcomes: true,
             in_steps: true,
         }));
     }

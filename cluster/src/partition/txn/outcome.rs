@@ -15,7 +15,7 @@
 //! An outcome goes after [`TXN_OUTCOME_MS_MAX`], or when [`TXN_OUTCOMES_MAX`] of newer transactions are kept, but in no case before
 //! [`TXN_OUTCOME_MS_MIN`]. A commit that is forgotten raises the *commit floor*: of a transaction that began at or before it and has no
 //! record, nobody can say any more that it did not commit. An abort is kept for as long as the transaction could still try to
-//! commit. Once it is packed, its reason is lost.
+//! commit: see [`PartitionState::has_expired`]. Once it is packed, its reason is lost.
 
 use super::super::PartitionState;
 use super::super::chain::Chain;
@@ -51,7 +51,7 @@ pub(super) const PAGES_AT_ONCE: usize = 2;
 /// Aborts are kept a while longer than a transaction may live: clocks of different leaders made the timestamps.
 pub(super) const MARGIN_MS: u64 = 60_000;
 
-/// How many outcomes there are. All of it but the last three follows from the records.
+/// How many outcomes there are. All of it but the last four follows from the records.
 #[derive(Debug)]
 pub(in crate::partition) struct Outcomes {
     /// That have a record of their own.
@@ -64,6 +64,8 @@ pub(in crate::partition) struct Outcomes {
     pub(super) has_evicted: bool,
     /// Whether the entry that is being applied packs outcomes.
     pub(super) packs: bool,
+    /// See [`TxnEntry::has_leases`](crate::txn::TxnEntry::has_leases).
+    pub(super) has_leases: bool,
     pub(super) bounds: Bounds,
 }
 
@@ -79,7 +81,7 @@ pub(super) struct Bounds {
 impl Default for Outcomes {
     fn default() -> Self {
         let bounds = Bounds { loose_max: TXN_OUTCOMES_LOOSE_MAX, all_max: TXN_OUTCOMES_MAX };
-        Self { loose: 0, packed: 0, packed_upto: None, has_evicted: false, packs: false, bounds }
+        Self { loose: 0, packed: 0, packed_upto: None, has_evicted: false, packs: false, has_leases: false, bounds }
     }
 }
 
@@ -153,6 +155,11 @@ pub(in crate::partition) fn all_outcomes() -> std::ops::Range<EncodedKey> {
 }
 
 impl PartitionState {
+    /// Whether a transaction is too old to commit, which then stays so. An open transaction holds the GC floor for as long as its node lives.
+    pub(super) fn has_expired(&self, txn: TxnId, now: Timestamp) -> bool {
+        age_ms(txn.begin, now) > TXN_LIFE_MS_MAX && (!self.outcomes.has_leases || txn.begin < self.gc_floor)
+    }
+
     pub(super) fn outcome(&self, txn: TxnId) -> Option<Outcome> {
         let loose = self.keys.get(name(LOOSE, txn).as_bytes()).and_then(|chain| chain.newest().value);
         if let Some(value) = loose {
@@ -217,6 +224,8 @@ impl PartitionState {
         }
         if outcome.is_commit() {
             self.commit_floor = self.commit_floor.max(txn.begin);
+        } else if self.outcomes.has_leases && !self.has_expired(txn, now) {
+            return;
         }
         self.install(name(LOOSE, txn), now, None);
         self.outcomes.loose -= 1;
@@ -289,7 +298,7 @@ impl PartitionState {
             let crowded = newer >= self.outcomes.bounds.all_max && age_ms > TXN_OUTCOME_MS_MIN;
             (crowded || age_ms > TXN_OUTCOME_MS_MAX) && !self.holdings.is_any_unresolved(first..=last)
         } else {
-            age_ms(last.begin, now) > TXN_LIFE_MS_MAX + MARGIN_MS
+            self.has_expired(last, now.minus_millis(MARGIN_MS))
         };
         if !may_go {
             return;

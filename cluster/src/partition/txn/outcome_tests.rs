@@ -42,7 +42,7 @@ impl Bench {
     fn entry(&mut self, steps: Vec<TxnStep>) -> TxnEntry {
         let (timestamp, packs_outcomes) = (self.now.plus(1), self.packs_outcomes);
         self.now = timestamp.plus(steps.len() as u64);
-        TxnEntry { timestamp, gc_floor: Timestamp::ZERO, steps, packs_outcomes, in_steps: true }
+        TxnEntry { timestamp, gc_floor: Timestamp::ZERO, steps, has_leases: false, packs_outcomes, in_steps: true }
     }
 
     fn apply(&mut self, steps: Vec<TxnStep>) -> Vec<TxnApplied> {

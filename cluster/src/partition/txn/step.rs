@@ -9,7 +9,7 @@ use crate::command::Applied;
 use crate::fault::{Planted, is_planted};
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
-use crate::limits::{TXN_LEASE_MS, TXN_LIFE_MS_MAX, TXN_STAGED_LEASE_MS};
+use crate::limits::{TXN_LEASE_MS, TXN_STAGED_LEASE_MS};
 use crate::mvcc::VersionView;
 use crate::reshape::Stage;
 use crate::timestamp::Timestamp;
@@ -32,7 +32,7 @@ impl PartitionState {
         }
         self.raise_gc_floor(entry.gc_floor);
         self.outcomes.packs = entry.packs_outcomes;
-        self.holdings.in_steps = entry.in_steps;
+        (self.holdings.in_steps, self.outcomes.has_leases) = (entry.in_steps, entry.has_leases);
         let used = (entry.steps.len() as u64).max(1);
         self.last_timestamp = entry.timestamp.plus(used - 1);
         let mut now = entry.timestamp;
@@ -47,7 +47,7 @@ impl PartitionState {
 
     pub(in crate::partition) fn apply_unstamped(&mut self, entry: TxnEntry) -> Applied {
         self.raise_gc_floor(entry.gc_floor);
-        self.holdings.in_steps = entry.in_steps;
+        (self.holdings.in_steps, self.outcomes.has_leases) = (entry.in_steps, entry.has_leases);
         let mut answers = Vec::with_capacity(entry.steps.len());
         for step in entry.steps {
             if let TxnStep::Resolve { committed: Some(at), .. } = step
@@ -98,6 +98,10 @@ impl PartitionState {
                 // What another partition decided counts, if this one was asked about it before.
                 TxnStep::Resolve { txn, committed } => return self.resolve(txn, committed),
                 TxnStep::Inquire { .. } => return outcome.answer_with_result(),
+                // A commit is not forgotten while another partition still holds a part of it.
+                TxnStep::Push { .. } if outcome == Outcome::Forgotten && self.outcomes.has_leases => {
+                    return TxnApplied::Aborted("its anchor has no record of a commit".into());
+                }
                 _ => return outcome.answer(),
             }
             return TxnApplied::Resolved;
@@ -151,7 +155,7 @@ impl PartitionState {
     }
 
     fn prepare(&mut self, prepare: Prepare, now: Timestamp) -> TxnApplied {
-        let Prepare { txn, anchor, part, effects, is_staged } = prepare;
+        let Prepare { txn, anchor, part, effects, is_staged, .. } = prepare;
         let is_held = |held: &&Held| match is_staged {
             true => self.holdings.stages.has_part(txn, part),
             false => held.parts.contains_key(&part),
@@ -201,7 +205,7 @@ impl PartitionState {
     fn check(&self, txn: TxnId, effects: &Effects, now: Timestamp) -> Result<Option<Timestamp>, Conflict> {
         let may_be_aborted =
             self.lifecycle.inherited > Timestamp::ZERO && txn.begin <= self.lifecycle.inherited;
-        if may_be_aborted || now.millis().saturating_sub(txn.begin.millis()) > TXN_LIFE_MS_MAX {
+        if may_be_aborted || self.has_expired(txn, now) {
             return Err(Conflict::TooOld);
         }
         // A key that was removed after that may be forgotten by now.
@@ -316,6 +320,9 @@ impl PartitionState {
 
     fn abort(&mut self, txn: TxnId, why: String, now: Timestamp) -> TxnApplied {
         if !self.holds(txn) && txn.begin <= self.commit_floor {
+            if self.outcomes.has_leases {
+                self.keep_outcome(txn, &Outcome::Forgotten, now);
+            }
             return TxnApplied::Forgotten;
         }
         self.keep_outcome(txn, &Outcome::Aborted(why.clone()), now);
@@ -383,7 +390,7 @@ impl PartitionState {
         }
         let may_have_committed = txn.begin <= self.commit_floor;
         // One that is too old can commit no more, and needs no record for it.
-        if now.millis().saturating_sub(txn.begin.millis()) <= TXN_LIFE_MS_MAX {
+        if !self.has_expired(txn, now) {
             let outcome = match may_have_committed {
                 true => Outcome::Forgotten,
                 false => Outcome::Aborted(ABORTED_BY_INQUIRY.into()),

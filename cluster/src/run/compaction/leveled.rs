@@ -96,6 +96,12 @@ impl Leveled {
         self.sweep.filter(|sweep| sweep.last_id.is_none()).map(|sweep| sweep.at)
     }
 
+    /// Begins a sweep of the garbage below the GC floor, unless one is running.
+    pub fn request_sweep(&mut self, floor: Timestamp, runs: &[Candidate<'_>]) {
+        let (bytes, last_id) = (runs.iter().map(|run| run.info.summary.bytes).sum(), runs.iter().map(|run| run.info.id).max());
+        self.sweep = self.sweep.filter(|sweep| sweep.last_id.is_some()).or(Some(Sweep { at: floor, bytes, last_id }));
+    }
+
     /// The next merge among a partition's runs, oldest first.
     pub fn plan(&mut self, policy: &Policy, runs: &[Candidate<'_>]) -> Option<Compaction> {
         let keys: Vec<_> = runs.iter().map(|run| run.keys).collect();

@@ -4,6 +4,7 @@
 //! | rule | inputs | purpose |
 //! |---|---|---|
 //! | garbage | the oldest runs, once they are below the GC floor and half again as large as their live data | frees old versions |
+//! | request | all runs below the GC floor, after `VACUUM`, a shortage of space or scans that pass many tombstones | frees less garbage |
 //! | dropped | one run, of which a quarter belongs to dropped keyspaces | frees dropped data |
 //! | size | the cheapest eight or more neighbours, of which none has over a third of the bytes | bounds the number of runs |
 //! | age | one warm run that was neither written nor read for `storage.cold_after` | moves it to the cold tier |
@@ -84,14 +85,24 @@ impl Policy {
         runs.iter().position(is_due).map(|run| Compaction::of(run..run + 1, Tier::Cold))
     }
 
+    /// The merge of as many of the oldest runs as are below the GC floor and fit on the disk, whatever their garbage.
+    pub fn requested(&self, runs: &[Candidate<'_>]) -> Option<Compaction> {
+        let span = self.longest_prefix(runs, |_, _| true)?;
+        Some(Compaction::of(span.clone(), tier_of(runs[span].iter())))
+    }
+
     fn garbage(&self, runs: &[Candidate<'_>]) -> Option<Range<usize>> {
+        self.longest_prefix(runs, has_garbage)
+    }
+
+    fn longest_prefix(&self, runs: &[Candidate<'_>], is_due: fn(u64, u64) -> bool) -> Option<Range<usize>> {
         let settled = runs.iter().take_while(|run| !run.is_excluded && run.info.until <= self.floor).count();
         let fits = |&count: &usize| {
             let stored: u64 = runs[..count].iter().map(|run| run.info.stored_bytes).sum();
             stored.min(runs[count - 1].info.live_bytes) <= self.room_bytes
         };
         let infos = runs[..settled.min(INPUTS_MAX)].iter().map(|run| &run.info);
-        prefixes_with_garbage(infos).filter(fits).last().map(|count| 0..count)
+        prefixes(infos, is_due).filter(fits).last().map(|count| 0..count)
     }
 
     fn similar(&self, runs: &[Candidate<'_>]) -> Option<Range<usize>> {
@@ -129,24 +140,24 @@ fn has_garbage(bytes: u64, live_bytes: u64) -> bool {
     bytes > live_bytes + live_bytes / 2 + SMALL_BYTES
 }
 
-/// The lengths of the prefixes that are worth merging once they are below the GC floor.
-fn prefixes_with_garbage<'a>(runs: impl Iterator<Item = &'a RunInfo>) -> impl Iterator<Item = usize> {
+/// The lengths of the prefixes whose size and live size pass a test.
+fn prefixes<'a>(runs: impl Iterator<Item = &'a RunInfo>, is_due: fn(u64, u64) -> bool) -> impl Iterator<Item = usize> {
     let mut bytes = 0;
     runs.zip(1..).filter_map(move |(run, count)| {
         bytes += run.summary.bytes;
-        has_garbage(bytes, run.live_bytes).then_some(count)
+        is_due(bytes, run.live_bytes).then_some(count)
     })
 }
 
 /// The lowest GC floor above `floor` at which the garbage rule frees space.
 pub fn reclaimable_at(runs: &[RunInfo], floor: Timestamp) -> Option<Timestamp> {
-    prefixes_with_garbage(runs.iter()).map(|count| runs[count - 1].until).find(|until| *until > floor)
+    prefixes(runs.iter(), has_garbage).map(|count| runs[count - 1].until).find(|until| *until > floor)
 }
 
 /// The space in the warm tier that the garbage rule frees once the GC floor has reached `floor`.
 pub fn reclaimable_bytes(runs: &[RunInfo], floor: Timestamp) -> u64 {
     let settled = runs.iter().take_while(|run| run.until <= floor);
-    let Some(count) = prefixes_with_garbage(settled).last() else { return 0 };
+    let Some(count) = prefixes(settled, has_garbage).last() else { return 0 };
     let bytes: u64 = runs[..count].iter().map(|run| run.summary.bytes).sum();
     let warm: u64 =
         runs[..count].iter().filter(|run| run.tier == Tier::Warm).map(|run| run.stored_bytes).sum();

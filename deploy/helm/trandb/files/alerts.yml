@@ -8,6 +8,7 @@ groups:
       - { alert: TranDBPartitionsReadOnly, expr: trandb_partitions_read_only > 0, for: 1m }
       - { alert: TranDBPartitionsStalled, expr: trandb_partitions_stalled > 0, for: 1m }
       - { alert: TranDBUnderReplicated, expr: trandb_partitions_under_replicated > 0, for: 10m }
+      - { alert: TranDBNodeUnfit, expr: trandb_unfit == 1, for: 1m }
       - { alert: TranDBMemoryFull, expr: trandb_memory_full == 1 }
       - { alert: TranDBDiskFull, expr: trandb_wal_full == 1 }
       - { alert: TranDBDiskNearlyFull, expr: trandb_disk_short > 0, for: 1m }

@@ -510,14 +510,7 @@ impl Resources for Source {
     }
 
     fn scratch(&self) -> Option<Box<dyn Scratch>> {
-        let file = self.options.scratch.as_ref()?.file();
-        match file {
-            Ok(file) => Some(Box::new(OnDisk::new(file))),
-            Err(error) => {
-                tracing::warn!(target: LOG_TARGET, %error, "cannot create a temporary file for a statement");
-                None
-            }
-        }
+        Some(Box::new(OnDisk::new(self.options.scratch.as_ref()?.file())))
     }
 }
 

@@ -45,12 +45,14 @@ impl Database {
             return None;
         }
         let routes = self.routes.borrow().clone();
-        let partitions = batch.ops.iter().map(|op| {
+        let partition_of = |op| {
             let key = key_of(op)?;
             let keyspace = routes.table.keyspace(key.keyspace.as_deref()).ok()?;
             routes.table.map().partition_of(&EncodedKey::from_parts(keyspace, &key.key))
-        });
-        self.leader_of(&routes, partitions)
+        };
+        // The first partition is named as the anchor.
+        let anchor = batch.ops.iter().filter(|op| matches!(op, TxnOp::Write(_))).map(partition_of).min();
+        self.leader_of(&routes, anchor.into_iter().chain(batch.ops.iter().map(partition_of)))
             .filter(|_| batch.ops.iter().map(weight).sum::<usize>() <= LARGE_BYTES)
     }
 

@@ -1,7 +1,7 @@
 //! The node that runs forwarded work.
 
 use super::PROGRESS_INTERVAL;
-use crate::context::NodeContext;
+use crate::context::{Anchored, NodeContext};
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use tracing::Instrument;
 use trandb_backend::{Origin, request_span};
 use trandb_cluster::calls::{ForwardCall, Forwarded, ProgressCall, Work};
 use trandb_cluster::wire::TraceContext;
-use trandb_cluster::{Error, ErrorCode, NodeId, TxnId};
+use trandb_cluster::{Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::telemetry::{WaitMeter, metered};
 
@@ -41,7 +41,7 @@ struct RemoteOrigin {
     began: Instant,
     is_cancelled: Arc<AtomicBool>,
     /// The cancellation is not the client's, so the client must not receive its error.
-    is_unreachable: AtomicBool,
+    is_unreachable: Arc<AtomicBool>,
     /// Woken by a cancellation, which a wait for a lock would not notice otherwise.
     statement: AtomicWaker,
 }
@@ -50,7 +50,7 @@ impl RemoteOrigin {
     /// Returns whether the work may continue, and cancels it otherwise.
     async fn report(&self, result: Option<Bytes>) -> bool {
         let weight = REPORT_BYTES + result.as_ref().map_or(0, Bytes::len);
-        let make = |reply| CoordinatorsMessage::Progress(ProgressCall { call: self.call, result }, reply);
+        let make = |reply| CoordinatorsMessage::Progress(ProgressCall { call: self.call, result, anchor: None }, reply);
         let answer = self.context.hub.call(self.node, COORDINATORS, ANSWER_MAX, weight, make).await;
         self.is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
         let continues = answer.unwrap_or(false);
@@ -81,6 +81,21 @@ impl Origin for RemoteOrigin {
                 false => Err(Error::unavailable(format!("{} no longer waits for the result", self.node))),
             }
         })
+    }
+}
+
+impl Database {
+    /// Precedes every commit. If the transaction is forwarded work whose request names another anchor, its origin must acknowledge this one.
+    ///
+    /// # Errors
+    /// `unavailable` if the origin no longer waits for it.
+    pub(in crate::database::coordinators) async fn confirm_anchor(&self, txn: TxnId, anchor: PartitionId) -> Result<(), Error> {
+        let anchored = self.context.transactions.forwarding.anchored(txn).filter(|named| named.anchor != anchor);
+        let Some(Anchored { origin, call, is_unreachable, .. }) = anchored else { return Ok(()) };
+        let make = |reply| CoordinatorsMessage::Progress(ProgressCall { call, result: None, anchor: Some(anchor) }, reply);
+        let answer = Box::pin(self.context.hub.call(origin, COORDINATORS, ANSWER_MAX, REPORT_BYTES, make)).await;
+        is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
+        answer.unwrap_or(false).then_some(()).ok_or_else(|| Error::unavailable(format!("{origin} no longer waits for the result")))
     }
 }
 
@@ -118,7 +133,7 @@ pub(in crate::database::coordinators) fn serve(
     call: ForwardCall,
     reply: Reply<Result<Forwarded, Error>>,
 ) {
-    let ForwardCall { origin: node, call, epoch, txn, work, trace } = call;
+    let ForwardCall { origin: node, call, epoch, txn, anchor, work, trace } = call;
     let is_able = context.check_caught_up().is_ok()
         && !context.is_stopping()
         && !context.is_under_pressure()
@@ -134,11 +149,15 @@ pub(in crate::database::coordinators) fn serve(
         txn,
         began: Instant::now(),
         is_cancelled: Arc::default(),
-        is_unreachable: AtomicBool::new(false),
+        is_unreachable: Arc::default(),
         statement: AtomicWaker::new(),
     });
     tokio::spawn(async move {
         let (_permit, _reporter) = (permit, Reporter::start(origin.clone()));
+        let _anchored = txn.zip(anchor).map(|(txn, anchor)| {
+            let anchored = Anchored { origin: node, call, anchor, is_unreachable: origin.is_unreachable.clone() };
+            origin.context.transactions.forwarding.anchor(txn, anchored)
+        });
         let answer = match work {
             Work::Statement(request) => {
                 let work = origin.context.sql.run_forwarded(request, origin.clone());

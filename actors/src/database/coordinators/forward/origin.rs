@@ -6,7 +6,7 @@ use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
 use bytes::Bytes;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::{ForwardedStatement, Leader};
@@ -32,6 +32,9 @@ const DEPOSED_SILENCE_MAX: Duration = Duration::from_millis(400);
 
 /// How long the oracle may take to issue a transaction ID. The work then runs here.
 const ID_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// How long a cancelled statement still waits for its leader, and then for its outcome.
+const CANCELLED_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The pause between two failed inquiries.
 const INQUIRY_PAUSE: Duration = Duration::from_millis(50);
@@ -129,20 +132,22 @@ impl Database {
         };
 
         let (call, epoch) = (context.random.next_u64(), self.routes.borrow().table.epoch());
-        let pending = context.transactions.forwarding.register(call, is_cancelled);
-        let call = Box::new(ForwardCall { origin: self.node(), call, epoch, txn, work, trace });
+        let pending = context.transactions.forwarding.register(call, is_cancelled.clone());
+        let is_cancelled = || is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
+        let anchor = txn.and(Some(leader.partition)).filter(|_| context.cluster_version() >= ClusterVersion::V12);
+        let call = Box::new(ForwardCall { origin: self.node(), call, epoch, txn, anchor, work, trace });
         let make = |reply| CoordinatorsMessage::Forward(call, reply);
         let reply = tokio::select! {
             biased;
             reply = context.hub.call(leader.node, COORDINATORS, CALL_MAX, weight, make) => Some(reply),
-            () = self.until_silent(leader, &pending) => None,
+            () = self.until_silent(leader, &pending, &is_cancelled) => None,
         };
 
         let (outcome, ended) = match reply {
             Some(Ok(Ok(answer))) => ("answered", Ok(Ended::Answered(answer))),
             Some(Ok(Err(error))) if error.code != ErrorCode::Unknown => ("declined", Ok(Ended::NotExecuted)),
             Some(Err(error)) if error.is_undelivered() => ("declined", Ok(Ended::NotExecuted)),
-            _ => match Box::pin(self.recover(txn, pending.abandon())).await {
+            _ => match Box::pin(self.recover(txn, anchor, pending.abandon(), &is_cancelled)).await {
                 Ok(Ended::NotExecuted) => ("aborted", Ok(Ended::NotExecuted)),
                 Ok(recovered) => ("recovered", Ok(recovered)),
                 Err(error) => ("unknown", Err(error)),
@@ -164,10 +169,14 @@ impl Database {
         self.routes.borrow().leader(leader.partition) == Some(leader.node)
     }
 
-    async fn until_silent(&self, leader: Leader, pending: &PendingCall<'_>) {
+    async fn until_silent(&self, leader: Leader, pending: &PendingCall<'_>, is_cancelled: &(dyn Fn() -> bool + Sync)) {
         loop {
             sleep(PROGRESS_INTERVAL).await;
-            let limit = if self.still_leads(leader) { SILENCE_MAX } else { DEPOSED_SILENCE_MAX };
+            let limit = match self.still_leads(leader) {
+                true if is_cancelled() => CANCELLED_WAIT_MAX + self.context.hub.round_trip(),
+                true => SILENCE_MAX,
+                false => DEPOSED_SILENCE_MAX,
+            };
             if pending.heard_at().is_none_or(|at| at.elapsed() >= limit) {
                 return;
             }
@@ -175,13 +184,33 @@ impl Database {
     }
 
     /// Finds the outcome of work whose reply is lost. If it has not committed, it no longer can.
-    async fn recover(&self, txn: Option<TxnId>, delivered: Option<Bytes>) -> Result<Ended, Error> {
+    async fn recover(
+        &self,
+        txn: Option<TxnId>,
+        named: Option<PartitionId>,
+        (delivered, reported): (Option<Bytes>, Option<PartitionId>),
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Ended, Error> {
         let Some(txn) = txn.filter(|_| !is_planted(Planted::ForwardedRunsTwice)) else {
             return Ok(Ended::NotExecuted);
         };
+        let cancelled = async {
+            while !is_cancelled() {
+                sleep(PROGRESS_INTERVAL).await;
+            }
+            sleep(CANCELLED_WAIT_MAX).await;
+        };
+        tokio::select! {
+            biased;
+            ended = self.find_outcome(txn, reported.or(named), delivered) => ended,
+            () = cancelled => Err(Error::unknown_outcome(txn, "the statement was canceled while its leader was unreachable")),
+        }
+    }
+
+    async fn find_outcome(&self, txn: TxnId, anchor: Option<PartitionId>, delivered: Option<Bytes>) -> Result<Ended, Error> {
         let request = RequestContext::until(Instant::now() + PURSUE_MAX);
         loop {
-            match self.inquire_with_result(txn, &request).await {
+            match self.inquire_with_result(txn, anchor, &request).await {
                 // It has only validated its reads.
                 Ok((TxnOutcome::Committed(_), Some(result))) if result.is_empty() => {
                     return Ok(Ended::NotExecuted);

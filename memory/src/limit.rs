@@ -63,12 +63,14 @@ pub struct Budget {
     full: bool,
     /// The allocated bytes above which keys are evicted.
     target: u64,
+    /// Resident memory that is not allocated and that the allocator will not return: the program itself, stacks and fragments.
+    overhead: Option<u64>,
 }
 
 impl Budget {
     /// With so many bytes.
     pub fn new(limit: u64) -> Self {
-        Self { limit, full: false, target: u64::MAX }
+        Self { limit, full: false, target: u64::MAX, overhead: None }
     }
 
     /// The bytes that the process may use.
@@ -113,6 +115,20 @@ impl Budget {
             excess: if used > self.target { used - self.target + self.target / 32 } else { 0 },
             pressure: (used.max(resident).saturating_sub(part(85)) as f64 / part(15).max(1) as f64).min(1.0),
         }
+    }
+
+    /// What clients may hold, and the smaller pool beyond which they spill. The rest of the room below the bound is kept for commits.
+    /// `movable` is the part of the usage that clients hold now, or that can be evicted.
+    pub fn client_pools(&mut self, usage: Usage, movable: u64) -> (u64, u64) {
+        let [(_, allocated_max), (_, resident_max)] = self.bounds(usage);
+        let allocated = usage.allocated.unwrap_or(usage.resident);
+        // It rises slowly, because freed pages stay resident for some seconds.
+        let measured = usage.resident.saturating_sub(allocated);
+        let overhead = self.overhead.map_or(measured, |last| measured.min(last + self.limit / 1024));
+        self.overhead = Some(overhead);
+        let bound = allocated_max.min(resident_max.saturating_sub(overhead));
+        let pool = (bound.saturating_sub(allocated.saturating_sub(movable)) / 8 * 7).max(self.limit / 8);
+        (pool, (pool / 2).min(self.limit / 4))
     }
 
     /// Takes a reading.
@@ -162,6 +178,18 @@ mod tests {
             allocated.push_back(now - budget.advise(of(now, then + overhead)).excess);
         }
         assert!((520 * MIB..595 * MIB).contains(&allocated[19]), "{} MiB", allocated[19] / MIB);
+    }
+
+    #[test]
+    fn clients_get_less_than_the_room_that_data_and_the_program_leave() {
+        const MIB: u64 = 1 << 20;
+        let pools = |allocated, resident, movable| {
+            let (pool, spill) = Budget::new(LIMIT).client_pools(of(allocated * MIB, resident * MIB), movable * MIB);
+            (pool / MIB, spill / MIB)
+        };
+        assert_eq!(pools(596, 600, 500), (700, 256));
+        assert_eq!(pools(596, 756, 500), (630, 256));
+        assert_eq!(pools(890, 900, 0), (128, 64));
     }
 
     #[test]

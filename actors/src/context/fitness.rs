@@ -1,0 +1,102 @@
+//! What follows for a group from the [verdicts](trandb_controller::Fitness) of its voters on their own fitness.
+//!
+//! | the unfit node | if the other voters have a fit and reachable majority | otherwise |
+//! |---|---|---|
+//! | leads | transfers leadership, and is not elected | keeps leading |
+//! | has no memory or disk space | lags, and catches up later | follows, and the group rejects puts |
+//! | has a slow or stalled disk | lags once its log's queue is long | the same |
+
+use super::{NodeContext, Routes};
+use trandb_cluster::health::{IS_UNFIT, Unfit};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, NodeId, PartitionId};
+use trandb_controller::is_majority;
+
+/// The bytes that may wait for a slow or stalled disk before followers refuse further entries.
+const QUEUED_BYTES_MAX: u64 = 8 << 20;
+
+impl NodeContext {
+    /// This node's verdict.
+    pub(crate) fn unfit(&self) -> Option<Unfit> {
+        self.unfit.load().as_deref().copied()
+    }
+
+    /// Why this node is not ready although it runs: its log takes nothing.
+    pub(crate) fn why_log_is_stuck(&self) -> Option<String> {
+        let stalled = self.unfit().filter(|unfit| *unfit == Unfit::DiskStalled);
+        self.no_room().map(|why| why.message).or_else(|| Some(format!("{}{IS_UNFIT}{}", self.node, stalled?)))
+    }
+
+    /// The verdict of any node, as of its last heartbeat.
+    pub(crate) fn unfit_at(&self, routes: &Routes, node: NodeId) -> Option<Unfit> {
+        if node == self.node { self.unfit() } else { routes.impaired.get(&node)?.unfit }
+    }
+
+    /// Whether a node is reachable, fit and not about to stop.
+    pub(crate) fn is_fit(&self, routes: &Routes, node: NodeId) -> bool {
+        self.is_node_up(node) && !routes.stopping.contains(&node) && self.unfit_at(routes, node).is_none()
+    }
+
+    /// Whether a node should leave the leadership of a group to others.
+    pub(crate) fn steps_aside(&self, node: NodeId, group: PartitionId) -> bool {
+        if node == self.node && self.unfit().is_none() {
+            return false;
+        }
+        let routes = self.routes.borrow().clone();
+        self.unfit_at(&routes, node).is_some()
+            && is_majority(routes.voters(group).unwrap_or_default(), |voter| self.is_fit(&routes, voter))
+    }
+
+    /// Why a reachable node takes no puts now: it lacks memory or disk space.
+    fn shortage_at(&self, routes: &Routes, node: NodeId) -> Option<Unfit> {
+        let is_full = if node == self.node { self.memory.is_full() } else { routes.full.contains(&node) };
+        let of_disk = self.unfit_at(routes, node).filter(|unfit| unfit.lacks_disk_space());
+        of_disk.or(is_full.then_some(Unfit::OutOfMemory)).filter(|_| self.is_node_up(node))
+    }
+
+    /// Whether a partition commits puts without its replicas that lack memory or disk space. Those of earlier releases never lag.
+    pub(super) fn can_do_without_full(&self, routes: &Routes, partition: PartitionId) -> bool {
+        let takes_puts = |node| {
+            self.is_node_up(node)
+                && self.shortage_at(routes, node).is_none()
+                && self.unfit_at(routes, node) != Some(Unfit::DiskStalled)
+        };
+        self.cluster_version() >= ClusterVersion::V12
+            && routes.leader(partition).is_some_and(takes_puts)
+            && is_majority(routes.voters(partition).unwrap_or_default(), takes_puts)
+    }
+
+    /// Why a partition rejects puts for the sake of a replica on another node. One that is full but still fit is evicting, and writers wait for it.
+    pub(super) fn rejection_at(&self, partition: PartitionId) -> Option<Error> {
+        let routes = Some(self.routes.borrow()).filter(|it| !it.full.is_empty() || !it.impaired.is_empty())?.clone();
+        let voters = routes.voters(partition)?.iter().copied().filter(|node| *node != self.node);
+        let mut short = voters.filter_map(|node| Some((node, self.shortage_at(&routes, node)?)));
+        let (node, shortage) = short.find(|(node, _)| {
+            self.unfit_at(&routes, *node).is_none() || !self.can_do_without_full(&routes, partition)
+        })?;
+        let rejects = format!("{partition} rejects puts: {node}, which holds a replica, has no");
+        match shortage {
+            Unfit::OutOfMemory => Some(Error::out_of_memory(format!("{rejects} memory left"))),
+            _ if self.cluster_version() < ClusterVersion::V12 => None,
+            _ => Some(Error::unavailable(format!("{rejects} disk space left"))),
+        }
+    }
+
+    /// Whether this node's replica of a partition refuses further entries. Its leader sends them again later.
+    pub(super) fn lags(&self, partition: PartitionId) -> bool {
+        if self.unfit().is_none() {
+            return false;
+        }
+        let routes = self.routes.borrow().clone();
+        self.log.queued_bytes() > QUEUED_BYTES_MAX
+            || self.shortage_at(&routes, self.node).is_some() && self.can_do_without_full(&routes, partition)
+    }
+
+    /// Whether the disk of one of a partition's reachable replicas is nearly full.
+    pub(crate) fn is_disk_short(&self, partition: PartitionId) -> bool {
+        let routes = self.routes.borrow().clone();
+        let is_short =
+            |node: &NodeId| routes.impaired.get(node).is_some_and(|it| it.disk_short) && self.is_node_up(*node);
+        self.storage.is_short() || routes.voters(partition).unwrap_or_default().iter().any(is_short)
+    }
+}

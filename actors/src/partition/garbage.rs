@@ -1,0 +1,153 @@
+//! Decides when garbage is merged away before the ordinary rules would do it: after `VACUUM`, once scans have spent as much on tombstones
+//! as a merge would cost, and while a disk is short. Then it also gives up the snapshots that keep the garbage.
+
+use trandb_cluster::Timestamp;
+use trandb_cluster::run::RunInfo;
+
+/// Less garbage is never worth a merge.
+const GARBAGE_BYTES_MIN: i64 = 64 << 10;
+
+/// One part in so many of the live data must be garbage: for a request, while a disk is short, and before a snapshot fails for it.
+const REQUEST_PART: i64 = 256;
+const SHORTAGE_PART: i64 = 32;
+const SNAPSHOT_PART: i64 = 16;
+
+/// Passing a tombstone costs a scan about as much as so many bytes cost a merge.
+const TOMBSTONE_BYTES: u64 = 64;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Garbage {
+    /// A request that waits for a checkpoint of this log index.
+    requested: Option<u64>,
+    /// A merge is due at each of these GC floors: the earliest one that was asked for, and the latest.
+    floors: Vec<Timestamp>,
+    tombstones: u64,
+    /// The estimate right after the last such merge. The live size is itself an estimate, so this counts as no garbage.
+    baseline: i64,
+    /// The GC floor of such a merge, until the baseline is taken.
+    merged_at: Option<Timestamp>,
+    pub(super) is_merging: bool,
+    /// Older snapshots do not hold the GC floor.
+    pub(super) oldest_snapshot_kept: Timestamp,
+}
+
+impl Garbage {
+    pub(super) fn request(&mut self, applied: u64) {
+        self.requested = Some(applied);
+    }
+
+    pub(super) fn passed_tombstones(&mut self, count: usize) {
+        self.tombstones += count as u64;
+    }
+
+    /// The garbage in the runs that are below a GC floor, and their live size.
+    fn estimate(&self, runs: &[RunInfo], floor: Timestamp) -> (i64, i64) {
+        let settled = &runs[..runs.iter().take_while(|run| run.until <= floor).count()];
+        let Some(last) = settled.last() else { return (0, 0) };
+        let bytes: u64 = settled.iter().map(|run| run.summary.bytes).sum();
+        (bytes as i64 - last.live_bytes as i64 - self.baseline, last.live_bytes as i64)
+    }
+
+    fn exceeds(&self, runs: &[RunInfo], floor: Timestamp, part: i64) -> bool {
+        let (garbage, live) = self.estimate(runs, floor);
+        garbage > GARBAGE_BYTES_MIN + live / part
+    }
+
+    /// Looks at the runs of a checkpoint, which reaches to a log index and has this GC floor.
+    pub(super) fn review(&mut self, runs: &[RunInfo], index: u64, floor: Timestamp, is_disk_short: bool) {
+        let Some(newest) = runs.last().map(|run| run.until) else { return };
+        if let Some(merged_at) = self.merged_at.take_if(|_| !self.is_merging) {
+            self.baseline += self.estimate(runs, merged_at).0;
+        }
+        let bytes: u64 = runs.iter().map(|run| run.summary.bytes).sum();
+        if self.requested.take_if(|requested| *requested <= index).is_some() || self.tombstones * TOMBSTONE_BYTES > bytes {
+            self.tombstones = 0;
+            self.floors = vec![self.floors.first().map_or(floor, |first| floor.min(*first)), newest];
+        }
+        if !is_disk_short || self.merged_at.is_some() {
+            return;
+        }
+        if self.floors.iter().all(|at| *at > newest.min(floor)) && self.exceeds(runs, floor, SHORTAGE_PART) {
+            self.floors.insert(0, floor);
+        } else if self.floors.is_empty() && self.exceeds(runs, newest, SHORTAGE_PART) {
+            self.floors.push(newest);
+        }
+        if !self.exceeds(runs, floor, SHORTAGE_PART) && self.exceeds(runs, newest, SNAPSHOT_PART) {
+            // The oldest snapshots go first: those that keep half of the garbage.
+            let half = self.estimate(runs, newest).0 / 2;
+            let enough = runs.iter().map(|run| run.until).find(|until| self.estimate(runs, *until).0 >= half);
+            self.oldest_snapshot_kept = self.oldest_snapshot_kept.max(enough.unwrap_or(newest));
+        }
+    }
+
+    /// The next GC floor above this one at which a merge is due.
+    pub(super) fn next_floor(&self, floor: Timestamp) -> Option<Timestamp> {
+        self.floors.iter().copied().chain([self.oldest_snapshot_kept]).filter(|at| *at > floor).min()
+    }
+
+    /// Whether a merge is due at this GC floor. Requests that would free nothing are dropped.
+    pub(super) fn is_due(&mut self, runs: &[RunInfo], floor: Timestamp) -> bool {
+        if self.merged_at.is_some() || self.floors.iter().all(|at| *at > floor) {
+            return false;
+        }
+        let is_worth_it = self.exceeds(runs, floor, REQUEST_PART);
+        self.floors.retain(|at| is_worth_it || *at > floor);
+        is_worth_it
+    }
+
+    pub(super) fn began_merge(&mut self, floor: Timestamp) {
+        self.floors.retain(|at| *at > floor);
+        (self.merged_at, self.is_merging) = (Some(floor), true);
+    }
+
+    /// The garbage is still there, so the request stands.
+    pub(super) fn merge_failed(&mut self) {
+        self.floors.extend(self.merged_at.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use trandb_cluster::run::RunSummary;
+
+    fn run(mib: u64, live_mib: u64, until: u64) -> RunInfo {
+        let summary = RunSummary { bytes: mib << 20, ..RunSummary::default() };
+        RunInfo { summary, live_bytes: live_mib << 20, until: Timestamp(until), ..RunInfo::default() }
+    }
+
+    #[test]
+    fn a_little_garbage_is_merged_once_when_asked_for_or_when_the_disk_is_short() {
+        let (runs, merged) = ([run(100, 100, 10), run(1, 90, 20)], [run(95, 90, 20)]);
+        let causes: [(fn(&mut Garbage), bool); 3] =
+            [(|garbage| garbage.request(1), false), (|garbage| garbage.passed_tombstones(2 << 20), false), (|_| (), true)];
+        for (cause, is_short) in causes {
+            let mut garbage = Garbage::default();
+            let is_due = |garbage: &mut Garbage, runs: &[RunInfo], floor, is_short| {
+                garbage.review(runs, 1, Timestamp(floor), is_short);
+                garbage.is_due(runs, Timestamp(floor))
+            };
+            assert!(!is_due(&mut garbage, &runs, 20, false));
+            cause(&mut garbage);
+            assert!(!is_due(&mut garbage, &runs, 15, is_short));
+            assert_eq!(garbage.next_floor(Timestamp(15)), Some(Timestamp(20)));
+            assert!(is_due(&mut garbage, &runs, 20, is_short));
+            garbage.began_merge(Timestamp(20));
+            garbage.is_merging = false;
+            cause(&mut garbage);
+            assert!(!is_due(&mut garbage, &merged, 20, is_short));
+        }
+    }
+
+    #[test]
+    fn a_short_disk_ends_only_the_snapshots_that_keep_much_garbage() {
+        let kept = |runs: &[RunInfo]| {
+            let mut garbage = Garbage::default();
+            garbage.review(runs, 1, Timestamp(10), true);
+            garbage.oldest_snapshot_kept
+        };
+        assert_eq!(kept(&[run(100, 100, 10), run(50, 150, 20)]), Timestamp::ZERO);
+        assert_eq!(kept(&[run(100, 100, 10), run(30, 100, 20), run(20, 100, 30)]), Timestamp(20));
+    }
+}
