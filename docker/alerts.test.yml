@@ -61,3 +61,12 @@ tests:
     alert_rule_test:
       - { eval_time: 170m, alertname: TranDBCapacityRunsOut }
       - { eval_time: 190m, alertname: TranDBCapacityRunsOut, exp_alerts: [{ exp_labels: { resource: cpu } }] }
+
+  - name: the last million keyspace numbers alert once per cluster
+    interval: 1m
+    input_series:
+      - { series: 'trandb_keyspace_numbers_left{instance="a",job="old"}', values: 900000x70 }
+      - { series: 'trandb_keyspace_numbers_left{instance="b",job="old"}', values: 900000x70 }
+      - { series: 'trandb_keyspace_numbers_left{instance="c",job="new"}', values: 2000000000-100x70 }
+    alert_rule_test:
+      - { eval_time: 65m, alertname: TranDBKeyspaceNumbersLow, exp_alerts: [{ exp_labels: { job: old } }] }

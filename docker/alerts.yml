@@ -14,6 +14,7 @@ groups:
       - { alert: TranDBReplicaCorrupt, expr: trandb_replica_wrong == 1 }
       - { alert: TranDBLinkRelayed, expr: trandb_peer_relayed == 1, for: 5m }
       - { alert: TranDBClockOffset, expr: abs(trandb_clock_offset_seconds) > 0.5, for: 5m }
+      - { alert: TranDBKeyspaceNumbersLow, expr: 'min without (instance, pod) (trandb_keyspace_numbers_left < 1e6 or predict_linear(trandb_keyspace_numbers_left[1d], 90 * 86400) < 0)', for: 1h }
       - { alert: TranDBBackupOld, expr: trandb_backup_age_seconds > 26 * 3600 }
       - { alert: TranDBBackupNeverSucceeded, expr: trandb_backup_never_succeeded == 1, for: 1h }
       # A hold also expires after a one-off backup. If a schedule or a standby lets one expire, its own alert fires.

@@ -8,6 +8,9 @@
 //! │ placement │ whether keys are bytes │ whether values are compressed │ number, never reused │
 //! ```
 //!
+//! After these 22 bits, cluster version 12 continues with *wide* IDs: the top bit and a 31-bit number, whose last ten bits imply the
+//! placement and the flags. A new keyspace skips to the next number of its kind. Half of all numbers are of the two kinds that SQL creates.
+//!
 //! | placement | keys lie together that share |
 //! |---|---|
 //! | `whole` | nothing: `default` alone is placed so |
@@ -34,8 +37,14 @@ use std::fmt;
 /// The keyspaces of a cluster, by name and by ID.
 pub type KeyspaceNames = trandb_collections::IndexedMap<String, KeyspaceId>;
 
-/// Keyspaces that a cluster ever makes: their numbers must fit.
+/// The highest number of an ID that is not wide. See the [module](self).
 pub const NUMBER_MAX: u32 = (1 << 22) - 1;
+
+/// The highest number of a wide ID. IDs that begin with the byte 255 are left to [`KeyspaceId::INTERNAL`].
+pub const WIDE_NUMBER_MAX: u32 = 0x7eff_ffff;
+
+/// The bit that marks a wide ID.
+const WIDE: u32 = 1 << 31;
 
 /// Which part of a key says where it lies. See the [module](self).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,7 +217,30 @@ impl KeyspaceId {
         Self(u32::from(placement.code()) << 24 | kind | number)
     }
 
-    /// The same with values that are stored like this.
+    /// The ID of the same kind with the lowest number above `last`. None if the numbers are used up.
+    pub(crate) fn next_after(self, last: u32) -> Option<Self> {
+        if last < NUMBER_MAX {
+            return Some(Self(self.kind() | (last + 1)));
+        }
+        let candidates = (last + 1..=WIDE_NUMBER_MAX).take(1024);
+        candidates.map(|number| Self(WIDE | number)).find(|id| id.kind() == self.kind())
+    }
+
+    fn is_wide(self) -> bool {
+        (WIDE..=(WIDE | WIDE_NUMBER_MAX)).contains(&self.0)
+    }
+
+    /// The placement and the flags, in the bits where an ID that is not wide has them.
+    fn kind(self) -> u32 {
+        match self.0 % 1024 {
+            _ if !self.is_wide() => self.0 & !NUMBER_MAX,
+            kind @ 0..512 => kind << 22,
+            slot if slot & 1 == 0 => Self::new(0, Placement::Column, KeyKind::Bytes).0,
+            _ => Self::new(0, Placement::Range, KeyKind::Bytes).0,
+        }
+    }
+
+    /// The same with values that are stored like this. The ID must not be wide.
     #[must_use]
     pub fn with_compression(self, compression: Compression) -> Self {
         match compression {
@@ -219,22 +251,22 @@ impl KeyspaceId {
 
     /// How its values are stored.
     pub fn compression(self) -> Compression {
-        if self.0 & COMPRESSED == 0 { Compression::None } else { Compression::Lz4 }
+        if self.kind() & COMPRESSED == 0 { Compression::None } else { Compression::Lz4 }
     }
 
     /// Which of the cluster's keyspaces it is, from 1 on.
     pub fn number(self) -> u32 {
-        self.0 & NUMBER_MAX
+        if self.is_wide() { self.0 & !WIDE } else { self.0 & NUMBER_MAX }
     }
 
     /// Where its keys lie.
     pub fn placement(self) -> Placement {
-        Placement::of_code((self.0 >> 24) as u8)
+        Placement::of_code((self.kind() >> 24) as u8)
     }
 
     /// What its keys may be.
     pub fn keys(self) -> KeyKind {
-        if self.0 & (1 << 23) == 0 { KeyKind::Text } else { KeyKind::Bytes }
+        if self.kind() & (1 << 23) == 0 { KeyKind::Text } else { KeyKind::Bytes }
     }
 }
 

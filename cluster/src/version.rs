@@ -36,7 +36,7 @@ pub enum ClusterVersion {
     V10 = 10,
     /// Collations, exclusion constraints, large objects, further SQL types, logical replication, regions and closed timestamps.
     V11 = 11,
-    /// Locks that commits validate, schema changes that lock and commit atomically, and corrected SQL functions.
+    /// Locks that commits validate, schema changes that lock and commit atomically, corrected SQL functions, and wide keyspace IDs.
     V12 = 12,
 }
 

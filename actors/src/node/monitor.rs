@@ -62,6 +62,7 @@ fn export(context: &NodeContext, database: &Database) {
     gauge!("trandb_partitions_stalled").set(stalled as f64);
     let incomplete: BTreeSet<PartitionId> = groups.missing_replicas(&state).into_values().flatten().collect();
     gauge!("trandb_partitions_under_replicated").set(incomplete.len() as f64);
+    gauge!("trandb_keyspace_numbers_left").set(state.keyspace_numbers_left());
 }
 
 #[cfg(test)]

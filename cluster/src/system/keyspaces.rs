@@ -12,7 +12,7 @@ use crate::colocation::TableHome;
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::{Token, after_prefix};
 use crate::keyspace::{
-    KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, SQL_PREFIX, check_name, is_hidden,
+    KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, SQL_PREFIX, WIDE_NUMBER_MAX, check_name, is_hidden,
 };
 use crate::limits::{KEYSPACES_MAX, OLD_KEYSPACES_MAX, OLD_PARTITIONS_MAX};
 use crate::metadata::MetadataChange;
@@ -93,6 +93,12 @@ impl SystemState {
     /// Whether there was such a partition, which is gone for good. One that a later map has is not.
     pub fn is_dropped(&self, partition: PartitionId) -> bool {
         partition <= self.last_partition && !self.partitions.contains_key(&partition)
+    }
+
+    /// The keyspace numbers that this cluster version can still issue.
+    pub fn keyspace_numbers_left(&self) -> u32 {
+        let number_max = if self.version() >= ClusterVersion::V12 { WIDE_NUMBER_MAX } else { NUMBER_MAX };
+        number_max.saturating_sub(self.last_keyspace)
     }
 
     pub(super) fn make_keyspace(&mut self, epoch: Epoch, new: NewKeyspace) -> Result<KeyspaceId, Refusal> {
@@ -176,11 +182,17 @@ impl SystemState {
         if is_full {
             return Err(format!("the cluster has {keyspaces_max} keyspaces, which is the limit"));
         }
-        let number = self.last_keyspace.max(KeyspaceId::DEFAULT.number()) + 1;
-        if number > NUMBER_MAX {
-            return Err(format!("the cluster has created {NUMBER_MAX} keyspaces, which is the limit"));
+        if let Placement::Prefix(separator) = placement
+            && self.version() >= ClusterVersion::V12
+        {
+            // The code of another separator could be that of a wide ID.
+            Placement::named("prefix", Some(separator.into()))?;
         }
-        let id = KeyspaceId::new(number, placement, keys).with_compression(compression);
+        let kind = KeyspaceId::new(0, placement, keys).with_compression(compression);
+        let next = kind.next_after(self.last_keyspace.max(KeyspaceId::DEFAULT.number()));
+        let Some(id) = next.filter(|_| self.keyspace_numbers_left() > 0) else {
+            return Err(format!("the keyspace numbers of cluster version {} are used up", self.version()));
+        };
         let territories = match origin {
             _ if group.is_some() => Vec::new(),
             Origin::Request => {
@@ -219,7 +231,7 @@ impl SystemState {
         if let Some(group) = group {
             self.join_group(id, group);
         }
-        self.last_keyspace = number;
+        self.last_keyspace = id.number();
         if let Some(from) = self.dropped_names.used_before(&name).filter(|_| may_be_reused(&name)) {
             self.readable_from.insert(id, from);
         }

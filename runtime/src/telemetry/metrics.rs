@@ -230,6 +230,7 @@ pub const METRICS: &[Metric] = &[
         &["keyspace"],
         "Bytes of the keyspace's keys and values in the partitions that this node leads.",
     ),
+    row("trandb_keyspace_numbers_left", Gauge, &[], "Keyspace numbers that the cluster can still issue."),
     // Health, as `/readyz` reports it.
     row("trandb_ready", Gauge, &[], "1 while the node is ready."),
     row("trandb_partitions_unavailable", Gauge, &[], "Partitions that are unavailable through this node."),
