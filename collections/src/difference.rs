@@ -44,6 +44,11 @@ impl<'a, K, V> Stack<'a, K, V> {
 }
 
 impl<K: Ord, V> SharedMap<K, V> {
+    /// Whether one map is an unchanged copy of the other. It takes constant time.
+    pub fn is_same_version(&self, other: &Self) -> bool {
+        self.root.as_ref().map(Arc::as_ptr) == other.root.as_ref().map(Arc::as_ptr)
+    }
+
     /// The keys, in order, that only one of two maps has, or whose values differ. Shared nodes are skipped, so the cost follows the number of
     /// changes if both maps descend from one.
     pub fn changed_keys<'a>(&'a self, other: &'a Self, is_same: impl Fn(&V, &V) -> bool) -> Vec<&'a K> {

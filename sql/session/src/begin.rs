@@ -5,7 +5,7 @@ use super::ingest::Ingesting;
 use super::modified_rows::UncommittedRows;
 use super::{Open, Session};
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
 use trandb_sql_ddl::Keyspaces;
@@ -21,6 +21,10 @@ impl Session {
         is_implicit: bool,
         once: Option<Once>,
     ) -> Result<()> {
+        if !self.is_nested() {
+            self.retained_types.get_mut().unwrap_or_else(PoisonError::into_inner).release_dropped();
+        }
+
         let known = self.settings.known();
         let at = known.as_of.map(|as_of| ReadAt::Time(as_of.at(self.shared.database.now())));
         let begin = Begin {

@@ -91,9 +91,9 @@ use planning::Planned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use temporary::Temporary;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Resource};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Resource, RetainedTypes};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
@@ -210,6 +210,8 @@ pub struct Session {
     /// If it builds the hidden objects of another session's statement, the transactions of that session.
     building_for: Option<TransactionList>,
     temporary: Temporary,
+    /// Dropped types stay defined until the client's next transaction, for variables and for results that are sent after the commit.
+    retained_types: Mutex<RetainedTypes>,
     temporary_slots: decoding::TemporarySlots,
     hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
     prepared: BTreeMap<String, Arc<Prepared>>,
@@ -258,6 +260,7 @@ impl Session {
             table_user: None,
             building_for: None,
             temporary: Temporary::default(),
+            retained_types: Mutex::default(),
             temporary_slots: BTreeMap::new(),
             hypothetical: Default::default(),
             prepared: BTreeMap::new(),
@@ -384,6 +387,7 @@ impl Session {
             self.nesting.outermost.clone().unwrap_or_else(|| (now, Arc::default()));
         let began = self.open.as_ref().map_or(now, |open| open.now);
         self.zone.set_now(began);
+        self.retained_types.lock().unwrap_or_else(PoisonError::into_inner).add(&catalog);
         Environment {
             clock: Some(self.shared.clone()),
             path: self.search_path(&authority, &catalog),

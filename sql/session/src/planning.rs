@@ -263,6 +263,8 @@ impl Session {
         environment: &Environment,
         params: Vec<Type>,
     ) -> Result<(Plans, Vec<Type>)> {
+        // A prepared statement outlives the types of its parameters.
+        params.iter().try_for_each(|ty| ty.check_defined())?;
         let (mut generic, binder) = self.bind_statement(statement, environment, params)?;
         let mut params = binder.params.take();
         // As PostgreSQL does for parameters that can be anything.

@@ -15,6 +15,7 @@ use trandb_sql_catalog::store::{
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::{PinnedTypes, TypeOwner};
 
 /// What an entry takes beside its key and its value.
 const ENTRY_BYTES: usize = 96;
@@ -67,6 +68,8 @@ fn open(rows: &Shared) -> MutexGuard<'_, Rows> {
 #[derive(Default)]
 pub(super) struct Temporary {
     objects: Vec<Object>,
+    /// The row type of each object, and the types of its columns, which another session may drop.
+    types: BTreeMap<ObjectId, (Option<TypeOwner>, PinnedTypes)>,
     /// How often these have changed: plans of statements go by it.
     changes: u64,
     /// The last catalog that was asked for.
@@ -107,6 +110,13 @@ impl Temporary {
         if found.is_empty() && self.objects.is_empty() {
             return catalog;
         }
+        let types_of = |object: &Object| {
+            let columns = object.as_table().into_iter().flat_map(|table| &table.columns);
+            let pinned = PinnedTypes::of(columns.filter_map(|column| column.user_type));
+            (object.id(), (object.defined_types().first().copied().map(TypeOwner::new), pinned))
+        };
+        self.types = found.iter().map(types_of).collect();
+
         let mut others = (*catalog).clone();
         found.iter().for_each(|object| others.remove(object.id()));
         others.temporary = 0;
@@ -153,6 +163,7 @@ impl Temporary {
                 }
                 !goes
             });
+            self.types.retain(|id, _| !gone.contains(id));
         }
     }
 

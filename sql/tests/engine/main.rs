@@ -3,6 +3,7 @@
 mod collations;
 mod corrections;
 mod derived_data;
+mod dropped_types;
 mod dumps;
 mod explain;
 mod function_ids;

@@ -75,7 +75,7 @@ pub use table_locks::{Excluded, LockHolder, Lockers, TableLocks};
 pub use trandb_sql_types::types::ObjectId;
 pub use triggers::{BuiltInTrigger, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
 pub use types::standard::standard_domains;
-pub use types::{Domain, DomainCheck, TypeKind, TypeReference, UserType, row_type_oid};
+pub use types::{Domain, DomainCheck, RetainedTypes, TypeKind, TypeReference, UserType, row_type_oid};
 pub use {access::*, policies::*, privileges::*, roles::*};
 
 use std::collections::BTreeSet;
@@ -265,6 +265,7 @@ impl Catalog {
             None => self.objects.remove(&id),
         };
         self.indexes.update([old.as_ref(), new.as_ref()]);
+        self.update_type_owners([old.as_ref(), new.as_ref()]);
         let name_of =
             |object: &Object| object.qualified_name().map(|(schema, name)| (schema, Arc::<str>::from(name)));
 

@@ -23,7 +23,8 @@ pub fn has_lost_attributes(past: Type, present: Type) -> bool {
 }
 
 fn has_dropped_attributes(ty: Type) -> bool {
-    let Type::Composite(composite) = innermost(ty) else { return false };
+    let Type::Composite(handle) = innermost(ty) else { return false };
+    let Ok(composite) = handle.composite() else { return true };
     composite.last_id as usize > composite.attributes.len()
         || composite.attributes.iter().any(|attribute| has_dropped_attributes(attribute.ty))
 }

@@ -205,6 +205,7 @@ impl<'p> Pipeline<'p> {
             times: (exec.environment.now, exec.environment.statement_time),
             semantics: exec.environment.semantics(),
             counts_steps: exec.measured.is_some(),
+            types: Default::default(),
         }))
     }
 }

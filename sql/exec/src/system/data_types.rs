@@ -150,7 +150,7 @@ fn entries(listing: Listing<'_>) -> impl Iterator<Item = Entry<'_>> {
     let built_in = listing.built_in_types().map(|ty| Entry::built_in(ty, catalog));
     let of_system = listing.system_tables().filter_map(move |table| {
         let ty = catalog.row_type(table.id)?;
-        Some(Entry { identity: ty.identity()?.clone(), ty, element: 0, object: None, domain: None })
+        Some(Entry { identity: ty.identity()?, ty, element: 0, object: None, domain: None })
     });
     built_in.chain(of_system).chain(defined).flat_map(|entry| {
         let array = entry.array();

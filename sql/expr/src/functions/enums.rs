@@ -6,10 +6,10 @@ use trandb_sql_types::types::Type::{self, AnyArray, AnyEnum};
 use trandb_sql_types::value::{Array, Value};
 
 /// All values of the first argument's type.
-fn numbers(args: &[Value]) -> Vec<i64> {
+fn numbers(args: &[Value]) -> Result<Vec<i64>> {
     match call_types(args).1.args[0] {
-        Type::Enum(own) => own.labels.keys().copied().collect(),
-        _ => Vec::new(),
+        Type::Enum(own) => Ok(own.enumeration()?.labels.keys().copied().collect()),
+        _ => Ok(Vec::new()),
     }
 }
 
@@ -24,13 +24,15 @@ fn edge(number: Option<&i64>, args: &[Value]) -> Result<Value> {
 
 fn between(args: &[Value], first: Option<i64>, last: Option<i64>) -> Result<Value> {
     let range = first.unwrap_or(i64::MIN)..=last.unwrap_or(i64::MAX);
-    Ok(Array::of(numbers(args).into_iter().filter(|number| range.contains(number)).map(Value::Int).collect())
-        .into())
+    Ok(Array::of(
+        numbers(args)?.into_iter().filter(|number| range.contains(number)).map(Value::Int).collect(),
+    )
+    .into())
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    stable(typed(lax("enum_first", &[AnyEnum], AnyEnum, |args, _| edge(numbers(args).first(), args)))),
-    stable(typed(lax("enum_last", &[AnyEnum], AnyEnum, |args, _| edge(numbers(args).last(), args)))),
+    stable(typed(lax("enum_first", &[AnyEnum], AnyEnum, |args, _| edge(numbers(args)?.first(), args)))),
+    stable(typed(lax("enum_last", &[AnyEnum], AnyEnum, |args, _| edge(numbers(args)?.last(), args)))),
     stable(typed(lax("enum_range", &[AnyEnum], AnyArray, |args, _| between(args, None, None)))),
     stable(typed(lax("enum_range", &[AnyEnum, AnyEnum], AnyArray, |args, _| {
         between(args, args[0].as_int(), args[1].as_int())

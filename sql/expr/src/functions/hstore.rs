@@ -129,7 +129,7 @@ fn to_json(value: &Value, is_loose: bool, ty: Type) -> Result<Value> {
 }
 
 /// Returns the attributes of the first argument, and its fields. Those of NULL are all NULL.
-fn record_fields(args: &[Value]) -> Result<(&'static [Attribute], Vec<Value>)> {
+fn record_fields(args: &[Value]) -> Result<(Arc<[Attribute]>, Vec<Value>)> {
     let ty = call_types(args).1.args[0];
     let attributes = ty.attributes().ok_or_else(|| match ty {
         Record => SqlError::unsupported("a conversion between hstore and a record of unknown type"),

@@ -253,7 +253,8 @@ pub fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option
 pub fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
     let domain = modifier.domain().and_then(|oid| catalog.user_type(oid));
     let element = if let Type::Array(element) = ty { *element } else { ty };
-    let (id, schema, name) = match (domain, element.identity()) {
+    let identity = element.identity();
+    let (id, schema, name) = match (domain, &identity) {
         (Some(own), _) => (own.id, own.schema, &*own.name),
         (_, Some(own)) if own.schema != PG_CATALOG => (own.id, own.schema, &*own.name),
         _ if element == Type::Citext => (element.oid(), catalog.extension_schema("citext"), "citext"),

@@ -57,11 +57,12 @@ fn by_image(left: &Value, right: &Value, _: Type) -> Result<Ordering> {
 fn assign_field(args: &[Value]) -> Result<Value> {
     let (args, types) = call_types(args);
     let mut fields = fields(&args[0]).to_vec();
-    fields.resize(types.returns.attributes().map_or(0, <[_]>::len), Value::Null);
+    let attributes = types.returns.attributes().unwrap_or_default();
+    fields.resize(attributes.len(), Value::Null);
 
     let place = int_at(args, 1) as usize;
-    let attribute = types.returns.attributes().and_then(|attributes| attributes.get(place));
-    attribute
+    attributes
+        .get(place)
         .filter(|attribute| attribute.ty == types.args[2])
         .ok_or_else(|| super::invalid("the record has no such field"))?;
     fields[place] = args[2].clone();

@@ -114,7 +114,7 @@ impl Writer<'_> {
                 .hint("Convert each row to JSON where it is selected.")
         })?;
         self.out.push('{');
-        for (at, (value, attribute)) in values.iter().zip(attributes).enumerate() {
+        for (at, (value, attribute)) in values.iter().zip(attributes.iter()).enumerate() {
             self.out.extend((at > 0).then_some(separator));
             write_json_string(&attribute.name, &mut self.out);
             self.out.push(':');
@@ -161,10 +161,8 @@ pub fn to_json(value: &Value, ty: Type) -> Json {
         Value::Timestamp(_) => Json::Text(iso_timestamp(value, ty)),
         Value::Record(fields) => {
             let fields = fields.iter().enumerate();
-            let member = |(at, value): (usize, &Value)| match ty
-                .attributes()
-                .and_then(|attributes| attributes.get(at))
-            {
+            let attributes = ty.attributes().unwrap_or_default();
+            let member = |(at, value): (usize, &Value)| match attributes.get(at) {
                 Some(attribute) => (attribute.name.clone(), to_json(value, attribute.ty)),
                 None => (format!("f{}", at + 1), to_json(value, natural_type(value))),
             };

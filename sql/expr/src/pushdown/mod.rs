@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use trandb_sql_catalog::catalog::Semantics;
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::PinnedTypes;
 use trandb_sql_types::value::zone::Zone;
 use trandb_sql_types::value::{DateOrder, Row, pack, unpack};
 
@@ -50,6 +51,9 @@ pub struct Fragment {
     /// sender.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counts_steps: bool,
+    /// The types that arrived with it. The receiver's catalog may not have them.
+    #[serde(skip)]
+    pub types: PinnedTypes,
 }
 
 /// What is done with each row.
@@ -121,6 +125,11 @@ impl Fragment {
     /// # Errors
     /// `XX000` if it has anything in it that this node does not know.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        let (decoded, types) = PinnedTypes::collect(|| Self::decode(bytes));
+        Ok(Self { types, ..decoded? })
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self> {
         /// MessagePack's marker of an array with two elements.
         const PAIR: u8 = 0x92;
         if bytes.first() != Some(&PAIR) {

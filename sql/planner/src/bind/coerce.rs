@@ -121,8 +121,8 @@ impl Binder<'_> {
             )));
         }
 
-        let coerced =
-            fields.into_iter().zip(targets).map(|(field, target)| match can_cast(field.ty, target.ty) {
+        let coerced = fields.into_iter().zip(targets.iter()).map(|(field, target)| {
+            match can_cast(field.ty, target.ty) {
                 Some(needed) if needed <= kind.max(CastKind::Assignment) => {
                     self.coerce(field.clone(), target.ty, target.modifier, kind.max(needed))
                 }
@@ -130,7 +130,8 @@ impl Binder<'_> {
                     "Cannot cast type {} to {} in column {}.",
                     field.ty, target.ty, target.id
                 ))),
-            });
+            }
+        });
         coerced.collect()
     }
 

@@ -12,8 +12,10 @@ fn select(record: Expr, (number, attribute): (i64, &Attribute)) -> Expr {
     Expr::with_modifier(kind, attribute.ty, attribute.modifier)
 }
 
-fn attribute_named(ty: Type, name: &str) -> Option<(i64, &'static Attribute)> {
-    (1..).zip(ty.attributes()?).find(|(_, attribute)| attribute.name == name)
+fn attribute_named(ty: Type, name: &str) -> Option<(i64, Attribute)> {
+    let attributes = ty.attributes()?;
+    let position = attributes.iter().position(|attribute| attribute.name == name)?;
+    Some((position as i64 + 1, attributes[position].clone()))
 }
 
 pub(super) fn is_null(expr: Expr) -> Expr {
@@ -64,8 +66,11 @@ impl Binder<'_> {
     fn whole_row_type(&self, fields: &[&Field]) -> Type {
         let named = fields.first().and_then(|field| self.environment.catalog.row_type(field.row_type?));
         let has_them = |ty: &Type| {
-            let attributes = ty.attributes().unwrap_or_default().iter();
-            attributes.map(|own| (&own.name, own.ty)).eq(fields.iter().map(|field| (&field.name, field.ty)))
+            let attributes = ty.attributes().unwrap_or_default();
+            attributes
+                .iter()
+                .map(|own| (&own.name, own.ty))
+                .eq(fields.iter().map(|field| (&field.name, field.ty)))
         };
         named.filter(has_them).unwrap_or_else(|| {
             self.anonymous(
@@ -76,13 +81,16 @@ impl Binder<'_> {
 
     /// A field of a record, if it has one of that name.
     pub(crate) fn named_field(&self, record: &Expr, name: &str) -> Option<Expr> {
-        attribute_named(record.ty, name).map(|attribute| select(record.clone(), attribute))
+        attribute_named(record.ty, name)
+            .map(|(number, attribute)| select(record.clone(), (number, &attribute)))
     }
 
     /// `(record).name`
     pub(super) fn field(&self, record: Expr, name: &str) -> Result<Expr> {
         let (state, message) = match record.ty {
-            ty if let Some(attribute) = attribute_named(ty, name) => return Ok(select(record, attribute)),
+            ty if let Some((number, attribute)) = attribute_named(ty, name) => {
+                return Ok(select(record, (number, &attribute)));
+            }
             ty if ty.is_anonymous_record() => {
                 (state::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type"))
             }
@@ -104,7 +112,7 @@ impl Binder<'_> {
             ty => SqlError::new(state::WRONG_OBJECT_TYPE, format!("type {ty} is not composite")),
         })?;
         (1..)
-            .zip(attributes)
+            .zip(attributes.iter())
             .map(|field| Ok((field.1.name.clone(), select(self.copy(record)?, field))))
             .collect()
     }

@@ -33,7 +33,6 @@ impl CatalogSnapshot {
     /// # Errors
     /// `XX001` for a damaged record.
     pub fn parse<'a>(entries: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>) -> Result<Self> {
-        // All snapshots share their definitions of types, which are never freed.
         static EMPTY: LazyLock<Catalog> = LazyLock::new(trandb_sql_exec::system::empty_catalog);
         let mut catalog = EMPTY.emptied(0);
         for (_, record) in entries.into_iter().filter(|(key, _)| key.starts_with(OBJECTS)) {

@@ -46,6 +46,7 @@ impl Changes {
                 return old.is_integer() && new.is_integer() || is_string(old) && is_string(new);
             }
             (Type::Enum(old), Type::Enum(new)) => {
+                let (Ok(old), Ok(new)) = (old.enumeration(), new.enumeration()) else { return false };
                 for (number, from) in &old.labels {
                     let to = new.label(*number);
                     if *from != to {
@@ -61,6 +62,7 @@ impl Changes {
                 }
             }
             (Type::Composite(old), Type::Composite(new)) => {
+                let (Ok(old), Ok(new)) = (old.composite(), new.composite()) else { return false };
                 self.compare_attributes((column, &*new.identity.name), &old.attributes, &new.attributes);
             }
             _ => {}

@@ -224,7 +224,7 @@ impl Interpreter<'_> {
             return self.assign_fields(targets, row, types.into_iter());
         };
         let expected = self.call.types[slot].0.attributes().filter(|_| !self.is_record[slot]);
-        self.check_field_count(row.len(), expected.map_or(row.len(), <[_]>::len))?;
+        self.check_field_count(row.len(), expected.map_or(row.len(), |fields| fields.len()))?;
         self.assign_variable(slot, (Value::Record(row.into()), row_type))
     }
 

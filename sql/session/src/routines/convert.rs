@@ -77,7 +77,8 @@ pub(crate) fn check_structure(returned: Type, expected: Type, message: &str) -> 
         return Ok(());
     };
     let fits = |given: Type, wanted: Type| given.oid() == wanted.oid() || given == Type::Unknown;
-    let detail = match given.iter().zip(wanted).position(|(given, wanted)| !fits(given.ty, wanted.ty)) {
+    let detail = match given.iter().zip(wanted.iter()).position(|(given, wanted)| !fits(given.ty, wanted.ty))
+    {
         Some(at) => format!(
             "Returned type {} does not match expected type {} in column {}.",
             given[at].ty,

@@ -18,7 +18,7 @@ pub(super) fn is_assignable(from: Type, to: Type) -> bool {
 
 /// Whether the result is the whole row of the last statement, rather than its only column.
 fn returns_whole_row(fields: Option<&[Field]>, returns: Type) -> Result<bool> {
-    let detail = match (fields, returns.attributes()) {
+    let detail = match (fields, returns.attributes().as_deref()) {
         (None, _) => {
             "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.".to_owned()
         }

@@ -1,8 +1,8 @@
 //! Composite types, the row types of relations, and anonymous records whose fields are known.
 
-use super::pool::{self, Element, compared_by_key};
-use super::{Modifier, ObjectId, Type, TypeIdentity};
+use super::{Modifier, ObjectId, Type, TypeIdentity, pool};
 use std::fmt::Write;
+use std::sync::Arc;
 
 /// The most fields of a type, including those of nested types. It bounds every traversal of a type.
 const FIELDS_MAX: usize = 20_000;
@@ -10,7 +10,7 @@ const FIELDS_MAX: usize = 20_000;
 /// The deepest nesting of composite types.
 const DEPTH_MAX: usize = 32;
 
-const RECORD: ObjectId = 2249;
+pub(super) const RECORD: ObjectId = 2249;
 const RECORD_ARRAY: ObjectId = 2287;
 
 /// A field of a composite type.
@@ -34,15 +34,12 @@ pub struct Composite {
     /// Its OIDs and name: those of `record` if it is anonymous.
     pub identity: TypeIdentity,
     /// Its fields in order.
-    pub attributes: Vec<Attribute>,
+    pub attributes: Arc<[Attribute]>,
     /// The greatest attribute number so far, which may belong to a dropped attribute.
     pub last_id: u32,
     fields: usize,
     depth: usize,
-    pub(super) element: Element,
 }
-
-compared_by_key!(Composite);
 
 impl Composite {
     fn new(identity: TypeIdentity, attributes: Vec<Attribute>) -> Self {
@@ -50,29 +47,28 @@ impl Composite {
         for attribute in &attributes {
             let innermost =
                 std::iter::successors(Some(attribute.ty), |ty| ty.element().or(ty.subtype())).last();
-            if let Some(Type::Composite(nested)) = innermost {
+            if let Some(Type::Composite(handle)) = innermost
+                && let Ok(nested) = handle.composite()
+            {
                 fields = fields.saturating_add(nested.fields);
                 depth = depth.max(nested.depth + 1);
             }
         }
-        Self { identity, attributes, last_id: 0, fields, depth, element: Element::default() }
+        Self { identity, attributes: attributes.into(), last_id: 0, fields, depth }
     }
 
-    fn key(&self) -> (ObjectId, &[Attribute]) {
-        (self.identity.id, if self.is_anonymous() { &self.attributes } else { &[] })
+    fn interned(self, key: String) -> Type {
+        let members: Vec<Type> = self.attributes.iter().map(|attribute| attribute.ty).collect();
+        let oids = (self.identity.id, self.identity.array_id);
+        Type::Composite(pool::intern(oids, key, Arc::new(self), &members))
     }
 
     fn pool_key(&self) -> String {
         let mut key = format!("c{:?}{}", self.identity, self.last_id);
-        for Attribute { id, name, ty, modifier, collation } in &self.attributes {
+        for Attribute { id, name, ty, modifier, collation } in self.attributes.iter() {
             write!(key, "{:?}", (id, name, pool::identity(*ty), modifier.0, collation)).unwrap_or_default();
         }
         key
-    }
-
-    /// Whether it has no entry in the catalog.
-    pub fn is_anonymous(&self) -> bool {
-        self.identity.id == RECORD
     }
 
     /// Whether it is nested too deeply or has too many fields.
@@ -84,7 +80,8 @@ impl Composite {
 impl Type {
     pub fn composite(identity: TypeIdentity, attributes: Vec<Attribute>, last_id: u32) -> Self {
         let composite = Composite { last_id, ..Composite::new(identity, attributes) };
-        Self::Composite(pool::intern(composite.pool_key(), composite))
+        let key = composite.pool_key();
+        composite.interned(key)
     }
 
     /// The anonymous record type with these fields, or [`Type::Record`] if that would exceed a limit.
@@ -106,10 +103,10 @@ impl Type {
         let composite =
             Composite::new(TypeIdentity::built_in(RECORD, RECORD_ARRAY, "record"), attributes.collect());
         let key = composite.pool_key();
-        if composite.is_too_complex() || !pool::reserve(&key) {
+        if composite.is_too_complex() || !pool::has_room_for(&key) {
             return Self::Record;
         }
-        Self::Composite(pool::intern(key, composite))
+        composite.interned(key)
     }
 
     /// Whether its values are records.
@@ -123,7 +120,8 @@ impl Type {
     }
 
     /// The fields of a record type, if they are known.
-    pub fn attributes(self) -> Option<&'static [Attribute]> {
-        if let Self::Composite(own) = self { Some(&own.attributes) } else { None }
+    pub fn attributes(self) -> Option<Arc<[Attribute]>> {
+        let Self::Composite(own) = self else { return None };
+        own.composite().ok().map(|composite| composite.attributes.clone())
     }
 }

@@ -1,9 +1,9 @@
 //! Enum types. A value is stored as a number that gives its label's sort order.
 
-use super::pool::{self, Element, compared_by_key};
-use super::{ObjectId, Type, TypeIdentity};
+use super::{Type, TypeIdentity, pool};
 use crate::error::{Result, SqlError, state};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// An enum type.
 #[derive(Debug)]
@@ -12,23 +12,17 @@ pub struct Enum {
     pub identity: TypeIdentity,
     /// Its labels in order, by the numbers that stand for them.
     pub labels: BTreeMap<i64, String>,
-    pub(super) element: Element,
 }
-
-compared_by_key!(Enum);
 
 impl Type {
     pub fn enumeration(identity: TypeIdentity, labels: BTreeMap<i64, String>) -> Self {
         let key = format!("e{identity:?}{labels:?}");
-        Self::Enum(pool::intern(key, Enum { identity, labels, element: Element::default() }))
+        let oids = (identity.id, identity.array_id);
+        Self::Enum(pool::intern(oids, key, Arc::new(Enum { identity, labels }), &[]))
     }
 }
 
 impl Enum {
-    fn key(&self) -> ObjectId {
-        self.identity.id
-    }
-
     /// The number of a label.
     ///
     /// # Errors

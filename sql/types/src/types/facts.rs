@@ -133,22 +133,37 @@ impl Type {
     }
 
     /// The OIDs and name of an enum, composite or range type.
-    #[inline]
-    pub fn identity(self) -> Option<&'static TypeIdentity> {
+    pub fn identity(self) -> Option<TypeIdentity> {
         match self {
-            Self::Enum(own) => Some(&own.identity),
-            Self::Composite(own) => Some(&own.identity),
+            Self::Enum(own) => Some(own.enumeration().ok()?.identity.clone()),
+            Self::Composite(own) => Some(own.composite().ok()?.identity.clone()),
+            _ => self.range_identity().cloned(),
+        }
+    }
+
+    #[inline]
+    fn range_identity(self) -> Option<&'static TypeIdentity> {
+        match self {
             Self::Range(own) => Some(&own.identity),
             Self::Multirange(own) => Some(&own.multirange),
             _ => None,
         }
     }
 
+    /// The OIDs of an enum, composite or range type and of its array type. They outlast the definition.
+    #[inline]
+    pub(super) fn defined_oids(self) -> Option<(u32, u32)> {
+        match self {
+            Self::Enum(own) | Self::Composite(own) => Some((own.id, own.array_id)),
+            _ => self.range_identity().map(|identity| (identity.id, identity.array_id)),
+        }
+    }
+
     /// Its OID.
     #[inline]
     pub fn oid(self) -> u32 {
-        let oids = |ty: Self| match ty.identity() {
-            Some(identity) => (identity.id, identity.array_id),
+        let oids = |ty: Self| match ty.defined_oids() {
+            Some(oids) => oids,
             None => ty.facts().map_or((0, 0), |facts| (facts.oid, facts.array_oid)),
         };
         if let Self::Array(element) = self { oids(*element).1 } else { oids(self).0 }
@@ -184,8 +199,7 @@ impl Type {
     #[inline]
     pub fn array(self) -> Option<Self> {
         match self {
-            Self::Enum(own) => Some(own.element.array_of(self)),
-            Self::Composite(own) => Some(own.element.array_of(self)),
+            Self::Enum(own) | Self::Composite(own) => Some(own.array_of(self)),
             Self::Range(own) => Some(own.element.array_of(self)),
             Self::Multirange(own) => Some(own.multirange_element.array_of(self)),
             _ => ARRAYS.iter().find(|(element, _)| *element == self).map(|(_, array)| *array),
@@ -215,7 +229,7 @@ impl Type {
         match self {
             Self::Array(_) => 'A',
             Self::Enum(_) => 'E',
-            Self::Composite(own) if own.is_anonymous() => 'P',
+            Self::Composite(_) if self.is_anonymous_record() => 'P',
             Self::Composite(_) => 'C',
             Self::Range(_) | Self::Multirange(_) => 'R',
             other => other.facts().map_or('U', |facts| facts.category),
@@ -253,7 +267,7 @@ impl Type {
             return Some(Self::Char);
         }
         let plain = FACTS.iter().find(|facts| facts.names.contains(&name)).map(|facts| facts.ty);
-        plain.or_else(|| range::built_in().find(|ty| ty.identity().is_some_and(|own| own.name == name)))
+        plain.or_else(|| range::built_in().find(|ty| ty.range_identity().is_some_and(|own| own.name == name)))
     }
 }
 

@@ -11,6 +11,7 @@ pub mod spatial;
 pub use composite::{Attribute, Composite};
 pub use enums::Enum;
 pub use modifier::Modifier;
+pub use pool::{PinnedTypes, TypeHandle, TypeOwner};
 pub use range::RangeType;
 
 use crate::error::{Result, SqlError, state};
@@ -97,9 +98,9 @@ pub enum Type {
     /// An array
     Array(&'static Type),
     /// One of several labels
-    Enum(&'static Enum),
+    Enum(TypeHandle),
     /// A record whose fields are known
-    Composite(&'static Composite),
+    Composite(TypeHandle),
     /// A range
     Range(&'static RangeType),
     /// A set of ranges
@@ -247,7 +248,9 @@ impl Type {
             || match self {
                 Self::Array(element) => element.contains(test),
                 Self::Range(own) | Self::Multirange(own) => own.subtype.contains(test),
-                Self::Composite(own) => own.attributes.iter().any(|attribute| attribute.ty.contains(test)),
+                Self::Composite(_) => self
+                    .attributes()
+                    .is_some_and(|all| all.iter().any(|attribute| attribute.ty.contains(test))),
                 _ => false,
             }
     }
@@ -350,7 +353,7 @@ impl Type {
     /// Whether only a catalog can resolve its OID.
     #[inline]
     pub fn is_user_defined(self) -> bool {
-        self.element().unwrap_or(self).identity().is_some_and(|identity| identity.id >= FIRST_USER_OID)
+        self.element().unwrap_or(self).defined_oids().is_some_and(|(id, _)| id >= FIRST_USER_OID)
     }
 
     /// Whether it is a number.

@@ -1,8 +1,11 @@
 //! Range types, each with its multirange type.
 
-use super::pool::{self, Element, compared_by_key};
-use super::{Modifier, ObjectId, Type, TypeIdentity};
-use std::sync::LazyLock;
+use super::{Modifier, Type, TypeIdentity, pool};
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 /// A range type.
 #[derive(Debug)]
@@ -21,7 +24,50 @@ pub struct RangeType {
     pub(super) multirange_element: Element,
 }
 
-compared_by_key!(RangeType);
+impl PartialEq for RangeType {
+    fn eq(&self, other: &Self) -> bool {
+        self.identity.id == other.identity.id
+    }
+}
+
+impl Eq for RangeType {}
+
+impl PartialOrd for RangeType {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for RangeType {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.identity.id.cmp(&other.identity.id)
+    }
+}
+
+impl Hash for RangeType {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.identity.id.hash(state);
+    }
+}
+
+/// The element of a definition's array type. It refers back to the definition.
+#[derive(Default)]
+pub(super) struct Element(OnceLock<Type>);
+
+impl Element {
+    pub(super) fn array_of(&'static self, ty: Type) -> Type {
+        Type::Array(self.0.get_or_init(|| ty))
+    }
+}
+
+impl fmt::Debug for Element {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}
+
+/// User-defined range types, by a key that describes each completely. They are small, and are never freed.
+static INTERNED: Mutex<BTreeMap<String, &'static RangeType>> = Mutex::new(BTreeMap::new());
 
 static BUILT_IN: LazyLock<[RangeType; 6]> = LazyLock::new(|| {
     [
@@ -49,11 +95,13 @@ impl RangeType {
     pub fn interned(self) -> &'static Self {
         let key =
             format!("r{:?}", (&self.identity, &self.multirange, pool::identity(self.subtype), self.modifier));
-        pool::intern(key, self)
-    }
-
-    fn key(&self) -> ObjectId {
-        self.identity.id
+        let mut interned = INTERNED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = interned.get(&key).copied() {
+            return known;
+        }
+        let new: &'static Self = Box::leak(Box::new(self));
+        interned.insert(key, new);
+        new
     }
 }
 

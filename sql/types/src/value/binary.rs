@@ -94,7 +94,7 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
             Value::Json(Arc::new(Json::parse(utf8(&bytes)?)?))
         }
         Type::Array(element) => Value::Array(Arc::new(array(bytes, *element)?)),
-        Type::Enum(own) => Value::Int(own.number(utf8(&bytes)?)?),
+        Type::Enum(own) => Value::Int(own.enumeration()?.number(utf8(&bytes)?)?),
         Type::Int2Vector => Value::Array(Arc::new(array(bytes, Type::Int2)?)),
         Type::OidVector => Value::Array(Arc::new(array(bytes, Type::Oid)?)),
         Type::Composite(_) => record::read_binary(bytes, ty)?,
@@ -179,7 +179,7 @@ pub fn to_binary(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         (Value::Int(number), Type::Int2) => out.put_i16(*number as i16),
         (Value::Int(number), Type::Int4) => out.put_i32(*number as i32),
         (Value::Int(number), Type::Int8 | Type::Xid8) => out.put_i64(*number),
-        (Value::Int(number), Type::Enum(own)) => out.put_slice(own.label(*number).as_bytes()),
+        (Value::Int(number), Type::Enum(own)) => out.put_slice(own.enumeration()?.label(*number).as_bytes()),
         (Value::Int(number), _) => out.put_u32(*number as u32),
         (Value::Float(number), Type::Float4) => out.put_f32(*number as f32),
         (Value::Float(number), _) => out.put_f64(*number),

@@ -9,10 +9,9 @@ use bytes::{Buf, BufMut, Bytes};
 /// Pairs the fields of a record with their types.
 pub fn typed_fields(fields: &[Value], ty: Type) -> impl Iterator<Item = (&Value, Type)> {
     let attributes = ty.attributes().unwrap_or_default();
-    fields
-        .iter()
-        .enumerate()
-        .map(|(at, field)| (field, attributes.get(at).map_or_else(|| natural_type(field), |known| known.ty)))
+    fields.iter().enumerate().map(move |(at, field)| {
+        (field, attributes.get(at).map_or_else(|| natural_type(field), |known| known.ty))
+    })
 }
 
 /// Quotes a field of a record or a bound of a range, if necessary.
@@ -83,6 +82,7 @@ pub(super) fn parse(text: &str, attributes: &[Attribute]) -> Result<Value> {
 }
 
 pub(super) fn read_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
+    ty.check_defined()?;
     let attributes = ty.attributes().unwrap_or_default();
     let count = bytes.try_get_u32().map_err(|_| invalid(ty))?;
     if count as usize != attributes.len() {
@@ -107,6 +107,7 @@ pub(super) fn read_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
 }
 
 pub(super) fn write_binary(fields: &[Value], ty: Type, out: &mut Vec<u8>) -> Result<()> {
+    ty.check_defined()?;
     let attributes = ty.attributes().unwrap_or_default();
     out.put_u32(fields.len() as u32);
     for (at, (field, ty)) in typed_fields(fields, ty).enumerate() {

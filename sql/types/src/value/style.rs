@@ -132,8 +132,9 @@ impl OutputStyle {
             (Value::Range(ranges), _) => Value::Range(self.formatted_ranges(ranges, ty)),
             (Value::Multirange(ranges), _) => Value::Multirange(self.formatted_ranges(ranges, ty)),
             (Value::Record(fields), _) => {
+                let attributes = ty.attributes().unwrap_or_default();
                 let formatted = fields.iter().enumerate().map(|(at, field)| {
-                    let declared = ty.attributes().and_then(|all| all.get(at));
+                    let declared = attributes.get(at);
                     self.formatted(
                         field,
                         declared.map_or_else(|| natural_type(field), |attribute| attribute.ty),

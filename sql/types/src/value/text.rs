@@ -97,8 +97,8 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
             vector.into()
         }
         Type::Array(element) => Value::Array(Arc::new(Array::from_text(text, *element)?)),
-        Type::Enum(own) => Value::Int(own.number(text)?),
-        Type::Composite(own) => record::parse(text, &own.attributes)?,
+        Type::Enum(own) => Value::Int(own.enumeration()?.number(text)?),
+        Type::Composite(own) => record::parse(text, &own.composite()?.attributes)?,
         Type::Range(own) => range::text::parse_range(text, own)?,
         Type::Multirange(own) => range::text::parse_multirange(text, own)?,
         Type::Regconfig => Value::Int(text_search::configuration_oid(text)?.into()),
@@ -213,7 +213,7 @@ pub fn to_text(value: &Value, ty: Type) -> String {
         Value::Bool(true) => "t".to_owned(),
         Value::Bool(false) => "f".to_owned(),
         Value::Int(number) => match ty {
-            Type::Enum(own) => own.label(*number),
+            Type::Enum(own) if let Ok(definition) = own.enumeration() => definition.label(*number),
             Type::Regconfig if let Some(name) = text_search::configuration_name(*number as u32) => name,
             Type::Regdictionary if let Some(name) = text_search::dictionary_name(*number as u32) => name,
             _ => number.to_string(),

@@ -26,6 +26,7 @@ impl Serialize for Type {
             Self::Array(Self::Enum(_)) => TypeOnWire::Oid(Self::Array(&Self::Int8).oid()),
             Self::Array(element) if self.is_user_defined() => TypeOnWire::Array((*element,)),
             Self::Composite(own) if self.is_user_defined() => {
+                let own = own.composite().map_err(<S::Error as serde::ser::Error>::custom)?;
                 let fields = own.attributes.iter().map(|field| (field.id, field.name.clone(), field.ty));
                 TypeOnWire::Composite(own.identity.clone(), fields.collect(), own.last_id)
             }

@@ -5,10 +5,12 @@
 
 mod domains;
 mod record;
+mod retained;
 pub(super) mod standard;
 mod uses;
 
 pub use record::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
+pub use retained::RetainedTypes;
 
 use super::indexes::Link;
 use super::{Catalog, FIRST_ID, Mark, Name, Object, ObjectId, PG_CATALOG, SystemTable, Table};
@@ -16,7 +18,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_collections::SharedMap;
-use trandb_sql_types::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
+use trandb_sql_types::types::{Attribute, Modifier, RangeType, Type, TypeIdentity, TypeOwner};
 
 /// The OID of a row type is that of its relation with this bit.
 const ROW_TYPE: u32 = 1 << 30;
@@ -34,6 +36,8 @@ pub fn row_type_oid(relation: ObjectId) -> u32 {
 pub(super) struct Types {
     /// The record that defines each OID.
     records: SharedMap<u32, ObjectId>,
+    /// Keeps the definitions of each type and row type, by its OID.
+    owners: SharedMap<u32, Arc<TypeOwner>>,
     cache: Arc<Mutex<Cache>>,
 }
 
@@ -101,9 +105,13 @@ impl Catalog {
         }
 
         let ty = cache.types[&id]?;
-        let multirange = ty.range_type().map(Type::Multirange);
-        let defined = [Some(ty), ty.array(), multirange, multirange.and_then(Type::array)];
-        object.defined_types().into_iter().zip(defined).find(|(own, _)| *own == oid)?.1
+        // An array type is never freed, so it is built only on request.
+        match object.defined_types().iter().position(|own| *own == oid)? {
+            0 => Some(ty),
+            1 => ty.array(),
+            2 => ty.range_type().map(Type::Multirange),
+            _ => Type::Multirange(ty.range_type()?).array(),
+        }
     }
 
     fn build_type(&self, object: &Object, cache: &mut Cache) -> Option<Type> {
@@ -234,6 +242,20 @@ impl Catalog {
             }
         }
         all
+    }
+
+    /// Owns the type of an object's new record instead of that of its old one.
+    pub(super) fn update_type_owners(&mut self, records: [Option<&Object>; 2]) {
+        let [old, new] = records.map(|record| record?.defined_types().first().copied());
+        if old == new {
+            return;
+        }
+        if let Some(oid) = old {
+            self.types.owners.remove(&oid);
+        }
+        if let Some(oid) = new {
+            self.types.owners.insert(oid, Arc::new(TypeOwner::new(oid)));
+        }
     }
 
     /// Updates the types after an object was removed.

@@ -81,7 +81,9 @@ impl Catalog {
                 let message = format!("composite type {} cannot be made a member of itself", identity.name);
                 Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message))
             }
-            (ty, Some(_)) if !matches!(ty, Some(Type::Composite(own)) if own.is_too_complex()) => Ok(()),
+            (ty, Some(_)) if !matches!(ty, Some(Type::Composite(own)) if own.composite().is_ok_and(|own| own.is_too_complex())) => {
+                Ok(())
+            }
             _ => {
                 let message = format!("type {} is nested too deeply or has too many fields", identity.name);
                 Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message))

@@ -15,8 +15,10 @@ pub(super) fn applies_to(ty: Type) -> bool {
 
 pub(super) fn put(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     let cells: Vec<Cell<'_>> = match (value, ty) {
-        (Value::Record(fields), Type::Composite(own)) if fields.len() == own.attributes.len() => {
-            let pairs = own.attributes.iter().zip(fields.iter());
+        (Value::Record(fields), _)
+            if let Some(attributes) = ty.attributes().filter(|all| all.len() == fields.len()) =>
+        {
+            let pairs = attributes.iter().zip(fields.iter());
             pairs
                 .map(|(field, value)| Cell { id: field.id, ty: field.ty, value, writes_null: false })
                 .collect()
@@ -57,7 +59,8 @@ pub(super) fn put(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
 /// Decodes `bytes`, which are a part of `row`.
 pub(super) fn take(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
     match ty {
-        Type::Composite(own) => {
+        Type::Composite(handle) => {
+            let own = handle.composite()?;
             let mut fields = vec![Value::Null; own.attributes.len()];
             let place = |id| {
                 own.attributes.iter().position(|field| field.id == id).map(|at| (at, own.attributes[at].ty))

@@ -11,7 +11,9 @@ use trandb_sql_types::value::range::{Cut, cuts};
 /// Whether a field or bound within a type has a modifier or a domain, which input functions do not enforce.
 pub fn has_constrained_members(ty: Type) -> bool {
     ty.contains(&|ty| match ty {
-        Type::Composite(own) => own.attributes.iter().any(|attribute| attribute.modifier != Modifier::NONE),
+        Type::Composite(_) => {
+            ty.attributes().is_none_or(|all| all.iter().any(|attribute| attribute.modifier != Modifier::NONE))
+        }
         Type::Range(own) | Type::Multirange(own) => own.modifier != Modifier::NONE,
         _ => false,
     })
@@ -44,7 +46,8 @@ pub(super) fn enforce(
             array.map(|value| member(value, element, modifier, is_explicit)).map(Value::from)
         }
         (Value::Record(fields), Type::Composite(own)) => {
-            let pairs = fields.iter().zip(&own.attributes);
+            let composite = own.composite()?;
+            let pairs = fields.iter().zip(composite.attributes.iter());
             pairs
                 .map(|(value, field)| member(value, field.ty, field.modifier, false))
                 .collect::<Result<_>>()

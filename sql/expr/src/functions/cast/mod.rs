@@ -239,7 +239,9 @@ fn convert_record(
     to: Type,
     environment: Option<&Environment>,
 ) -> Result<Value> {
-    let Some(targets) = to.attributes() else { return Ok(Value::Record(fields.into())) };
+    let Some(targets) = to.attributes() else {
+        return to.check_defined().map(|()| Value::Record(fields.into()));
+    };
     if fields.len() != targets.len() {
         let detail =
             format!("Input has too {} columns.", if fields.len() < targets.len() { "few" } else { "many" });
@@ -248,7 +250,7 @@ fn convert_record(
         );
     }
 
-    let converted = typed_fields(fields, from).zip(targets).map(|((value, from), target)| {
+    let converted = typed_fields(fields, from).zip(targets.iter()).map(|((value, from), target)| {
         match can_cast(from, target.ty) {
             _ if value.is_null() => Ok(Value::Null),
             Some(_) => convert(value.clone(), from, target.ty, environment),

@@ -91,7 +91,7 @@ fn record_cast(from: Type, to: Type) -> Option<CastKind> {
         return Some(CastKind::Implicit);
     };
     let fits = sources.len() == targets.len()
-        && sources.iter().zip(targets).all(|(from, to)| can_cast(from.ty, to.ty).is_some());
+        && sources.iter().zip(targets.iter()).all(|(from, to)| can_cast(from.ty, to.ty).is_some());
     fits.then_some(if from.is_anonymous_record() { CastKind::Implicit } else { CastKind::Assignment })
 }
 
@@ -117,8 +117,8 @@ fn common_record(first: Type, second: Type) -> Option<Type> {
     let (first, second) =
         first.attributes().zip(second.attributes()).filter(|(first, second)| first.len() == second.len())?;
     // A plain `record` would lose the collations.
-    let has_collations = first.iter().chain(second).any(|field| field.collation.is_some());
-    let fields = first.iter().zip(second).map(|(first, second)| {
+    let has_collations = first.iter().chain(second.iter()).any(|field| field.collation.is_some());
+    let fields = first.iter().zip(second.iter()).map(|(first, second)| {
         Some((
             first.name.clone(),
             common_type(first.ty, second.ty).filter(|_| has_collations || first.name == second.name)?,

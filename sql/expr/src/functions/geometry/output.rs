@@ -56,7 +56,7 @@ fn as_feature(args: &[Value], environment: &Environment) -> Result<Value> {
         return Err(SqlError::unsupported("GeoJSON of a record whose row type is unknown"));
     };
     let (mut shape, mut properties) = (None, String::new());
-    for (value, column) in values.iter().zip(columns) {
+    for (value, column) in values.iter().zip(columns.iter()) {
         let is_wanted =
             matches!(column.ty, Geometry | Geography) && ["", &column.name].contains(&text_at(args, 1));
         if is_wanted && shape.is_none() {

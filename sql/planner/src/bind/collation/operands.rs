@@ -44,7 +44,8 @@ impl Binder<'_> {
         let catalog = &self.environment.catalog;
         let collator = match ty {
             Type::Array(element) => return self.rule(*element, collation, purpose),
-            Type::Composite(composite) => {
+            Type::Composite(handle) => {
+                let composite = handle.composite()?;
                 let rule = |field: &Attribute| {
                     let collation =
                         field.collation.unwrap_or_else(|| catalog.type_collation(field.ty, field.modifier));

@@ -156,8 +156,12 @@ impl Printer<'_> {
                 let field = |(term, attribute): (Term, &trandb_sql_types::types::Attribute)| {
                     self.cast(term, (attribute.ty, attribute.modifier), false)
                 };
-                let fields =
-                    self.exprs(fields)?.into_iter().zip(attributes).map(field).collect::<Result<_>>()?;
+                let fields = self
+                    .exprs(fields)?
+                    .into_iter()
+                    .zip(attributes.iter())
+                    .map(field)
+                    .collect::<Result<_>>()?;
                 Ok(Term::new(text![self.row(fields), "::", self.type_name(ty, modifier)], Class::Atom, ty))
             }
             _ => self.cast(self.expr(operand)?, (ty, modifier), true),

@@ -18,7 +18,12 @@ fn row(fields: Vec<Expr>) -> Box<Expr> {
 fn constructor_fields(expr: &Expr) -> Option<&[Expr]> {
     match &expr.kind {
         Kind::Row(fields)
-            if expr.ty.attributes().and_then(<[_]>::first).is_none_or(|first| first.name == "f1") =>
+            if expr
+                .ty
+                .attributes()
+                .as_deref()
+                .and_then(<[_]>::first)
+                .is_none_or(|first| first.name == "f1") =>
         {
             Some(fields)
         }
@@ -29,7 +34,7 @@ fn constructor_fields(expr: &Expr) -> Option<&[Expr]> {
 /// Whether records can be compared as one type without changing a value.
 fn has_common_record_type(left: Type, right: Type) -> bool {
     let (Some(first), Some(second)) = (left.attributes(), right.attributes()) else { return false };
-    let is_lossless = first.iter().zip(second).all(|(first, second)| {
+    let is_lossless = first.iter().zip(second.iter()).all(|(first, second)| {
         first.ty == second.ty && (left == right || [first.modifier, second.modifier] == [Modifier::NONE; 2])
     });
     is_lossless

@@ -43,12 +43,8 @@ impl<'a> Binder<'a> {
         let table = name.parent().ok_or_else(|| {
             SqlError::new(state::SYNTAX_ERROR, format!("improper %TYPE reference: {}", name.name()))
         })?;
-        let column = self
-            .row_type_named(&table)?
-            .attributes()
-            .unwrap_or_default()
-            .iter()
-            .find(|column| &*column.name == name.name());
+        let columns = self.row_type_named(&table)?.attributes().unwrap_or_default();
+        let column = columns.iter().find(|column| &*column.name == name.name());
         column.map(|column| (column.ty, column.modifier)).ok_or_else(|| {
             SqlError::new(
                 state::UNDEFINED_COLUMN,
