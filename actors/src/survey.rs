@@ -171,6 +171,15 @@ impl<'a> Survey<'a> {
             && !self.is_moving(id)
     }
 
+    /// Whether a partition's writes reach only the regions of its policy, and as many replicas as that asks for. A move within those regions
+    /// and the place of the leader do not matter.
+    pub(crate) fn writes_by_policy(&self, id: PartitionId) -> bool {
+        let (policy, regions) = (self.state.policy_of(id), &self.state.layout.regions);
+        let voters = self.groups.routes.voters(id).unwrap_or_default().len();
+        voters >= policy.replicas.unwrap_or(1) as usize
+            && self.members(id).union(&self.planned(id)).all(|node| policy.allows(regions.of_node(*node)))
+    }
+
     /// The input of the decision whether this node, as the oracle's, keeps the leaders.
     pub(crate) fn cluster_load(&self) -> ClusterLoad {
         let (me, cpu, live) = (self.context.node, &self.groups.routes.cpu, || self.state.live_partitions());

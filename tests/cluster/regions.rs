@@ -5,9 +5,10 @@ use crate::harness::{Cluster, Node, Ports, StopOnDrop, eventually};
 use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::{connect, try_connect};
 use crate::sql::states::{PASSWORD, create_plain_owner, sign_in};
-use postgres::Client;
+use postgres::{Client, Config, NoTls};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 pub(super) const REGIONS: [&str; 3] = ["eu", "us", "asia"];
@@ -36,8 +37,28 @@ fn met(cluster: &Cluster, target: &str) -> Value {
         .clone()
 }
 
+/// A session, and its notices with their severities.
+fn connect_with_notices(node: &Node) -> (Client, Receiver<String>) {
+    let (host, port) = node.ports.postgres.rsplit_once(':').expect("an address has a port");
+    let mut config: Config =
+        format!("host={host} port={port} user=ada dbname=trandb").parse().expect("it is valid");
+    let (sender, notices) = channel();
+    config.notice_callback(move |notice| {
+        drop(sender.send(format!("{}: {}", notice.severity(), notice.message())))
+    });
+    (config.connect(NoTls).expect("the node answers"), notices)
+}
+
+/// Whether a file below a directory contains a text. A node may delete files meanwhile.
+fn has_on_disk(path: &std::path::Path, text: &str) -> bool {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().any(|entry| has_on_disk(&entry.path(), text)),
+        Err(_) => std::fs::read(path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text)),
+    }
+}
+
 /// Waits until a session's queries miss its own writes to the table `marks`.
-fn wait_stale(session: &mut Client, query: &str) {
+pub(super) fn wait_stale(session: &mut Client, query: &str) {
     eventually("a stale read", || {
         run(session, "UPDATE marks SET n = n + 1");
         let (stale, current) = (ask(session, query), ask(session, "SELECT n FROM marks FOR UPDATE"));
@@ -286,4 +307,66 @@ fn a_policy_stays_unmet_when_its_node_is_dead() {
         Some(row) if row["state"].as_str().is_some_and(|state| state.starts_with("unmet")) => Ok(()),
         other => Err(format!("{other:?}")),
     });
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_committed_policy_binds_writes_copies_and_statistics() {
+    const SECRET: &str = "q7Zk2vXw9Lp4Rt8m";
+    const WITH_VALUES: &str =
+        "SELECT count(*) FROM pg_stats WHERE most_common_vals IS NOT NULL OR histogram_bounds IS NOT NULL;
+         SELECT count(*) FROM pg_stats_ext WHERE most_common_vals IS NOT NULL";
+    let mut cluster = start(3);
+    let (mut session, notices) = connect_with_notices(&cluster.nodes[0]);
+    run(
+        &mut session,
+        "CREATE TABLE people (kind int, email text) PARTITION BY LIST (kind);
+         CREATE TABLE others PARTITION OF people DEFAULT;
+         CREATE STATISTICS pairs ON kind, email FROM others;
+         INSERT INTO people SELECT g % 3, 'v' || g % 3 FROM generate_series(1, 30) g",
+    );
+    run(&mut session, "ANALYZE others");
+    assert_ne!(ask(&mut session, WITH_VALUES), "0 0");
+
+    run(&mut session, "ALTER TABLE people SET (regions = 'eu', replicas = 1)");
+    run(&mut session, &format!("INSERT INTO people VALUES (7, '{SECRET}'), (7, '{SECRET}')"));
+    assert_eq!(ask(&mut session, WITH_VALUES), "0 0");
+    run(&mut session, "ANALYZE others");
+    assert_eq!(ask(&mut session, WITH_VALUES), "0 0");
+    assert_eq!(ask(&mut session, "SELECT reltuples::int FROM pg_class WHERE relname = 'others'"), "32");
+
+    for (name, statement) in [
+        ("liked", "CREATE TABLE liked (LIKE others INCLUDING ALL); INSERT INTO liked TABLE people"),
+        ("child", "CREATE TABLE child () INHERITS (liked)"),
+        ("copied", "CREATE TABLE copied AS SELECT * FROM people"),
+        ("kept", "CREATE MATERIALIZED VIEW kept AS SELECT (SELECT min(email) FROM copied)"),
+    ] {
+        run(&mut session, statement);
+        let options = format!("SELECT reloptions FROM pg_class WHERE relname = '{name}'");
+        assert_eq!(ask(&mut session, &options), "{regions=eu,replicas=1}", "{statement}");
+    }
+    let stored = Vec::from_iter(cluster.nodes.iter().map(|node| has_on_disk(&node.data_dir(), SECRET)));
+    assert_eq!(stored, [true, false, false]);
+    assert_eq!(notices.try_recv().ok(), None);
+
+    run(&mut session, "CREATE TABLE far (LIKE others) WITH (regions = 'us', replicas = 1)");
+    for (statement, expected) in [
+        ("CREATE TEMP TABLE scratch AS TABLE people", "a temporary table stays on the node of its session"),
+        ("CREATE TABLE mixed AS TABLE people UNION ALL TABLE far", "they have different regions"),
+        ("ALTER TABLE copied SET (regions = 'eu,us')", "\"kept\" does not follow the placement policy"),
+    ] {
+        run(&mut session, statement);
+        let notice = notices.try_recv().expect(statement);
+        assert!(notice.starts_with("NOTICE") && notice.contains(expected), "{notice}");
+    }
+
+    // A table cannot leave its partition while a replica of that is down.
+    cluster.nodes[2].kill9();
+    eventually("a schema change without the node", || session.batch_execute("COMMENT ON TABLE mixed IS 'x'"));
+    run(&mut session, "SET statement_timeout = '3s'");
+    run(&mut session, "ALTER TABLE mixed SET (regions = 'eu', replicas = 1)");
+    let warning = notices.try_recv().expect("a warning");
+    assert!(warning.starts_with("WARNING: the transaction is committed"), "{warning}");
+    let options = "SELECT reloptions FROM pg_class WHERE relname = 'mixed'";
+    assert_eq!(ask(&mut session, options), "{regions=eu,replicas=1}");
 }

@@ -83,6 +83,20 @@ impl Database {
     }
 }
 
+/// See [`trandb_backend::ClusterStatus::write_compliance`].
+pub(super) fn write_compliance(survey: &Survey<'_>, own: &Policy, names: &[String]) -> Compliance {
+    let (state, map) = (&survey.state, survey.state.partition_map());
+    let keyspaces: Vec<KeyspaceId> =
+        names.iter().filter_map(|name| state.keyspaces.get(name).copied()).collect();
+    let partitions: BTreeSet<PartitionId> = keyspaces.iter().flat_map(|id| map.partitions_of(*id)).collect();
+    if keyspaces.iter().all(|id| state.layout.regions.of_ring(map.ring_of(*id)) == own)
+        && partitions.iter().all(|id| survey.writes_by_policy(*id))
+    {
+        return Compliance::Met;
+    }
+    row(survey, &map, String::new(), (own, &keyspaces), partitions).compliance
+}
+
 /// The cluster's row covers the system group and all data without a policy of its own.
 fn report(survey: &Survey<'_>, scopes: Vec<Scope>) -> Vec<PolicyReport> {
     let (state, map) = (&survey.state, survey.state.partition_map());

@@ -1,7 +1,7 @@
 //! The identity, topology and health of the cluster.
 
 use trandb_cluster::health::Health;
-use trandb_cluster::regions::Policy;
+use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{ClusterView, Topology};
 use trandb_cluster::{ClusterId, NodeId};
@@ -44,6 +44,11 @@ pub trait ClusterStatus {
     /// The reason why they cannot.
     fn check_policy(&self, _policy: &Policy) -> Result<(), String> {
         Err("this node does not know its cluster yet".to_owned())
+    }
+
+    /// Whether new writes to these keyspaces follow the regions and the number of replicas of a policy.
+    fn write_compliance(&self, _policy: &Policy, _keyspaces: &[String]) -> Compliance {
+        Compliance::Unmet("this node does not know its cluster yet".to_owned())
     }
 
     /// This node.

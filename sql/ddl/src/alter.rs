@@ -162,6 +162,7 @@ impl Schema<'_> {
                 self.set_property(table, action, only)?;
                 if matches!(action, Action::SetOptions(_)) {
                     self.check_table_policy(&self.table_copy(id)?)?;
+                    self.report_copies_elsewhere(id);
                 }
                 self.check_inherited_policies(&before)
             }

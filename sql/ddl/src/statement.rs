@@ -151,15 +151,18 @@ impl Schema<'_> {
     async fn create_table_as(&mut self, create: &CreateTableAs) -> Result<Option<Fill>> {
         let CreateTableAs { table, is_materialized_view, column_names, query, with_data } = create;
         let names: Vec<String> = column_names.iter().map(|column| column.name.clone()).collect();
-        let fields =
-            settle(Binder::new(self.environment, Vec::new()).with_variables().query(query, None)?).fields;
+        let (sources, fields) = {
+            let bound =
+                settle(Binder::new(self.environment, Vec::new()).with_variables().query(query, None)?);
+            (self.policies_read_by(&bound.plan), bound.fields)
+        };
         if names.len() > fields.len() {
             return Err(SqlError::new(state::SYNTAX_ERROR, "too many column names were specified"));
         }
         let column =
             |(at, field): (usize, &Field)| self.column_for(names.get(at).unwrap_or(&field.name), field);
         let columns = fields.iter().enumerate().map(column).collect::<Result<_>>()?;
-        let Some(schema) = self.table_for(table, columns).await? else { return Ok(None) };
+        let Some(schema) = self.table_for(table, columns, sources).await? else { return Ok(None) };
 
         let stored = is_materialized_view
             .then(|| kept_query(query, table.name.name(), names, self.environment))

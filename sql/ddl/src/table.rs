@@ -7,7 +7,7 @@ use super::inherit::check_same_type;
 use super::keys::multiple_primary_keys;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{AtCommit, Column, Index, IndexColumn, ObjectId, TEMPORARY, Table};
-use trandb_sql_catalog::store::Placement;
+use trandb_sql_catalog::store::{Placement, PolicyOptions};
 use trandb_sql_expr::plan::Kind;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
@@ -77,7 +77,8 @@ impl Schema<'_> {
             });
         self.choose_primary_key(&mut table, create, &primary).await?;
         let id = table.id;
-        let placement = self.store_new_table(table, create).await?;
+        let sources = self.policies_of_sources(create)?;
+        let placement = self.store_new_table(table, create, sources).await?;
         for like in &create.likes {
             self.copy_like_constraints(id, like).await?;
         }
@@ -98,6 +99,7 @@ impl Schema<'_> {
         &mut self,
         create: &ast::CreateTable,
         columns: Vec<Column>,
+        sources: BTreeSet<PolicyOptions>,
     ) -> Result<Option<ObjectId>> {
         let Some(mut table) = self.new_table(create).await? else { return Ok(None) };
         for column in columns {
@@ -106,7 +108,7 @@ impl Schema<'_> {
             self.declare_column(&mut table, column)?;
         }
         let schema = table.schema;
-        self.store_new_table(table, create).await.map(|_| Some(schema))
+        self.store_new_table(table, create, sources).await.map(|_| Some(schema))
     }
 
     /// Returns a table without columns. None if `IF NOT EXISTS` skips it.
@@ -238,13 +240,19 @@ impl Schema<'_> {
         self.set_primary_key(table, key)
     }
 
-    /// Creates the keyspace of a table's rows, and returns its placement.
-    async fn store_new_table(&mut self, mut table: Table, create: &ast::CreateTable) -> Result<Placement> {
+    /// Creates the keyspace of a table's rows, and returns its placement. `sources` are the policies of the tables that it copies.
+    async fn store_new_table(
+        &mut self,
+        mut table: Table,
+        create: &ast::CreateTable,
+        sources: BTreeSet<PolicyOptions>,
+    ) -> Result<Placement> {
         if !table.has_primary_key() {
             self.add_row_id(&mut table);
         }
         self.check_expressions(&table)?;
         let placement = self.table_options(&mut table, &create.options)?;
+        self.copy_policy(&mut table, sources);
         table.rows.keyspace = self.keyspace(&table, table.rows.id, placement).await?;
         self.make_private(&table, &table.rows.keyspace).await?;
         self.own.push(table.id);

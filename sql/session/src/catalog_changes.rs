@@ -111,7 +111,10 @@ impl Session {
             return Err(concurrent_change());
         }
         let recorded = Arc::make_mut(&mut open.catalog).record_corrections();
-        let changed = Vec::from_iter(open.changed.iter().copied().chain(recorded));
+        let mut restricted =
+            Arc::make_mut(&mut open.catalog).remove_restricted_values(&open.written_by, &open.changed);
+        restricted.retain(|id| !open.changed.contains(id));
+        let changed = Vec::from_iter(open.changed.iter().copied().chain(recorded).chain(restricted));
         // A record may be newer than the snapshot, and only a locked key may then be written.
         if open.store.has_single_snapshot() {
             for keys in Vec::from_iter(changed.iter().copied().map(key_of)).chunks(LOCKS_AT_ONCE) {

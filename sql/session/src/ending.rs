@@ -72,6 +72,7 @@ impl Session {
             false => Vec::new(),
         };
         let dropped_databases = if changes_schema { open.dropped_databases() } else { Vec::new() };
+        let to_place = open.keyspaces_to_place();
         let Open {
             mut store,
             is_implicit,
@@ -147,6 +148,9 @@ impl Session {
         // It is committed, whoever hears of it.
         if let Err(error) = self.get(wanted).await {
             self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
+        }
+        if !to_place.is_empty() {
+            Box::pin(self.wait_for_placement(&to_place)).await;
         }
         Ok(())
     }

@@ -1,10 +1,11 @@
 //! The identity, topology and health of the cluster.
 
 use crate::database::Database;
+use crate::database::policies::write_compliance;
 use crate::survey::Survey;
 use trandb_backend::{ClusterStatus, Endpoint};
 use trandb_cluster::health::Health;
-use trandb_cluster::regions::Policy;
+use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{ClusterView, Topology};
 use trandb_cluster::{ClusterId, NodeId};
@@ -37,6 +38,11 @@ impl ClusterStatus for Database {
         let survey = Survey::now(&self.context);
         survey.state.check_policy(policy)?;
         survey.check_policy_is_up(policy)
+    }
+
+    /// Needs no right: it changes nothing.
+    fn write_compliance(&self, policy: &Policy, keyspaces: &[String]) -> Compliance {
+        write_compliance(&Survey::now(&self.context), policy, keyspaces)
     }
 
     fn node(&self) -> NodeId {

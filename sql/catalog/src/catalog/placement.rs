@@ -1,7 +1,9 @@
 //! The placement policies of databases and tables. A table inherits from the table that it is a partition of, and then from its database.
 
-use super::{AccessData, AccessRecord, Catalog, Object, Table};
+use super::{AccessData, AccessRecord, Catalog, Object, ObjectId, Table};
 use crate::store::PolicyOptions;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
     has_policy(object).then(|| "a placement policy".to_owned())
@@ -39,5 +41,61 @@ impl Catalog {
             None => self.database_policy(),
         };
         PolicyOptions::of(&table.options).inherit(&outer)
+    }
+
+    /// The policy of a table or of a database's record, in whichever database it is. Other objects have an empty one.
+    fn policy_of(&self, id: ObjectId) -> PolicyOptions {
+        match self.object(id) {
+            Some(Object::Table(table)) => {
+                let database = match self.object(table.schema) {
+                    Some(Object::Schema(schema)) => schema.database.clone(),
+                    _ => None,
+                };
+                if database == self.database {
+                    self.table_policy(table)
+                } else {
+                    self.of_database(database).table_policy(table)
+                }
+            }
+            Some(Object::Access(record)) => match &record.data {
+                AccessData::Database(database) => PolicyOptions::of(&database.placement),
+                _ => PolicyOptions::default(),
+            },
+            _ => PolicyOptions::default(),
+        }
+    }
+
+    /// Whether one of the `changed` objects has other regions or another number of replicas than in `before`.
+    pub fn changes_placement(&self, before: &Self, changed: &BTreeSet<ObjectId>) -> bool {
+        let mut kept = changed.iter().filter(|id| self.object(**id).is_some());
+        kept.any(|id| self.policy_of(*id).without_leader() != before.policy_of(*id).without_leader())
+    }
+
+    /// Removes the values from the statistics of tables that are restricted to regions, because every node has the catalog. Only a change
+    /// of placement can affect other tables than the `changed` ones. Returns the tables that it has rewritten.
+    pub fn remove_restricted_values(&mut self, before: &Self, changed: &BTreeSet<ObjectId>) -> Vec<ObjectId> {
+        let tables: Vec<&Arc<Table>> = if self.changes_placement(before, changed) {
+            self.records().filter(|object| !object.is_temporary()).filter_map(Object::as_table).collect()
+        } else {
+            changed.iter().filter_map(|id| self.table(*id)).collect()
+        };
+
+        let mut rewritten = Vec::new();
+        for table in tables {
+            if let Some(statistics) = &table.statistics
+                && self.policy_of(table.id).regions.is_some()
+            {
+                let bare = statistics.without_values();
+                if bare != **statistics {
+                    rewritten.push(Table { statistics: Some(Arc::new(bare)), ..Table::clone(table) });
+                }
+            }
+        }
+
+        let ids = rewritten.iter().map(|table| table.id).collect();
+        for table in rewritten {
+            self.put(Object::Table(Arc::new(table)));
+        }
+        ids
     }
 }

@@ -73,6 +73,18 @@ impl TableStatistics {
         (self.rows * (width + 24)).div_ceil(8192)
     }
 
+    /// The same without common values and histograms. Counts, widths and dependencies remain.
+    pub(super) fn without_values(&self) -> Self {
+        let mut bare = self.clone();
+        bare.extended.iter_mut().for_each(|extended| extended.common.clear());
+        let expressions = bare.extended.iter_mut().flat_map(|extended| &mut extended.expressions);
+        for column in bare.columns.iter_mut().chain(expressions) {
+            column.common.clear();
+            column.bounds.clear();
+        }
+        bare
+    }
+
     /// Those of a column.
     pub fn of(&self, column: u32) -> Option<&ColumnStatistics> {
         self.columns.iter().find(|statistics| statistics.column == column)
@@ -140,6 +152,11 @@ impl ColumnStatistics {
     pub fn shown_distinct(&self, rows: u64) -> f64 {
         let share = self.distinct / rows.max(1) as f64;
         if share > 0.1 { -share.min(1.0) } else { self.distinct.round() }
+    }
+
+    /// Whether the column has several values and none is listed, so that the selectivity of a range is unknown.
+    pub fn lacks_values(&self) -> bool {
+        self.distinct > 1.0 && self.common.is_empty() && self.bounds.is_empty()
     }
 
     /// The share of rows that have one of the values that are not listed.

@@ -24,6 +24,12 @@ impl PolicyOptions {
         *self == Self::default()
     }
 
+    /// The options that decide which nodes store a row.
+    #[must_use]
+    pub fn without_leader(self) -> Self {
+        Self { leader_region: None, ..self }
+    }
+
     /// Takes what it leaves open from an enclosing object. That one's leader region applies only if it is among the own regions.
     #[must_use]
     pub fn inherit(self, outer: &Self) -> Self {

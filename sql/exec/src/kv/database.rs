@@ -133,6 +133,13 @@ pub trait Keyspaces: Send + Sync {
     fn check_policy(&self, _policy: &PolicyOptions) -> Result<()> {
         Err(SqlError::unsupported("a placement policy"))
     }
+    /// Whether new writes to these keyspaces follow the regions and the number of replicas of a policy. False while the data moves.
+    ///
+    /// # Errors
+    /// `22023` with the reason why the policy cannot be met now.
+    fn writes_by_policy(&self, _policy: &PolicyOptions, _keyspaces: &[String]) -> Result<bool> {
+        Ok(true)
+    }
     /// The placement of an existing keyspace.
     ///
     /// # Errors

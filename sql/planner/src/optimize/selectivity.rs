@@ -93,7 +93,10 @@ impl Selectivity<'_, '_> {
 
     fn bound(&self, tested: &Expr, op: Comparison, value: &Value) -> Option<f64> {
         let statistics = (self.column)(tested)?.statistics?;
-        Some(if value.is_null() { 0.0 } else { statistics.compared(op, value, tested.ty) })
+        if value.is_null() {
+            return Some(0.0);
+        }
+        (!statistics.lacks_values()).then(|| statistics.compared(op, value, tested.ty))
     }
 
     /// Combines the selectivities of a lower and an upper bound. Each may be absent, or present with an unknown value.

@@ -21,7 +21,7 @@ use trandb_cluster::colocation::TableHome;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
-use trandb_cluster::regions::Policy;
+use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
@@ -353,6 +353,14 @@ impl Keyspaces for Source {
             return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
         }
         self.backend.check_policy(&parse_policy(policy)?).map_err(invalid_policy)
+    }
+
+    fn writes_by_policy(&self, policy: &PolicyOptions, keyspaces: &[String]) -> Result<bool> {
+        match self.backend.write_compliance(&parse_policy(policy)?, keyspaces) {
+            Compliance::Met => Ok(true),
+            Compliance::Moving => Ok(false),
+            Compliance::Unmet(why) => Err(SqlError::new(state::INVALID_PARAMETER_VALUE, why)),
+        }
     }
 
     fn placement(&self, keyspace: &str) -> Result<Placement> {
