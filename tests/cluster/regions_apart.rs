@@ -1,7 +1,7 @@
 //! Three regions behind a proxy that delays all traffic between nodes.
 
-use super::regions::REGIONS;
-use crate::backups::cli;
+use super::regions::{REGIONS, wait_stale};
+use crate::backups::{cli, listed};
 use crate::harness::{Cluster, Ports, eventually};
 use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::connect;
@@ -12,6 +12,9 @@ use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
 const ROUND_TRIP: Duration = Duration::from_millis(60);
+
+/// Enough to change the optimizer's costs, for tests that measure no time.
+const SHORT_ROUND_TRIP: Duration = Duration::from_millis(10);
 
 /// The loopback address of the proxies, which the nodes advertise.
 const PROXY_HOST: &str = "127.0.0.2";
@@ -53,6 +56,16 @@ fn proxy(addr: String, one_way: Duration) {
     });
 }
 
+/// One node in each region.
+fn start(round_trip: Duration) -> Cluster {
+    let ports = Ports::free(3);
+    for node in &ports {
+        proxy(node.peer.clone(), round_trip / 2);
+        proxy(node.native.clone(), Duration::ZERO);
+    }
+    Cluster::start_in_regions(ports.into_iter().zip(REGIONS).collect(), PROXY_HOST, &[])
+}
+
 /// Prints and returns the median time of a request.
 fn median(what: &str, mut request: impl FnMut()) -> Duration {
     let mut time = |_| {
@@ -71,12 +84,7 @@ fn median(what: &str, mut request: impl FnMut()) -> Duration {
 #[test]
 #[ignore = "long/scale-out: measures latencies, and takes two minutes"]
 fn writes_take_one_round_trip_stale_reads_none_and_any_region_can_be_lost() {
-    let ports = Ports::free(3);
-    for node in &ports {
-        proxy(node.peer.clone(), ROUND_TRIP / 2);
-        proxy(node.native.clone(), Duration::ZERO);
-    }
-    let mut cluster = Cluster::start_in_regions(ports.into_iter().zip(REGIONS).collect(), PROXY_HOST, &[]);
+    let mut cluster = start(ROUND_TRIP);
     let mut near = connect(&cluster.nodes[0].ports.postgres);
     run(
         &mut near,
@@ -137,4 +145,77 @@ fn writes_take_one_round_trip_stale_reads_none_and_any_region_can_be_lost() {
         cluster.nodes[lost].wait_ready();
         cli(&cluster, "cluster policy list --wait");
     }
+}
+
+#[test]
+#[ignore = "ci"]
+fn the_advisor_recommends_indexes_for_statements_from_every_region() {
+    let cluster = start(SHORT_ROUND_TRIP);
+    let mut sessions = Vec::from_iter(cluster.nodes.iter().map(|node| connect(&node.ports.postgres)));
+    for region in REGIONS {
+        run(
+            &mut sessions[0],
+            &format!("CREATE TABLE {region} AS SELECT n, n % 2500 AS kind FROM generate_series(1, 5000) n"),
+        );
+    }
+    run(&mut sessions[0], "ANALYZE");
+
+    let recommended = "SELECT table_name FROM trandb_auto_indexes WHERE state = 'recommended' ORDER BY 1";
+    eventually("a recommendation for each region", || {
+        for (session, region) in sessions.iter_mut().zip(REGIONS) {
+            for kind in 0..8 {
+                assert_eq!(ask(session, &format!("SELECT count(*) FROM {region} WHERE kind = {kind}")), "2");
+            }
+        }
+        match ask(&mut sessions[0], recommended) {
+            tables if tables == "asia eu us" => Ok(()),
+            tables => Err(tables),
+        }
+    });
+}
+
+#[test]
+#[ignore = "ci"]
+fn stable_functions_read_stale_snapshots_in_every_region() {
+    let cluster = start(SHORT_ROUND_TRIP);
+    run(
+        &mut connect(&cluster.nodes[0].ports.postgres),
+        "CREATE TABLE marks (id int PRIMARY KEY, n int); INSERT INTO marks VALUES (1, 0);
+         CREATE FUNCTION mark(int) RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM marks WHERE id = $1); END';
+         CREATE FUNCTION latest() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM marks); END';
+         CREATE FUNCTION bump() RETURNS int LANGUAGE sql AS 'UPDATE marks SET n = n + 1 RETURNING n';
+         CREATE FUNCTION hidden_bump() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN bump(); END'",
+    );
+    for node in &cluster.nodes {
+        let mut session = connect(&node.ports.postgres);
+        run(&mut session, "SET trandb.staleness = '1min'");
+        wait_stale(&mut session, "SELECT mark(id) FROM marks");
+
+        let current: u32 = ask(&mut session, "SELECT bump()").parse().expect("a number");
+        assert_eq!(ask(&mut session, "SELECT latest()"), current.to_string());
+        assert_eq!(ask(&mut session, "SELECT hidden_bump()"), (current + 1).to_string());
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_dead_region_leaves_a_policy_unmet_and_its_table_writable() {
+    let mut cluster = start(SHORT_ROUND_TRIP);
+    let mut session = connect(&cluster.nodes[0].ports.postgres);
+    run(
+        &mut session,
+        "CREATE TABLE t (id int PRIMARY KEY) WITH (regions = 'eu,us,asia', leader_region = 'eu')",
+    );
+    cli(&cluster, "setting set node.dead_after 1s");
+    cluster.nodes[2].kill9();
+
+    let unmet = || match listed(&cluster, "cluster policy list").pop() {
+        Some(row) if row["state"].as_str().is_some_and(|state| state.starts_with("unmet")) => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    eventually("a write", || session.batch_execute("INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING"));
+    eventually("the report of the outage", unmet);
+    sleep(Duration::from_secs(2));
+    assert_eq!(unmet(), Ok(()));
+    assert_eq!(ask(&mut session, "INSERT INTO t VALUES (2); SELECT count(*) FROM t"), "2");
 }

@@ -119,6 +119,9 @@ impl Session {
             if self.open.is_none() {
                 let once = if may_repeat && run == 1 { self.once(prepared, statement).await? } else { None };
                 self.begin(None, None, true, once).await?;
+                if may_repeat && run == 1 && once.is_none() && self.settings.known().staleness.is_some() {
+                    Box::pin(self.make_query_stale(prepared, statement)).await?;
+                }
                 if let Some(open) = self.open.as_mut().filter(|_| may_repeat) {
                     open.store.has_one_statement();
                 }
@@ -149,7 +152,7 @@ impl Session {
                         && self.forwarded.is_none()
                         && taken == 0
                         && !self.routines.has_committed
-                        && error.is_retryable()
+                        && (error.is_retryable() || self.is_stale_write(&error))
                         && self.locks.permit_retry(&error)
                         && run < RUNS_MAX
                         && !self.is_cancelled.load(Ordering::Relaxed) =>

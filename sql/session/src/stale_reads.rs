@@ -2,13 +2,15 @@
 //!
 //! A stale snapshot is used only if it has the current catalog. So statements never see an outdated schema, or a table whose storage is gone.
 
-use super::Session;
+use super::planning::{Planned, Plans};
+use super::{Prepared, Session};
 use std::sync::PoisonError;
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::read_version;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::Statement;
 
 impl Session {
     /// None if the transaction has to read the current state.
@@ -33,6 +35,43 @@ impl Session {
         }
         *known() = Some((catalog.version, snapshot.0));
         Ok(at)
+    }
+
+    /// Whether the staleness applies to a query that needs a transaction, as one with a `STABLE` function does.
+    pub(super) fn may_run_stale(&self, plans: &Plans) -> bool {
+        self.settings.known().staleness.is_some()
+            && self.temporary.is_empty()
+            && !plans.calls_native
+            && matches!(&*plans.generic, Planned::Query(query) if !query.plan.is_volatile())
+    }
+
+    /// Makes the new transaction of such a query a read-only one at a stale snapshot, if there is one.
+    pub(super) async fn make_query_stale(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+    ) -> Result<()> {
+        let begin = self.transaction().begin;
+        let is_query =
+            matches!(super::explain::analyzed(statement).unwrap_or(statement), Statement::Query(_));
+        if !is_query || begin.at.is_some() {
+            return Ok(());
+        }
+        let catalog = self.catalog(false).await?;
+        let plans = self.planned(prepared, &catalog, false)?;
+        if !self.may_run_stale(&plans) {
+            return Ok(());
+        }
+        match self.stale_snapshot(&catalog).await? {
+            None => Ok(()),
+            at => self.restart_with(Begin { at, read_only: true, ..begin }, Some(catalog)).await,
+        }
+    }
+
+    /// Whether such a query has tried to write, through a volatile function that a stable one calls. It then runs again on the current data.
+    pub(super) fn is_stale_write(&self, error: &SqlError) -> bool {
+        error.state() == state::READ_ONLY_SQL_TRANSACTION
+            && self.open.as_ref().is_some_and(|open| open.begin.at.is_some() && !open.catalog.is_past())
     }
 
     /// With a staleness, a read-only transaction has one snapshot even if no stale one is available.

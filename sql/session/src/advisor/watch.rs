@@ -221,7 +221,8 @@ impl Session {
 
     /// Tries candidates for a few milliseconds at most.
     fn analyze_execution(&self, execution: Execution<'_>, planned: &Planned) -> Option<Analysis> {
-        let optimizer = self.watched_optimizer(execution.environment);
+        // An index saves the same work whichever region the statement comes from, and round trips would hide that saving.
+        let optimizer = self.watched_optimizer(execution.environment).with_latency(None);
         let plan = planned.rows().filter(|plan| optimizer.estimator().work(plan) >= ANALYZED_COST_MIN)?;
         let candidates = Some(candidates(plan)).filter(|all| !all.is_empty())?;
 

@@ -109,7 +109,10 @@ impl Session {
                 Statement::Call(_) | Statement::Do { .. } => (true, described()),
                 statement => {
                     let plans = self.planned(prepared, &catalog, false).ok()?;
-                    if !*plans.is_worth_forwarding.get_or_init(|| self.is_worth_forwarding(&plans, &catalog))
+                    if self.may_run_stale(&plans)
+                        || !*plans
+                            .is_worth_forwarding
+                            .get_or_init(|| self.is_worth_forwarding(&plans, &catalog))
                     {
                         return None;
                     }
