@@ -160,7 +160,10 @@ impl ResourceForecast {
         days: u32,
     ) -> Option<Self> {
         let observed = cluster_totals(resource, histories);
-        let model = Model::fit(&observed, resource.level_hours())?;
+        let mut model = Model::fit(&observed, resource.level_hours())?;
+        if resource == Resource::Disk {
+            model.follow_recent_growth(&observed, resource.level_hours());
+        }
         let current = *observed.values().next_back()?;
 
         let hours = time / HOUR..=time / HOUR + 24 * u64::from(days);
@@ -271,6 +274,22 @@ mod tests {
             disk.exhausted_at
         );
         assert_eq!(disk.nodes_to_add, 2);
+    }
+
+    #[test]
+    fn a_disk_that_began_to_fill_recently_is_extrapolated() {
+        for days in [6.0, 12.0] {
+            // It has grown by 40 a day to 680, so it reaches its capacity of 800 in three days.
+            let used = |age: u64| 680.0 - 40.0 * (age as f32 / 24.0).min(days);
+            let mut history = node(836, |_| 1.0);
+            history.series.insert("disk_bytes".to_owned(), (0..836).rev().map(used).collect());
+            let available = (0..836).rev().map(|age| 1000.0 - used(age));
+            history.series.insert("disk_available_bytes".to_owned(), available.collect());
+
+            let forecast = Forecast::of(&[history], ClusterShape { nodes: 1, replication: 1 }, NOW, 90);
+            let exhausted_at = forecast.resources[1].exhausted_at.unwrap();
+            assert!(exhausted_at.abs_diff(NOW + 3 * 24 * HOUR) <= 6 * HOUR, "{days}: {exhausted_at}");
+        }
     }
 
     #[test]

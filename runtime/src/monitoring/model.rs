@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 /// The length of a season in hours. A week includes the daily pattern.
 pub(super) const WEEK: u64 = 168;
 
+/// The hours of a day.
+const DAY: u64 = 24;
+
 /// Two weeks are the least that can tell a trend from the weekly pattern.
 pub(super) const HOURS_MIN: usize = 2 * WEEK as usize;
 
@@ -45,10 +48,24 @@ impl Model {
             model.factors = model.fit_factors(observed);
         }
 
-        let level =
-            |(&hour, value): (&u64, &f64)| value / model.factor(hour) + model.slope * (origin - hour) as f64;
-        model.level = median(observed.iter().rev().take(level_hours).map(level).collect())?;
+        model.level = model.fit_level(observed, level_hours)?;
         Some(model)
+    }
+
+    /// Takes the last week's slope if that is steeper. It must be so from one day to the next in two thirds of the hours, which
+    /// neither noise nor a bulk load achieves.
+    pub(super) fn follow_recent_growth(&mut self, observed: &Hourly, level_hours: usize) {
+        let slope = |(&hour, value): (&u64, &f64)| {
+            let then = hour.checked_sub(DAY)?;
+            Some((value / self.factor(hour) - observed.get(&then)? / self.factor(then)) / DAY as f64)
+        };
+        let slopes: Vec<f64> =
+            observed.range((self.origin + 1).saturating_sub(WEEK)..).filter_map(slope).collect();
+        let steeper = slopes.iter().filter(|slope| **slope > self.slope).count() as u64;
+        if 3 * steeper >= 2 * WEEK {
+            self.slope = median(slopes).unwrap_or(self.slope);
+            self.level = self.fit_level(observed, level_hours).unwrap_or(self.level);
+        }
     }
 
     pub(super) fn predict(&self, hour: u64) -> f64 {
@@ -57,6 +74,13 @@ impl Model {
 
     fn factor(&self, hour: u64) -> f64 {
         self.factors[(hour % WEEK) as usize]
+    }
+
+    fn fit_level(&self, observed: &Hourly, hours: usize) -> Option<f64> {
+        let level = |(&hour, value): (&u64, &f64)| {
+            value / self.factor(hour) + self.slope * (self.origin - hour) as f64
+        };
+        median(observed.iter().rev().take(hours).map(level).collect())
     }
 
     fn fit_slope(&self, observed: &Hourly) -> f64 {
@@ -160,7 +184,9 @@ mod tests {
     fn a_single_bulk_load_is_neither_growth_nor_a_weekly_peak() {
         for loaded_at in [400, 800] {
             let size = |hour: u64| (START + hour, if hour < loaded_at { 100.0 } else { 500.0 });
-            let model = Model::fit(&(0..5 * WEEK).map(size).collect(), 6).unwrap();
+            let observed: Hourly = (0..5 * WEEK).map(size).collect();
+            let mut model = Model::fit(&observed, 6).unwrap();
+            model.follow_recent_growth(&observed, 6);
             for hour in START + 17 * WEEK..START + 18 * WEEK {
                 assert!((model.predict(hour) - 500.0).abs() < 25.0, "{loaded_at}: {}", model.predict(hour));
             }
