@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use trandb_client::{Client, ErrorCode};
 use trandb_cluster::NodeId;
 use trandb_runtime::config::{Config, EX_CONFIG};
-use trandb_runtime::node_request::{NodeRequest, ReloadReport};
+use trandb_runtime::node_request::{NodeRequest, RELOAD_CLIENT, ReloadReport};
 
 #[derive(clap::Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "the whole command is boxed")]
@@ -43,7 +43,10 @@ pub(crate) fn run(command: Command, global: &Global, out: &mut dyn Write) -> Res
         Command::Check(args) => (args, false),
         Command::Show(args) => (args, true),
         Command::Reload { node } => {
-            return crate::connected(global, async |client| reload(node, global.output, client, out).await);
+            return crate::runtime()?.block_on(async {
+                let client = crate::connect_with(crate::builder(global)?.name(RELOAD_CLIENT), global).await?;
+                reload(node, global.output, &client, out).await.map(|()| ExitCode::SUCCESS)
+            });
         }
     };
     let config = Config::load(&args.sources()).map_err(|error| Failure::new(EX_CONFIG, error.to_string()))?;

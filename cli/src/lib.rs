@@ -213,7 +213,11 @@ async fn online(
 }
 
 async fn connect(global: &args::Global) -> Result<Client, Failure> {
-    let client = builder(global)?.connect(&global.addr).await.map_err(|error| {
+    connect_with(builder(global)?, global).await
+}
+
+async fn connect_with(builder: trandb_client::Builder, global: &args::Global) -> Result<Client, Failure> {
+    let client = builder.connect(&global.addr).await.map_err(|error| {
         let mut failure = Failure::from(error);
         // Whoever starts with this command has no node yet.
         if failure.exit == failure::UNAVAILABLE && global.addr == args::ADDR_DEFAULT {

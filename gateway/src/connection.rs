@@ -5,12 +5,15 @@ use metrics::Gauge;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use trandb_cluster::Error;
 use trandb_runtime::descriptors::Descriptor;
 
 pub(crate) use trandb_runtime::net::farewell;
 pub(crate) use trandb_sql_service::connection::Closed;
+
+/// The connections above the limit that can reload the configuration. Further ones are refused.
+const RESERVED_SLOTS: usize = 4;
 
 /// A connection on its way to whoever serves it.
 pub(crate) struct Connection {
@@ -32,12 +35,17 @@ pub(crate) struct Connection {
 pub(crate) struct Slots {
     used: AtomicUsize,
     gauge: Gauge,
+    reserved: Arc<Semaphore>,
 }
 
 impl Slots {
     pub(crate) fn new(gauge: Gauge) -> Arc<Self> {
         gauge.set(0.0);
-        Arc::new(Self { used: AtomicUsize::new(0), gauge })
+        Arc::new(Self {
+            used: AtomicUsize::new(0),
+            gauge,
+            reserved: Arc::new(Semaphore::new(RESERVED_SLOTS)),
+        })
     }
 
     /// A place for one more connection, if fewer than `max` are taken.
@@ -47,7 +55,15 @@ impl Slots {
             .fetch_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < max).then_some(used + 1))
             .ok()?;
         self.gauge.increment(1.0);
-        Some(Slot { slots: Arc::clone(self), _descriptor: descriptor })
+        Some(Slot { slots: Arc::clone(self), _descriptor: descriptor, _reserved: None })
+    }
+
+    /// One of the [`RESERVED_SLOTS`], however many others are taken.
+    pub(crate) fn take_reserved(self: &Arc<Self>) -> Option<Slot> {
+        let permit = Arc::clone(&self.reserved).try_acquire_owned().ok()?;
+        let mut slot = self.take(usize::MAX)?;
+        slot._reserved = Some(permit);
+        Some(slot)
     }
 
     pub(crate) fn used(&self) -> usize {
@@ -60,6 +76,7 @@ impl Slots {
 pub(crate) struct Slot {
     slots: Arc<Slots>,
     _descriptor: Descriptor,
+    _reserved: Option<OwnedSemaphorePermit>,
 }
 
 impl Drop for Slot {

@@ -14,7 +14,6 @@ use super::listen::{Accepted, BoxedStream, Listener};
 use futures_util::future::BoxFuture;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
@@ -41,6 +40,10 @@ pub(crate) trait Protocol: Send + Sync + 'static {
     fn name(&self) -> &'static str;
     /// Serves one connection to its end, as the pump of `actor`.
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed>;
+    /// Whether a connection over the limit may take a reserved slot. The returned stream still yields all that the client has sent.
+    fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
+        Box::pin(std::future::ready((stream, false)))
+    }
     /// Tells a connection that it cannot come in, and closes it.
     fn refuse(&self, stream: BoxedStream, error: Error) -> BoxFuture<'static, ()>;
 }
@@ -50,7 +53,7 @@ pub(crate) struct ListenerActor;
 
 /// What a listener is told.
 pub(crate) enum ListenerMessage {
-    /// By the accept task: a connection within the limit.
+    /// By the accept task: a connection that has a slot.
     Accepted { client: Accepted, slot: Slot },
     /// By the accept task: the node stops.
     Drain,
@@ -192,7 +195,7 @@ async fn accept(
                 }
                 None => {
                     let reached = if slots.used() < max { descriptors::connections_max() } else { max };
-                    refuse(client.0, client.1, &protocol, reached, &refusals);
+                    over_limit(client, reached, &protocol, &actor, &slots, &refusals);
                 }
             },
             // One client that went too soon says nothing about the next.
@@ -218,26 +221,40 @@ fn connections_max(config: &LiveConfig) -> usize {
     (config.get().limits.connections as usize).min(of_all - (of_all / 8).min(64))
 }
 
-/// Turns a connection over the limit away.
-fn refuse(
-    stream: BoxedStream,
-    peer: SocketAddr,
-    protocol: &Arc<dyn Protocol>,
+/// Refuses a connection over the limit, unless it gets a reserved slot.
+fn over_limit(
+    (stream, peer, certified): Accepted,
     connections_max: usize,
+    protocol: &Arc<dyn Protocol>,
+    actor: &ActorRef<ListenerMessage>,
+    slots: &Arc<Slots>,
     refusals: &Arc<Semaphore>,
 ) {
-    metrics::counter!("trandb_connections_refused_total", "door" => protocol.name()).increment(1);
-    tracing::warn!(target: LOG_TARGET, door = protocol.name(), %peer, connections_max, "connection over the limit refused");
-    if let (Ok(permit), Some(descriptor)) =
+    let name = protocol.name();
+    let record_refusal = move || {
+        metrics::counter!("trandb_connections_refused_total", "door" => name).increment(1);
+        tracing::warn!(target: LOG_TARGET, door = name, %peer, connections_max, "connection over the limit refused");
+    };
+    let (Ok(permit), Some(descriptor)) =
         (Arc::clone(refusals).try_acquire_owned(), Descriptor::for_refusal())
-    {
-        let error = Error::overloaded(format!("connection limit of {connections_max} reached"));
-        let farewell = protocol.refuse(stream, error);
-        tokio::spawn(async move {
-            farewell.await;
-            drop((permit, descriptor));
-        });
-    }
+    else {
+        record_refusal();
+        return;
+    };
+
+    let (protocol, actor, slots) = (Arc::clone(protocol), actor.clone(), Arc::clone(slots));
+    tokio::spawn(async move {
+        let (stream, is_admitted) = protocol.screen(stream).await;
+        if is_admitted && let Some(slot) = slots.take_reserved() {
+            // If the listener has stopped, the connection closes with the message.
+            let _ = actor.cast(ListenerMessage::Accepted { client: (stream, peer, certified), slot });
+        } else {
+            record_refusal();
+            let error = Error::overloaded(format!("connection limit of {connections_max} reached"));
+            protocol.refuse(stream, error).await;
+        }
+        drop((permit, descriptor));
+    });
 }
 
 /// Runs a listener until `shutdown` and the drain after it. Dropping the future cuts everything off at once.

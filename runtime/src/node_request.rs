@@ -7,6 +7,9 @@ use trandb_cluster::NodeId;
 use trandb_cluster::extension::Extension;
 use trandb_cluster::wire::encode;
 
+/// The client name of `trandb config reload`. A node admits a few such connections above `limits.connections`, so that the limit can be raised.
+pub const RELOAD_CLIENT: &str = "trandb config reload";
+
 /// The longest CPU profile. A request's deadline is at most a minute.
 pub const PROFILE_SECONDS_MAX: u32 = 50;
 

@@ -76,6 +76,26 @@ fn sighup_changes_the_connection_limit_in_both_directions() {
 
 #[test]
 #[ignore = "ci"]
+fn the_command_raises_a_connection_limit_that_is_reached() {
+    let (cluster, file) = start(1, "");
+    let node = &cluster.nodes[0];
+    let open = [(); 2].map(|()| node.client());
+    write(&file, "limits.connections = 1");
+    node.sighup();
+    node.wait_logged("reloaded the configuration");
+    let (code, _, messages) = rows(&node.ports.native, &["cluster", "nodes", "--timeout-ms", "500"]);
+    assert!(code != 0 && messages.contains("connection limit"), "{code} {messages}");
+
+    write(&file, "limits.connections = 10");
+    let (code, report, messages) = rows(&node.ports.native, &["config", "reload"]);
+    let applied = json!({ "node": "n1", "setting": "limits.connections", "status": "applied" });
+    assert_eq!((code, report), (0, vec![applied]), "{messages}");
+    assert_eq!(rows(&node.ports.native, &["cluster", "nodes"]).0, 0);
+    drop(open);
+}
+
+#[test]
+#[ignore = "ci"]
 fn an_invalid_file_changes_nothing() {
     let (mut cluster, file) = start(1, "");
     let addr = cluster.nodes[0].ports.native.clone();

@@ -131,7 +131,9 @@ fn connections_over_the_limit_are_told_so() {
         let held = eventually("two connections", || {
             let held = [connect(addr), connect(addr)];
             let refused = held.iter().any(|stream| {
-                stream.set_read_timeout(Some(Duration::from_millis(300))).expect("is supported");
+                // The native listener waits a second for the Hello before it refuses.
+                let wait_ms = if wanted.is_empty() { 1300 } else { 300 };
+                stream.set_read_timeout(Some(Duration::from_millis(wait_ms))).expect("is supported");
                 (&*stream).read(&mut [0; 1]).is_ok()
             });
             if refused { Err("refused") } else { Ok(held) }

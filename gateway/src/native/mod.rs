@@ -76,6 +76,10 @@ impl Protocol for NativeProtocol {
         Box::pin(pump::Pump::new(connection, Arc::clone(&self.0)).with_actor(actor).run())
     }
 
+    fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
+        Box::pin(greeting::is_reload(stream))
+    }
+
     fn refuse(&self, mut stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut output = Output::default();
