@@ -67,9 +67,13 @@ pub(crate) fn run(command: Command, format: Format, out: &mut dyn Write) -> Resu
             rows.push(vec![json!(file), json!(what), json!(who)]);
         }
     }
-    if let Some(client) = other {
-        let target = format!("clients/{client}");
-        make_client(&dir, &dir.join(&target), &wanted(&[], client, days)).map_err(refused)?;
+    let clients = match other {
+        Some(client) => vec![(format!("clients/{client}"), client.to_owned())],
+        None if client.is_none() => additional_clients(&dir)?,
+        None => Vec::new(),
+    };
+    for (target, client) in clients {
+        make_client(&dir, &dir.join(&target), &wanted(&[], &client, days)).map_err(refused)?;
         rows.push(vec![
             json!(target),
             json!("ca.pem, client.pem and client.key, for --tls-dir"),
@@ -78,6 +82,23 @@ pub(crate) fn run(command: Command, format: Format, out: &mut dyn Write) -> Resu
     }
     rows.print(format, out)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The directories below `clients` that have a certificate, each with its user.
+fn additional_clients(dir: &Path) -> Result<Vec<(String, String)>, Failure> {
+    let entries = match std::fs::read_dir(dir.join("clients")) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut clients = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        if let Some(user) = issued(&entry.path()).map_err(refused)?.client {
+            clients.push((format!("clients/{}", entry.file_name().to_string_lossy()), user));
+        }
+    }
+    clients.sort();
+    Ok(clients)
 }
 
 /// Creates or renews all files of a directory. The authority is kept, and so are the hosts and the client unless they are given.

@@ -6,10 +6,11 @@ use crate::config::{ClientCertificates, TlsConfig};
 use crate::net::{Accepted, BoxedStream, CertifiedUser, Listener, Net};
 use crate::strangers::turn_away_with;
 use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -39,7 +40,10 @@ impl Nets {
         }
         let policy = Policy::new(&config.min_version, &config.cipher_suites)
             .map_err(|reason| TlsError::Unfit { directory: config.dir.clone(), reason })?;
-        let tls = Arc::new(NodeTls::with_policy(&config.dir, policy)?);
+        let tls = Arc::new(Certificates {
+            own: NodeTls::with_policy(&config.dir, policy)?,
+            clients: Mutex::default(),
+        });
         let asks = match config.clients {
             ClientCertificates::Required => Asks::Clients,
             ClientCertificates::Optional => Asks::Nobody,
@@ -64,17 +68,48 @@ const RENEW: Duration = Duration::from_secs(10);
 /// What others are told.
 const NO_TLS: &str = "this port speaks TLS: use https://, or trandb --tls-dir";
 
+/// A node's certificates, and those of its connected clients.
+struct Certificates {
+    own: NodeTls,
+    /// By expiry time. An entry is alive while a connection with such a certificate is open.
+    clients: Mutex<BTreeMap<i64, Weak<()>>>,
+}
+
+impl Certificates {
+    /// Counts a client's certificate until the result is dropped.
+    fn add_client(&self, expires_s: i64) -> Arc<()> {
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let alive = clients.get(&expires_s).and_then(Weak::upgrade).unwrap_or_default();
+        clients.insert(expires_s, Arc::downgrade(&alive));
+        alive
+    }
+
+    fn publish_expiry(&self) {
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        clients.retain(|_, alive| alive.strong_count() > 0);
+        let Some(expiry) = self.own.expiry() else { return };
+        // No client's certificate is valid for longer than its authority.
+        let client_s = clients.keys().next().copied().unwrap_or(expiry.authority_s);
+        for (certificate, seconds) in
+            [("node", expiry.node_s), ("authority", expiry.authority_s), ("client", client_s)]
+        {
+            metrics::gauge!("trandb_certificate_expiry_timestamp_seconds", "certificate" => certificate)
+                .set(seconds as f64);
+        }
+    }
+}
+
 /// See the [module](self). Dials nodes only.
 struct TlsNet {
     net: Arc<dyn Net>,
-    tls: Arc<NodeTls>,
+    tls: Arc<Certificates>,
     asks: Asks,
     alpn: Option<&'static str>,
 }
 
 impl Net for TlsNet {
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
-        Box::pin(async move { Ok(Box::new(self.tls.dial(self.net.dial(addr).await?)?) as BoxedStream) })
+        Box::pin(async move { Ok(Box::new(self.tls.own.dial(self.net.dial(addr).await?)?) as BoxedStream) })
     }
 
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
@@ -87,7 +122,7 @@ impl Net for TlsNet {
 
 struct TlsListener {
     listener: Box<dyn Listener>,
-    tls: Arc<NodeTls>,
+    tls: Arc<Certificates>,
     asks: Asks,
     alpn: Option<&'static str>,
 }
@@ -95,14 +130,10 @@ struct TlsListener {
 impl TlsListener {
     /// Loads new certificates, if there are any.
     fn renew(&self) {
-        if let Some(error) = self.tls.renew() {
+        if let Some(error) = self.tls.own.renew() {
             tracing::warn!(%error, "new certificates cannot be used; the old ones are kept");
         }
-        let Some(expiry) = self.tls.expiry() else { return };
-        for (certificate, seconds) in [("node", expiry.node_s), ("authority", expiry.authority_s)] {
-            metrics::gauge!("trandb_certificate_expiry_timestamp_seconds", "certificate" => certificate)
-                .set(seconds as f64);
-        }
+        self.tls.publish_expiry();
     }
 }
 
@@ -134,7 +165,7 @@ impl Listener for TlsListener {
 
 async fn open(
     mut stream: BoxedStream,
-    tls: Arc<NodeTls>,
+    tls: Arc<Certificates>,
     asks: Asks,
     alpn: Option<&'static str>,
     certified: CertifiedUser,
@@ -155,7 +186,13 @@ async fn open(
     }
     match first.first() {
         Some(&HANDSHAKE) => {
-            let (stream, user) = tls.accept_with_alpn(Replayed { first, at: 0, stream }, asks, alpn).await?;
+            let counted = Arc::new(OnceLock::new());
+            let stream = Replayed { first, at: 0, stream, _counted: Some(counted.clone()) };
+            let (stream, user, expires_s) = tls.own.accept_with_alpn(stream, asks, alpn).await?;
+            if let Some(expires_s) = expires_s.filter(|_| asks != Asks::Nodes) {
+                counted.get_or_init(|| tls.add_client(expires_s));
+                tls.publish_expiry();
+            }
             if let Some(user) = user {
                 // A stream is opened once.
                 let _ = certified.set(user);
@@ -173,7 +210,7 @@ async fn open(
 
 /// Returns a stream that yields `first`, which was read from it, once more.
 pub fn replayed(first: Vec<u8>, stream: BoxedStream) -> BoxedStream {
-    Box::new(Replayed { first, at: 0, stream })
+    Box::new(Replayed { first, at: 0, stream, _counted: None })
 }
 
 /// A stream from which something was read that is to be read once more.
@@ -181,6 +218,8 @@ struct Replayed {
     first: Vec<u8>,
     at: usize,
     stream: BoxedStream,
+    /// Below TLS: the result of [`Certificates::add_client`], once the handshake is done.
+    _counted: Option<Arc<OnceLock<Arc<()>>>>,
 }
 
 impl AsyncRead for Replayed {

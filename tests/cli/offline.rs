@@ -192,8 +192,11 @@ fn a_new_client_certificate_or_a_renewal_keeps_the_hosts_and_the_shared_client()
     trandb_tls::ClientTls::from_directory(&folder.path().join("clients/zed")).expect("is complete");
     assert_eq!(create(&["--client", "../zed"]).0, 2);
 
+    let additional = || std::fs::read(folder.path().join("clients/zed/client.pem")).expect("is there");
+    let old = additional();
     assert_eq!(create(&[]).0, 0);
-    assert!(files() != before);
+    assert!(files() != before && additional() != old);
+    assert_eq!(issued("clients/zed").client.as_deref(), Some("zed"));
     assert_eq!(issued(""), first);
     assert!(create(&["--hosts", "db1"]).2.contains("no longer valid for 10.0.0.7"));
 }

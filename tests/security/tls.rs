@@ -60,18 +60,19 @@ fn metrics_tell_when_the_certificate_expires() {
             trandb("localhost", &["cert", "create", "--dir", text(&certificates), "--days", days]).0,
             0
         );
-        let expires_s =
-            trandb_tls::Certificate::read_all(&certificates.join("node.pem")).expect("is read")[0].expires_s;
-        let expected =
-            format!("trandb_certificate_expiry_timestamp_seconds{{certificate=\"node\"}} {expires_s}\n");
-        eventually(&expected, || {
+        let expected = ["node", "client"].map(|name| {
+            let file = certificates.join(format!("{name}.pem"));
+            let expires_s = trandb_tls::Certificate::read_all(&file).expect("is read")[0].expires_s;
+            format!("trandb_certificate_expiry_timestamp_seconds{{certificate=\"{name}\"}} {expires_s}\n")
+        });
+        eventually(&expected.concat(), || {
             let mut curl = std::process::Command::new("curl");
             curl.args(["-sS", "--cacert", "ca.pem", "--cert", "client.pem", "--key", "client.key"])
                 .current_dir(&certificates);
             let output =
                 curl.arg(format!("https://{}/metrics", node.ports.http)).output().expect("curl runs");
             let metrics = String::from_utf8_lossy(&output.stdout).into_owned();
-            if metrics.contains(&expected) { Ok(()) } else { Err(metrics) }
+            if expected.iter().all(|line| metrics.contains(line)) { Ok(()) } else { Err(metrics) }
         });
     }
 }

@@ -33,6 +33,11 @@ impl Certificate {
     }
 }
 
+/// When a DER certificate expires, in seconds since 1970. None if it cannot be parsed.
+pub(crate) fn expires_s(der: &[u8]) -> Option<i64> {
+    yasna::parse_der(der, certificate).ok().map(|parsed| parsed.expires_s)
+}
+
 fn certificate(reader: BERReader<'_, '_>) -> ASN1Result<Certificate> {
     reader.read_sequence(|parts| {
         let certificate = signed_part(parts.next())?;

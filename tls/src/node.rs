@@ -1,5 +1,6 @@
 //! The sides of a node: it accepts clients and other nodes, and dials other nodes.
 
+use crate::certificate::expires_s;
 use crate::client::ClientTls;
 use crate::files;
 use crate::stream::{Io, explained};
@@ -179,10 +180,10 @@ impl NodeTls {
         stream: S,
         asks: Asks,
     ) -> io::Result<(Box<dyn Io>, Option<String>)> {
-        self.accept_with_alpn(stream, asks, None).await
+        self.accept_with_alpn(stream, asks, None).await.map(|(stream, user, _)| (stream, user))
     }
 
-    /// The same, offering an application protocol.
+    /// The same, offering an application protocol. Also returns when the client's certificate expires, in seconds since 1970.
     ///
     /// # Errors
     /// As [`accept`](Self::accept).
@@ -191,7 +192,7 @@ impl NodeTls {
         stream: S,
         asks: Asks,
         alpn: Option<&str>,
-    ) -> io::Result<(Box<dyn Io>, Option<String>)> {
+    ) -> io::Result<(Box<dyn Io>, Option<String>, Option<i64>)> {
         let (made, _) = self.made();
         let mut config = if asks == Asks::Nobody { made.nobody } else { made.clients };
         if let Some(protocol) = alpn {
@@ -204,7 +205,8 @@ impl NodeTls {
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         let user = shown.first().and_then(user_of);
-        Ok((Box::new(stream.compat()), user))
+        let expiry = shown.iter().filter_map(|certificate| expires_s(certificate)).min();
+        Ok((Box::new(stream.compat()), user, expiry))
     }
 
     /// Speaks TLS with another node over a stream.

@@ -215,7 +215,7 @@ pub const METRICS: &[Metric] = &[
         "trandb_certificate_expiry_timestamp_seconds",
         Gauge,
         &["certificate"],
-        "Expiry time of the node's or the certificate authority's TLS certificate, in seconds since the Unix epoch.",
+        "Expiry time of the TLS certificate of the node, the authority, or the connected client that expires first, in seconds since the Unix epoch.",
     ),
     // Keyspaces.
     row(
