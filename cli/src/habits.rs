@@ -49,9 +49,11 @@ pub(super) fn advise(mut error: clap::Error, commands: &clap::Command) -> clap::
         && !is_nested(&error, commands)
         && let Some(ours) = ours(word, commands)
     {
+        let is_sql = ["select", "insert", "update"].iter().any(|keyword| keyword.eq_ignore_ascii_case(word));
+        let sql = if is_sql { "; for tables, use `trandb sql`" } else { "" };
         // Of names that merely look alike, `get` for `set` would be a bad one.
         error.remove(ContextKind::SuggestedSubcommand);
-        let tip = StyledStr::from(format!("the equivalent command is `{ours}`"));
+        let tip = StyledStr::from(format!("the equivalent command is `{ours}`{sql}"));
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
     error

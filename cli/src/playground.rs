@@ -1,9 +1,12 @@
 //! The nodes of a cluster on this machine, and the words for them: at the prompt of `trandb demo`, and at the terminal where
 //! `trandb local` runs.
 
-use super::failure::{Failure, USAGE};
+use super::args::Format;
+use super::failure::{Failure, UNAVAILABLE, USAGE};
 use super::output::Rows;
 use super::processes::{Cluster, Nodes, all_ready};
+use super::sql::connect::simple_query;
+use super::sql::session::print;
 use super::takeover;
 use clap::Parser;
 use rustix::process::Signal;
@@ -79,6 +82,18 @@ impl Playground {
         Ok(())
     }
 
+    /// Runs SQL in a new session on the first node that is running, and prints the results.
+    pub(crate) async fn run_sql(
+        &self,
+        text: &str,
+        format: Format,
+        out: &mut dyn Write,
+    ) -> Result<(), Failure> {
+        let at = self.nodes.0.iter().position(|node| !node.exited).filter(|_| self.has_majority());
+        let at = at.ok_or_else(|| Failure::new(UNAVAILABLE, "no majority of the nodes is running"))?;
+        Ok(print(simple_query(self.cluster.postgres_addr(at).port(), text).await?, format, out)?)
+    }
+
     /// Says which nodes have ended since it was last asked.
     pub(crate) fn notice(&mut self) {
         for (at, node) in self.nodes.0.iter_mut().enumerate() {
@@ -109,7 +124,7 @@ impl Playground {
 
     pub(super) async fn table(&mut self) -> Rows {
         let view = self.client.with_timeout(VIEW_TIMEOUT).cluster_status().await.ok();
-        let mut rows = Rows::new(&["node", "state", "leads", "pid", "native", "http"]);
+        let mut rows = Rows::new(&["node", "state", "leads", "pid", "native", "http", "postgres"]);
         for (at, node) in self.nodes.0.iter_mut().enumerate() {
             let _ = node.ended();
             let leads = if node.exited {
@@ -124,6 +139,7 @@ impl Playground {
                 if node.exited { Value::Null } else { json!(node.process.id()) },
                 json!(node.addresses().native),
                 json!(node.addresses().http),
+                json!(self.cluster.postgres_addr(at).to_string()),
             ]);
         }
         rows

@@ -2,9 +2,10 @@
 
 use super::failure::{FAILED, Failure, UNAVAILABLE};
 use crate::network::{Addresses, Network};
+use crate::sql::connect::PORT_OFFSET;
 use rustix::process::Signal;
 use std::fs::File;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -148,6 +149,11 @@ impl Cluster {
         let address =
             |offset| format!("{}:{}", Ipv4Addr::LOCALHOST, self.port_base + at * PORT_STEP + offset);
         Addresses { native: address(0), peer: address(1), http: address(2) }
+    }
+
+    /// The default address of a node's PostgreSQL listener. Nodes are counted from zero.
+    pub(super) fn postgres_addr(&self, at: usize) -> SocketAddrV4 {
+        SocketAddrV4::new(Ipv4Addr::LOCALHOST, self.port_base + at as u16 * PORT_STEP + PORT_OFFSET)
     }
 
     /// Starts one of them, counted from zero.

@@ -26,6 +26,9 @@ fn a_node_is_killed_and_nothing_is_lost() {
     terminal.press("get planet/mars\r");
     terminal.wait_for("\"diameter_km\":6792");
     terminal.wait_for_prompt();
+    terminal.press("select sum(parcels) * 1000 + 1 from orders where planet = 'mars'\r");
+    terminal.wait_for("252001");
+    terminal.wait_for_prompt();
     terminal.press("nodes\r");
     terminal.wait_for("runs");
     terminal.wait_for_prompt();

@@ -22,6 +22,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     let base = free_port_base();
     let addr = format!("127.0.0.1:{base},127.0.0.1:{}", base + 20);
     let mut terminal = Terminal::run(&mut local(home.path(), base));
+    terminal.wait_for(&format!("127.0.0.1:{}", base + 25));
     terminal.wait_for("3 nodes ready");
     terminal.wait_for(&format!("trandb/local-{base}, kept for the next start"));
     assert_eq!(trandb(&addr, &["put", "a", "1"]).0, 0);

@@ -34,11 +34,14 @@ pub struct Addresses {
     pub peer: String,
     /// HTTP, as a URL.
     pub http: String,
+    /// The PostgreSQL protocol, if it is on.
+    pub postgres: Option<String>,
 }
 
 impl fmt::Display for Addresses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "native {}, peer {}, http {}", self.native, self.peer, self.http)
+        write!(f, "native {}, peer {}, http {}", self.native, self.peer, self.http)?;
+        self.postgres.iter().try_for_each(|addr| write!(f, ", postgres {addr}"))
     }
 }
 
@@ -182,7 +185,12 @@ mod tests {
 
     impl Service for Fake {
         fn addresses(&self) -> Addresses {
-            Addresses { native: "a:1".into(), peer: "a:2".into(), http: "http://a:3".into() }
+            Addresses {
+                native: "a:1".into(),
+                peer: "a:2".into(),
+                http: "http://a:3".into(),
+                postgres: Some("a:5".into()),
+            }
         }
 
         async fn ended(&mut self) -> Failure {
@@ -230,7 +238,7 @@ mod tests {
     async fn a_signal_drains_and_exits_with_zero() {
         let (code, announced) = run(Fake { ends_ms: NEVER_MS, drain_ms: 5, ..Fake::default() }, &[5]).await;
         assert_eq!(code, 0);
-        assert_eq!(announced.as_deref(), Some("native a:1, peer a:2, http http://a:3"));
+        assert_eq!(announced.as_deref(), Some("native a:1, peer a:2, http http://a:3, postgres a:5"));
     }
 
     #[tokio::test]

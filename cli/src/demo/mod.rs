@@ -109,6 +109,7 @@ The nodes form one cluster: a write is committed once it is durable on two of th
   get planet/mars          read a value; tab completes commands and keys
   scan --prefix planet/    read a range of keys, in order
   put planet/pluto {{\"day\": \"153 h\"}}
+  SELECT * FROM planets    run a line of SQL
   nodes                    show the nodes and the partitions they lead
   kill {leader}                   crash the leader and watch the others take over
   start {leader}                  start it again

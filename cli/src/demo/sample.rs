@@ -1,11 +1,9 @@
 //! What the demo's database holds.
 
 use crate::failure::Failure;
-use crate::sql::connect::failure;
+use crate::sql::connect::simple_query;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
-use std::net::Ipv4Addr;
-use tokio_postgres::{Config, NoTls};
 use trandb_client::Client;
 
 /// Planets with their diameter at the equator and their year.
@@ -64,10 +62,5 @@ pub(super) async fn create_tables(port: u16) -> Result<(), Failure> {
         script += &format!("INSERT INTO {table} VALUES {};", rows.join(", "));
     }
 
-    let mut config = Config::new();
-    config.hostaddr(Ipv4Addr::LOCALHOST.into()).port(port).user("trandb").dbname("trandb");
-    let (client, connection) = config.connect(NoTls).await.map_err(|error| failure(&error))?;
-    // The connection ends with its client, which also receives its errors.
-    let (created, _) = tokio::join!(async move { client.batch_execute(&script).await }, connection);
-    created.map_err(|error| failure(&error))
+    simple_query(port, &script).await.map(drop)
 }

@@ -36,6 +36,9 @@ pub(crate) enum LineCommand {
     },
     #[command(flatten)]
     Nodes(NodeCommand),
+    /// A line of SQL, at the demo's prompt.
+    #[command(skip)]
+    Sql(String),
     /// Set the output format.
     Output {
         /// The format.
@@ -59,9 +62,24 @@ pub(crate) enum LineCommand {
 const HELP: &str =
     "{subcommands}\n\nAn unquoted value is the rest of the line after its key. `help put` explains `put`.";
 
+/// The first words of SQL statements. None is a command; `DELETE` is one, and so counts only before `FROM`.
+const SQL_WORDS: [&str; 13] = [
+    "select", "with", "table", "values", "insert", "update", "create", "alter", "drop", "truncate",
+    "explain", "analyze", "show",
+];
+
+fn is_sql(words: &[Word]) -> bool {
+    let is = |at: usize, keyword: &str| {
+        words.get(at).is_some_and(|word| word.text.trim_end_matches(';').eq_ignore_ascii_case(keyword))
+    };
+    SQL_WORDS.iter().any(|keyword| is(0, keyword)) || is(0, "delete") && is(1, "from") && words.len() > 2
+}
+
 /// Reads lines. Made once, since it takes a while.
 pub(crate) struct Grammar {
     commands: clap::Command,
+    /// It is the demo's prompt, which also runs SQL.
+    has_nodes: bool,
 }
 
 impl Grammar {
@@ -72,7 +90,7 @@ impl Grammar {
             commands = commands.mut_subcommand(word, |command| command.hide(!has_nodes));
         }
         commands.build();
-        Self { commands }
+        Self { commands, has_nodes }
     }
 
     /// All commands, for completion.
@@ -88,6 +106,9 @@ impl Grammar {
         let mut words = words::words(line);
         if words.is_empty() {
             return Ok(None);
+        }
+        if self.has_nodes && is_sql(&words) {
+            return Ok(Some(LineCommand::Sql(line.to_owned())));
         }
         let (depth, command) = self.name_commands(&mut words);
         let asks_for_help = match words.get(depth) {
@@ -277,6 +298,17 @@ mod tests {
         let begin = parse("BEGIN snapshot read only");
         assert!(matches!(begin, Ok(Some(LineCommand::Begin { words })) if words.len() == 3));
         assert!(matches!(parse("  # get a"), Ok(None)) && matches!(parse("  "), Ok(None)));
+    }
+
+    #[test]
+    fn only_the_demo_takes_sql() {
+        let mut demo = Grammar::new(true);
+        for line in ["select 1", "DELETE FROM orders WHERE id = 1;", "analyze;"] {
+            assert!(matches!(demo.parse(line), Ok(Some(LineCommand::Sql(text))) if text == line), "{line}");
+        }
+        assert!(matches!(demo.parse("delete from"), Ok(Some(LineCommand::Online(Online::Del(_))))));
+        assert!(SQL_WORDS.iter().all(|word| find(demo.commands(), word).is_none()));
+        assert!(parse("select 1").err().expect("no such command").contains("trandb sql"));
     }
 
     #[test]

@@ -84,6 +84,15 @@ impl Session {
                 })?;
                 nodes.run(command, out).await?;
             }
+            LineCommand::Sql(text) => {
+                let nodes = self.nodes.as_ref().filter(|_| self.txn.is_none()).ok_or_else(|| {
+                    Failure::new(
+                        USAGE,
+                        "this transaction takes no SQL: commit or abort it, or use `trandb sql`",
+                    )
+                })?;
+                nodes.run_sql(&text, self.global.output, out).await?;
+            }
             LineCommand::Online(command) => {
                 let place = match &self.txn {
                     Some(txn) => Place::Txn(&self.client, txn),

@@ -5,9 +5,10 @@ use super::super::failure::{FAILED, Failure, UNAVAILABLE, USAGE};
 use futures_util::future::{Ready, ready, select_ok};
 use postgres::config::SslMode;
 use postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
-use postgres::{Client, Config, Socket};
+use postgres::{Client, Config, NoTls, SimpleQueryMessage, Socket};
 use std::error::Error;
 use std::io;
+use std::net::Ipv4Addr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -177,4 +178,14 @@ pub(crate) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Resu
         None => Failure::new(UNAVAILABLE, format!("{host}:{port}: {}", why(&error))),
     })?;
     Ok((client, tls))
+}
+
+/// Runs statements in a new session on a local node that has neither users nor certificates.
+pub(crate) async fn simple_query(port: u16, text: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
+    let mut config = tokio_postgres::Config::new();
+    config.hostaddr(Ipv4Addr::LOCALHOST.into()).port(port).user(ANYBODY).dbname("trandb");
+    let (client, connection) = config.connect(NoTls).await.map_err(|error| failure(&error))?;
+    // The connection ends with its client, which also receives its errors.
+    let (answers, _) = tokio::join!(async move { client.simple_query(text).await }, connection);
+    answers.map_err(|error| failure(&error))
 }

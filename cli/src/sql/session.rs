@@ -228,7 +228,7 @@ impl Session {
             }
             Kind::CopyIn => {
                 let count = self.copy_in(statement, script, origin).map_err(|failure| (failure, 0))?;
-                self.print(vec![SimpleQueryMessage::CommandComplete(count)], out).map_err(in_client)
+                print(vec![SimpleQueryMessage::CommandComplete(count)], self.format, out).map_err(in_client)
             }
             Kind::CopyOut => {
                 let mut rows = self.client.copy_out(&statement.text).map_err(in_server)?;
@@ -248,7 +248,7 @@ impl Session {
                     (failure, position)
                 })?;
                 self.track(statement, kind);
-                self.print(answers, out).map_err(in_client)
+                print(answers, self.format, out).map_err(in_client)
             }
         }
     }
@@ -332,30 +332,31 @@ impl Session {
             _ => {}
         }
     }
+}
 
-    fn print(&self, answers: Vec<SimpleQueryMessage>, out: &mut dyn Write) -> io::Result<()> {
-        let mut rows: Option<Rows> = None;
-        for answer in answers {
-            match answer {
-                SimpleQueryMessage::RowDescription(columns) => {
-                    rows = Some(Rows::named(columns.iter().map(|column| column.name().to_owned()).collect()));
-                }
-                SimpleQueryMessage::Row(row) => {
-                    let cell = |at| row.get(at).map_or(Value::Null, |text| Value::String(text.to_owned()));
-                    if let Some(rows) = &mut rows {
-                        rows.push((0..row.len()).map(cell).collect());
-                    }
-                }
-                SimpleQueryMessage::CommandComplete(count) => match (rows.take(), self.format) {
-                    (Some(rows), format) => rows.print(format, out)?,
-                    (None, Format::Table) if count > 0 => writeln!(out, "{count} rows")?,
-                    (None, _) => {}
-                },
-                _ => {}
+/// Prints the results of statements.
+pub(crate) fn print(answers: Vec<SimpleQueryMessage>, format: Format, out: &mut dyn Write) -> io::Result<()> {
+    let mut rows: Option<Rows> = None;
+    for answer in answers {
+        match answer {
+            SimpleQueryMessage::RowDescription(columns) => {
+                rows = Some(Rows::named(columns.iter().map(|column| column.name().to_owned()).collect()));
             }
+            SimpleQueryMessage::Row(row) => {
+                let cell = |at| row.get(at).map_or(Value::Null, |text| Value::String(text.to_owned()));
+                if let Some(rows) = &mut rows {
+                    rows.push((0..row.len()).map(cell).collect());
+                }
+            }
+            SimpleQueryMessage::CommandComplete(count) => match (rows.take(), format) {
+                (Some(rows), format) => rows.print(format, out)?,
+                (None, Format::Table) if count > 0 => writeln!(out, "{count} rows")?,
+                (None, _) => {}
+            },
+            _ => {}
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Discards output that nobody reads any more, so that `| head` does not stop a script halfway.
