@@ -138,7 +138,6 @@ fn integers_are_typed_like_literals() {
         ("SELECT id FROM t WHERE qty < $1", vec![int(1 << 40)], Ok(int(1))),
         ("SELECT abs($1) / 2", vec![int(7)], Ok(int(3))),
         ("SELECT qty * $1 FROM t", vec![int(1 << 30)], Err("22003")),
-        ("SELECT id FROM t WHERE 'a'::text = $1", vec![int(1)], Err("42883")),
         // A literal would overflow.
         ("SELECT abs($1) * 1000000", million(), Ok(int(1_000_000_000_000))),
         ("SELECT $1::bigint + $1 * 1000000", million(), Ok(int(1_000_001_000_000))),
@@ -158,6 +157,9 @@ fn types_are_inferred_where_values_do_not_bind() {
     check(vec![
         ("SELECT id FROM t WHERE flag = $1", vec![int(1)], Ok(int(1))),
         ("SELECT id FROM t WHERE qty::varchar = $1", vec![int(7)], Ok(int(1))),
+        ("SELECT id FROM t WHERE qty::text = $1", vec![int(7)], Ok(int(1))),
+        ("SELECT qty / $2 FROM t WHERE qty::text = $1", vec![int(7), float(2.0)], Ok(float(3.5))),
+        ("SELECT id FROM t WHERE qty::text = $1", vec![list([int(7)])], Err("42883")),
         ("SELECT substr('abc', $1)", vec![float(2.0)], Ok(text("bc"))),
         ("SELECT substr('abc', $1) || qty / $2 FROM t", vec![float(2.0), float(2.0)], Ok(text("bc3.5"))),
         ("SELECT $1::jsonb", vec![float(1.5)], Ok(text("1.5"))),

@@ -5,6 +5,7 @@ use super::{Database, RequestContext};
 use crate::context::NodeContext;
 use bytes::Bytes;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::access::Need;
 use trandb_cluster::wire::{decode, encode};
@@ -12,6 +13,28 @@ use trandb_cluster::{Error, NodeId};
 use trandb_runtime::monitoring::{HotPartitions, MonitoringRequest};
 use trandb_runtime::node_request::NodeRequest;
 use trandb_runtime::telemetry::{PROFILE_MEMORY_BYTES, take_profile};
+
+/// How long a profile waits for eviction to free its memory. With the longest profile, it fits in a request's deadline.
+const PROFILE_MEMORY_WAIT: Duration = Duration::from_secs(5);
+
+/// The pause between two attempts.
+const PROFILE_MEMORY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A node whose cache fills its memory frees some only after a refusal.
+async fn take_profile_memory(context: &NodeContext) -> Result<(), Error> {
+    let deadline = Instant::now() + PROFILE_MEMORY_WAIT;
+    while let Err(error) = context.headroom.take(PROFILE_MEMORY_BYTES, context.now()) {
+        if Instant::now() >= deadline {
+            // Not `overloaded`, which a client would retry until too little time is left for the profile.
+            return Err(Error::invalid(format!(
+                "there is too little memory for a profile: {}",
+                error.message
+            )));
+        }
+        tokio::time::sleep(PROFILE_MEMORY_PAUSE).await;
+    }
+    Ok(())
+}
 
 /// Serves an encoded [`NodeRequest`] whose rights have been checked.
 pub(crate) async fn serve_node_request(context: &Arc<NodeContext>, request: &[u8]) -> Result<Bytes, Error> {
@@ -27,10 +50,7 @@ pub(crate) async fn serve_node_request(context: &Arc<NodeContext>, request: &[u8
         NodeRequest::Logs(query) => encode(&control()?.logs(&query)?),
         NodeRequest::Profile { seconds, format } => {
             control()?;
-            // Not `overloaded`, which a client would retry until too little time is left for the profile.
-            context.headroom.take(PROFILE_MEMORY_BYTES, context.now()).map_err(|error| {
-                Error::invalid(format!("there is too little memory for a profile: {}", error.message))
-            })?;
+            take_profile_memory(context).await?;
             encode(&Box::pin(take_profile(seconds, format)).await?)
         }
     }))

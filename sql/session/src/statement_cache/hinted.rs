@@ -106,7 +106,16 @@ impl Session {
                     },
                     None => hints.iter().map(|hint| hint.ty()).collect(),
                 };
-                let Ok(fallback) = self.try_types(text, &declared).await? else { return Err(error) };
+                let mut fallback = self.try_types(text, &declared).await?;
+                if fallback.is_err() && untyped.is_some() {
+                    // Inferred text does not always mean that there is no context. A list is no text, though.
+                    declared
+                        .iter_mut()
+                        .filter(|ty| ty.element().is_none())
+                        .for_each(|ty| *ty = Type::Unknown);
+                    fallback = self.try_types(text, &declared).await?;
+                }
+                let Ok(fallback) = fallback else { return Err(error) };
                 self.declare_most(text, &inferred, &wanted, &mut declared).await?.unwrap_or(fallback)
             }
         };
