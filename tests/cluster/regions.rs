@@ -360,7 +360,8 @@ fn a_committed_policy_binds_writes_copies_and_statistics() {
         assert!(notice.starts_with("NOTICE") && notice.contains(expected), "{notice}");
     }
 
-    // A table cannot leave its partition while a replica of that is down.
+    // A table cannot leave a shared partition while one of its replicas is down.
+    run(&mut session, "CREATE TABLE neighbor (id int)");
     cluster.nodes[2].kill9();
     eventually("a schema change without the node", || session.batch_execute("COMMENT ON TABLE mixed IS 'x'"));
     run(&mut session, "SET statement_timeout = '3s'");

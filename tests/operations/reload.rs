@@ -83,7 +83,7 @@ fn the_command_raises_a_connection_limit_that_is_reached() {
     write(&file, "limits.connections = 1");
     node.sighup();
     node.wait_logged("reloaded the configuration");
-    let (code, _, messages) = rows(&node.ports.native, &["cluster", "nodes", "--timeout-ms", "500"]);
+    let (code, _, messages) = rows(&node.ports.native, &["cluster", "nodes", "--timeout", "500ms"]);
     assert!(code != 0 && messages.contains("connection limit"), "{code} {messages}");
 
     write(&file, "limits.connections = 10");
