@@ -228,6 +228,13 @@ impl Cluster {
         self.order(Order::Slow(node, latency.unwrap_or(self.latency_max))).await;
     }
 
+    /// Every operation of every disk takes this much longer.
+    pub fn slow_disks(&self, by: Duration) {
+        for host in self.hosts.iter() {
+            host.disk_delay().slow(by);
+        }
+    }
+
     /// Every message between nodes takes exactly this long. The latency of clients stays that of the plan.
     pub async fn set_latency(&self, latency: Duration) {
         self.order(Order::Latency(latency)).await;

@@ -1,6 +1,6 @@
 //! Draws a storm's plan from its seed.
 
-use crate::fault::{FAULTS, Fault, Strike};
+use crate::fault::{DISK_DELAYS, FAULTS, Fault, Strike, delays_disk};
 use crate::host::GROUP;
 use crate::plan::{DiskFate, Loss, Outage, Plan, Planned, Quiet};
 use crate::settings::{Settings, pick};
@@ -14,6 +14,9 @@ use std::ops::Range;
 use std::time::Duration;
 use trandb_client::{Compression, KeyKind, KeyspaceSettings, NewKeyspace, Placement};
 use trandb_runtime::config::Transport;
+
+/// One storm in this many ends its faults with a stalled or slow disk.
+const DISK_DELAY_PERIOD: u64 = 5;
 
 /// The seed's storm.
 pub fn storm(seed: u64) -> Plan {
@@ -50,6 +53,7 @@ fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
         limit: Duration::from_secs(240),
         ..Plan::calm(seed, nodes)
     };
+    plan.faults.extend(disk_delay(seed, nodes));
     membership(random, &mut plan);
 
     // Clients of a single node never see what another one says. They use founders that stay.
@@ -164,7 +168,8 @@ fn keyspace(random: &mut StdRng) -> Option<NewKeyspace> {
 /// Any faults in one half of the plans; in the other one or two kinds of them, again and again. Some bugs want the same
 /// thing several times, and are hidden where everything else goes wrong as well (Groce et al., Swarm Testing, 2012).
 fn faults(random: &mut StdRng, nodes: usize) -> Vec<Planned> {
-    let mut possible: Vec<Fault> = FAULTS.iter().copied().filter(|fault| fault.nodes_min <= nodes).collect();
+    let is_possible = |fault: &Fault| fault.nodes_min <= nodes && !delays_disk(fault.name);
+    let mut possible: Vec<Fault> = FAULTS.iter().copied().filter(is_possible).collect();
     let kinds = pick(random, &[possible.len(), possible.len(), 2, 1]);
     while possible.len() > kinds {
         possible.swap_remove(random.random_range(0..possible.len()));
@@ -182,6 +187,20 @@ fn faults(random: &mut StdRng, nodes: usize) -> Vec<Planned> {
         .collect()
 }
 
+/// A stalled or slow disk. It lasts longer than other faults, because a node needs up to five seconds to find its disk slow.
+fn disk_delay(seed: u64, nodes: usize) -> Option<Planned> {
+    let random = &mut StdRng::seed_from_u64(seed.rotate_left(37));
+    (seed % DISK_DELAY_PERIOD == DISK_DELAY_PERIOD - 1).then(|| Planned {
+        fault: pick(random, &DISK_DELAYS),
+        strike: Strike {
+            node: random.random_range(0..nodes),
+            lasts: millis(random, 1_000..8_000),
+            random: random.random(),
+        },
+        after: millis(random, 100..1_500),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -193,6 +212,20 @@ mod tests {
         assert!(growing.len() >= 10, "{}", growing.len());
         assert!(growing.iter().all(|plan| plan.quiet.is_some() && plan.crashes_after_changes));
         assert!(growing.iter().any(|plan| plan.settings == [Settings::shipped()]));
+    }
+
+    #[test]
+    fn storms_include_every_disk_delay_on_timed_disks() {
+        let plans: Vec<Plan> = (1..=300).map(storm).collect();
+        for fault in DISK_DELAYS {
+            let has_fault = |plan: &&Plan| plan.faults.iter().any(|planned| planned.fault.name == fault.name);
+            let delayed: Vec<&Plan> = plans.iter().filter(has_fault).collect();
+            assert!(
+                !delayed.is_empty() && delayed.iter().all(|plan| plan.has_timed_disks()),
+                "{}",
+                fault.name
+            );
+        }
     }
 
     #[test]

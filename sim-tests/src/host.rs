@@ -2,6 +2,7 @@
 
 use crate::clock::SimClock;
 use crate::corruption;
+use crate::disk_delay::DiskDelay;
 use crate::net::SimNet;
 use crate::plan::Plan;
 use crate::settings::Settings;
@@ -135,6 +136,7 @@ pub struct Host {
     /// The runtime of its current boot.
     runtime: Mutex<Option<runtime::Id>>,
     work: DiskWork,
+    disk_delay: DiskDelay,
     weather: Weather,
     settings: Vec<Settings>,
     clock: SimClock,
@@ -178,6 +180,13 @@ impl Host {
         let seed = plan.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(index as u32 * 8)
             ^ (index as u64 / 8) << 32;
         let is_of_second = plan.has_second_cluster && index >= plan.founders();
+        let disk_delay = DiskDelay::default();
+        let work = if plan.has_timed_disks() {
+            let (weather, delay, most) = (weather.clone(), disk_delay.clone(), plan.sync_max);
+            DiskWork::Slow(Arc::new(move || weather.sync(most) + delay.current()))
+        } else {
+            DiskWork::Callers
+        };
         Self {
             name: peer_ports.0[index].0.clone(),
             index,
@@ -188,13 +197,8 @@ impl Host {
             zone: index.checked_rem(plan.zones).map(|zone| format!("z{zone}")).unwrap_or_default(),
             region: plan.region_of(index),
             runtime: Mutex::default(),
-            work: match plan.sync_max {
-                Duration::ZERO => DiskWork::Callers,
-                most => {
-                    let weather = weather.clone();
-                    DiskWork::Slow(Arc::new(move || weather.sync(most)))
-                }
-            },
+            work,
+            disk_delay,
             weather: weather.clone(),
             settings: plan.settings.clone(),
             clock: SimClock::ahead(plan.clocks_ms[index]),
@@ -237,6 +241,11 @@ impl Host {
     /// The machine's disk.
     pub fn disk(&self) -> SimDisk {
         self.media().disk.clone()
+    }
+
+    /// The injected delay of the machine's disk.
+    pub fn disk_delay(&self) -> &DiskDelay {
+        &self.disk_delay
     }
 
     /// The member that its node is, if it is one.

@@ -34,6 +34,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::NeverRelay, "broken_link"),
     (Planted::OrphansSkipAnchor, "failover"),
     (Planted::FixedTimeouts, "slow_links"),
+    (Planted::UnfitLeaderStays, "stalled_disk"),
     (Planted::FeedIgnoresIntents, "standby"),
     (Planted::StandbySplitsTransactions, "standby"),
     (Planted::SlotSkipsUnconfirmed, "replication_slot"),

@@ -20,6 +20,7 @@ pub mod clock;
 pub mod cluster;
 pub mod corruption;
 pub mod coverage;
+pub mod disk_delay;
 pub mod draw;
 pub mod entries;
 pub mod fault;

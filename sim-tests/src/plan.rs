@@ -1,6 +1,6 @@
 //! What a seed decides before the simulation starts.
 
-use crate::fault::{Fault, Lane, Strike};
+use crate::fault::{Fault, Lane, Strike, delays_disk};
 use crate::settings::Settings;
 use crate::steps::Step;
 use crate::weather::Climate;
@@ -285,6 +285,13 @@ impl Plan {
     /// Whether the nodes use the default placement.
     pub fn is_colocated(&self) -> bool {
         self.partitions == COLOCATED
+    }
+
+    /// Whether disk operations take simulated time. Otherwise they complete within the call, and cannot be delayed.
+    pub fn has_timed_disks(&self) -> bool {
+        !self.sync_max.is_zero()
+            || self.faults.iter().any(|planned| delays_disk(planned.fault.name))
+            || self.steps.iter().any(|step| matches!(step, Step::Fault { name, .. } if delays_disk(name)))
     }
 
     /// The faults of one lane.

@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use trandb_runtime::fault::let_stumble;
 use trandb_runtime::random::Random;
@@ -85,8 +85,6 @@ struct State {
     /// How long a message takes at the most.
     latency_max: Duration,
     rages: AtomicBool,
-    /// See [`Weather::delay_syncs`].
-    sync_delay_ms: AtomicU64,
     random: Random,
 }
 
@@ -97,7 +95,6 @@ impl Weather {
             climate: plan.climate,
             latency_max: plan.latency_max,
             rages: AtomicBool::new(false),
-            sync_delay_ms: AtomicU64::new(0),
             random: Random::seeded(plan.seed.rotate_left(41)),
         }))
     }
@@ -152,18 +149,13 @@ impl Weather {
         Some(Duration::from_micros(random.between(1, LATE_MAX.as_micros() as u64)))
     }
 
-    /// Adds this time to the syncs of all nodes. It has no effect if [`Plan::sync_max`] is zero.
-    pub fn delay_syncs(&self, delay: Duration) {
-        self.0.sync_delay_ms.store(delay.as_millis() as u64, Ordering::Relaxed);
-    }
-
     /// How long a sync takes that takes up to `most` in good weather, and a tenth of it at least.
     pub fn sync(&self, most: Duration) -> Duration {
         let State { climate, random, .. } = &*self.0;
         let micros = most.as_micros() as u64;
         let usual = Duration::from_micros(random.between(micros / 10, micros));
         if !self.rages() || !happens(random, climate.stuck) {
-            return usual + Duration::from_millis(self.0.sync_delay_ms.load(Ordering::Relaxed));
+            return usual;
         }
         tracing::debug!("a sync takes long");
         most * STUCK

@@ -466,6 +466,37 @@ fn transactions_fail_over_within_a_second_in_both_placements() {
     }
 }
 
+/// Odd seeds spread the leaders, and even seeds use the default placement.
+#[test]
+#[ignore = "ci/scenarios"]
+fn a_cluster_serves_with_stalled_and_slow_disks() {
+    for (scenario, seed) in
+        [("stalled_disk", "2"), ("slow_disk", "1"), ("flapping_disk", "1"), ("all_disks_slow", "2")]
+    {
+        let (ok, report) = simulate(&["--scenario", scenario, "--seed", seed]);
+        assert!(ok, "{scenario}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "long/searches"]
+fn further_seeds_with_stalled_and_slow_disks_hold() {
+    for scenario in ["stalled_disk", "slow_disk", "flapping_disk", "all_disks_slow"] {
+        let (ok, report) = simulate(&["--scenario", scenario, "--seeds", "1..5", "--jobs", "1"]);
+        assert!(ok, "{scenario}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn an_unfit_leader_that_stays_is_found() {
+    let (code, report) =
+        exit_of(&["--scenario", "stalled_disk", "--seed", "2", "--plant", "unfit-leader-stays"]);
+    let is_found = ["the other nodes do not serve", "still leads"].iter().any(|text| report.contains(text));
+    assert!(code == Some(1) && is_found, "{report}");
+}
+
 #[test]
 #[ignore = "long/searches"]
 #[cfg(debug_assertions)]

@@ -25,6 +25,7 @@ mod one_way;
 mod pause;
 mod power_off;
 mod relocate;
+mod sick_disk;
 mod slow;
 mod slow_actor;
 mod split;
@@ -102,7 +103,20 @@ pub const FAULTS: &[Fault] = &[
     relocate::FAULT,
     kill::FAULT,
     false_exit::FAULT,
+    sick_disk::STALLED,
+    sick_disk::SLOW,
+    sick_disk::STALLED_ORACLE,
+    sick_disk::SLOW_ORACLE,
 ];
+
+/// The faults that delay a disk.
+pub const DISK_DELAYS: [Fault; 4] =
+    [sick_disk::STALLED, sick_disk::SLOW, sick_disk::STALLED_ORACLE, sick_disk::SLOW_ORACLE];
+
+/// Whether the fault of this name is one of [`DISK_DELAYS`].
+pub fn delays_disk(name: &str) -> bool {
+    DISK_DELAYS.iter().any(|fault| fault.name == name)
+}
 
 /// Faults that work through hooks which only debug builds have.
 const HOOKED: [&str; 4] =

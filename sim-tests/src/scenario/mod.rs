@@ -36,6 +36,7 @@ mod replication_slot;
 mod rollback;
 mod round_trips;
 pub mod scale;
+mod sick_disks;
 mod sleeping_groups;
 mod slow_links;
 mod standby;
@@ -97,6 +98,10 @@ pub const SCENARIOS: &[Scenario] = &[
     panic_with_entries_in_flight::SCENARIO,
     panic_during_startup::SCENARIO,
     leader_disk_full::SCENARIO,
+    sick_disks::STALLED,
+    sick_disks::SLOW,
+    sick_disks::FLAPPING,
+    sick_disks::ALL_SLOW,
     leadership_transfer::SCENARIO,
     followers_restart_in_lease::SCENARIO,
     crash_during_demotion::SCENARIO,

@@ -104,9 +104,9 @@ fn relocates_keyspace(plan: &Plan) -> bool {
 
 async fn slow_disks(cluster: &Cluster) {
     sleep(CALM).await;
-    cluster.weather().delay_syncs(SYNC_DELAY);
+    cluster.slow_disks(SYNC_DELAY);
     sleep(SLOW_DISKS).await;
-    cluster.weather().delay_syncs(Duration::ZERO);
+    cluster.slow_disks(Duration::ZERO);
 }
 
 /// Runs the writers and readers during `events`, and then checks the scans. The keyspace's leaders are in the region `leading` by then.
