@@ -77,7 +77,7 @@ compare BASELINE CANDIDATE *ARGS:
 benchmarks *ARGS:
     bench/report/run {{ARGS}}
 
-# An hour of mixed load with backups, a rolling restart and kills (--help lists the options)
+# An hour of mixed load with backups, restarts, kills, sick disks and a user who hoards memory (--help lists the options)
 endurance *ARGS:
     cargo build --release --bin trandb-node --bin trandb
     bench/endurance.py target/release {{ARGS}}

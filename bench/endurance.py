@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs SQL and key-value load on three nodes, with backups, a rolling restart and regular kills.
+"""Runs SQL and key-value load on three nodes, with backups, a rolling restart, kills, hung and slow disks, and a user who hoards memory.
 
-Prints the share of requests that succeeded within a second. Exits with 1 if a write is lost, a refused one appears, a backup does not restore, or
-memory grows. Needs the packages in bench/sql/requirements.txt.
+Prints the share of requests that succeeded within a second. Exits with 1 if a write is lost, a refused one appears, a backup does not restore, a
+node exits, memory grows, or a request fails without a fault that excuses it. Needs a C compiler, and the packages in bench/sql/requirements.txt.
 """
 
 import argparse
@@ -19,13 +19,15 @@ import threading
 import time
 from collections import Counter
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import psycopg
-from longrun import latency, memory, verify
+from longrun import disks, latency, memory, verify
+from longrun.hoarder import Hoarder
 from longrun.kv_client import KvClient
 from longrun.load import REQUEST_SECONDS_MAX, Client
-from longrun.nodes import Cluster
+from longrun.nodes import Cluster, Step
 from longrun.sql_client import SCHEMA, SqlClient, connect
 from workloads import HTTP, NEXT_NODE, POSTGRES, output, positive, require, run_script
 
@@ -37,15 +39,20 @@ BACKUP_SECONDS_MAX = 180
 # The trace omits faster requests, unless they were retried.
 TRACE_SECONDS_MIN = 0.1
 DIFFERENCES_PRINTED_MAX = 20
+# A round has the hoarder, a hung disk and a slow disk. Only complete rounds are run.
+ROUND_SECONDS_MIN, ROUND_SECONDS_MAX = 180, 300
+# Shares of a round. By default, a kill falls in its middle.
+HOARDING_AT, HOARDING_SHARE, HUNG_DISK_AT, SLOW_DISK_AT = 0.08, 0.35, 0.66, 0.83
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("programs", type=Path, help="the directory with trandb-node and trandb")
-    parser.add_argument("--minutes", type=positive, default=60, help="the duration of the load")
+    parser.add_argument("--minutes", type=positive, default=60, help="the duration of the load; 3 are enough for every kind of fault")
     parser.add_argument("--kill-every", type=positive, default=300, metavar="SECONDS", help="the time between kills")
     parser.add_argument("--down", type=positive, default=10, metavar="SECONDS", help="the time until a killed node is restarted")
     parser.add_argument("--rate", type=positive, default=200, help="requests per second, half of them SQL")
+    parser.add_argument("--memory", type=positive, default=256, metavar="MIB", help="the memory limit of each node")
     parser.add_argument("--port", type=positive, default=9600, help="the first of 40 ports")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures to this file")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the data, the logs and trace.jsonl in this new directory")
@@ -60,6 +67,7 @@ def parse_options() -> argparse.Namespace:
     options.programs = options.programs.absolute()
     for program in ("trandb-node", "trandb"):
         require(options.programs / program, "build it with cargo build --release")
+    require("cc", "install a C compiler")
     return options
 
 
@@ -73,6 +81,7 @@ def describe(options: argparse.Namespace) -> dict[str, object]:
         "minutes": options.minutes,
         "kill_every_seconds": options.kill_every,
         "down_seconds": options.down,
+        "memory_limit_mib": options.memory,
         "requests_per_second": options.rate,
         "connections": 2 * CLIENTS_PER_INTERFACE,
     }
@@ -86,17 +95,19 @@ class Run:
         self.sql_clients = [SqlClient(number, [port + POSTGRES for port in cluster.ports]) for number in numbers]
         self.kv_clients = [KvClient(number, [port + HTTP for port in cluster.ports]) for number in numbers]
         self.clients: list[Client] = [*self.sql_clients, *self.kv_clients]
+        self.disks, self.hoarder = disks.Disks(cluster), Hoarder(cluster)
         self.samples: list[memory.Sample] = []
         self.start = self.end = 0.0
 
     def prepare(self) -> None:
         with connect([port + POSTGRES for port in self.cluster.ports]) as connection:
-            for statement in SCHEMA:
+            for statement in [*SCHEMA, *disks.SCHEMA]:
                 connection.execute(statement.encode())
             for sql_client in self.sql_clients:
                 sql_client.populate(connection)
         for kv_client in self.kv_clients:
             kv_client.populate()
+        self.hoarder.prepare()
         self.cluster.command("backup", "schedule", self.destination, *BACKUP_SCHEDULE)
 
     def _check_progress(self) -> None:
@@ -111,8 +122,18 @@ class Run:
             gc.freeze()
             self._check_progress()
 
+    def _plan(self) -> list[Step]:
+        seconds = 60 * self.options.minutes
+        plan = self.cluster.plan_faults(seconds, self.options.kill_every, self.options.down)
+        length = min(max(seconds, ROUND_SECONDS_MIN), ROUND_SECONDS_MAX)
+        for start in range(0, seconds - length + 1, length):
+            plan.append((start + HOARDING_AT * length, partial(self.hoarder.hoard, HOARDING_SHARE * length)))
+            plan.append((start + HUNG_DISK_AT * length, partial(self.disks.inject, disks.HUNG)))
+            plan.append((start + SLOW_DISK_AT * length, partial(self.disks.inject, disks.SLOW)))
+        return sorted(plan, key=lambda step: step[0])
+
     def apply_load(self) -> None:
-        plan = self.cluster.plan_faults(60 * self.options.minutes, self.options.kill_every, self.options.down)
+        plan = self._plan()
         self.start = time.monotonic()
         self.end = self.start + 60 * self.options.minutes
         schedule = (self.start, self.end, self.options.rate / len(self.clients))
@@ -148,7 +169,7 @@ class Run:
         sys.exit(f"the schedule took no backup for {BACKUP_SECONDS_MAX} s:\n{self.cluster.command('job', 'list')}")
 
     def _fresh_node(self, name: str) -> Cluster:
-        return Cluster(self.options.programs, self.home / name, self.options.port + NEXT_NODE * NODES, 1)
+        return Cluster(self.options.programs, self.home / name, self.options.port + NEXT_NODE * NODES, 1, self.options.memory)
 
     def check_data(self) -> dict[str, int | bool]:
         finished = datetime.now(UTC)
@@ -181,6 +202,9 @@ class Run:
 
     def figures(self) -> dict[str, object]:
         outcomes = [outcome for client in self.clients for outcome in client.outcomes]
+        for outcome in latency.unexcused_failures(outcomes, self.cluster.faults)[:DIFFERENCES_PRINTED_MAX]:
+            print(f"{outcome.started - self.start:5.0f} s: {outcome.kind} failed {outcome.errors[0]}", file=sys.stderr)
+
         causes = Counter(fault.cause for fault in self.cluster.faults)
         retries = sum((client.retries for client in self.clients), Counter[str]())
         return {
@@ -190,7 +214,9 @@ class Run:
             "writes_acknowledged": sum(outcome.kind in WRITES for outcome in outcomes),
             **latency.figures(outcomes, self.cluster.faults),
             **{f"retries_after_{code}": count for code, count in sorted(retries.items())},
-            **memory.figures(self.samples, self.start, self.end),
+            **self.disks.figures(),
+            **self.hoarder.figures(),
+            **memory.figures(self.samples, self.cluster, self.start, self.end),
         }
 
     def write_trace(self) -> None:
@@ -214,7 +240,7 @@ def main() -> None:
         if options.keep:
             options.keep.mkdir()
         home = options.keep.absolute() if options.keep else Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        run = Run(stack.enter_context(Cluster(options.programs, home / "cluster", options.port, NODES)), home, options)
+        run = Run(stack.enter_context(Cluster(options.programs, home / "cluster", options.port, NODES, options.memory)), home, options)
         stack.callback(run.write_trace)
         run.prepare()
         run.apply_load()
@@ -229,6 +255,12 @@ def main() -> None:
         sys.exit("the data differs from the acknowledged writes")
     if result["memory_is_level"] is False:
         sys.exit("memory grows")
+    if not result["memory_is_bounded"]:
+        sys.exit("a node used so much more than its memory limit that it would have been killed")
+    if result["requests_failed_unexcused"]:
+        sys.exit("requests failed without a fault that excuses them")
+    if errors := run.hoarder.unexpected_errors():
+        sys.exit(f"the hoarder got errors that no limit explains: {', '.join(errors)}")
 
 
 if __name__ == "__main__":

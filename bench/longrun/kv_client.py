@@ -9,6 +9,7 @@ import time
 from typing import NamedTuple
 
 from .load import ATTEMPT_SECONDS_MAX, AttemptFailed, Client, Request, expect
+from .users import ADMIN
 
 KEYS_PER_CLIENT = 500
 COUNTERS_PER_CLIENT = 20
@@ -66,7 +67,7 @@ class KvClient(Client):
             self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=ATTEMPT_SECONDS_MAX)
 
         try:
-            self.connection.request(method, f"/keys/{key}", body, headers or {})
+            self.connection.request(method, f"/keys/{key}", body, ADMIN.http_headers() | (headers or {}))
             reply = self.connection.getresponse()
             response = Response(reply.status, reply.read().decode(), reply.getheader("ETag", ""))
         except (OSError, http.client.HTTPException) as error:

@@ -17,6 +17,7 @@ ATTEMPT_SECONDS_MAX = 10
 BACKOFF_SECONDS_MIN, BACKOFF_SECONDS_MAX = 0.01, 0.3
 # Clients reconnect this often, as a pool does, so that a restarted node gets connections again.
 CONNECTION_SECONDS_MAX = 60
+CONFLICTS = {"sql_40001", "sql_40P01", "http_409"}
 
 
 class Violation(Exception):
@@ -45,6 +46,8 @@ class Outcome:
     seconds: float = 0
     # True after an error that an application would not retry. The request is repeated anyway, to keep the model exact.
     failed: bool = False
+    # True after any error but a conflict between transactions.
+    interrupted: bool = False
     errors: list[str] = field(default_factory=list)
 
     def missed(self) -> bool:
@@ -97,6 +100,7 @@ class Client(abc.ABC):
                     raise TimeoutError(f"{request.kind} still fails after {REQUEST_SECONDS_MAX} s: {failure}") from failure
                 in_doubt |= failure.in_doubt
                 outcome.failed |= not failure.transient
+                outcome.interrupted |= failure.code not in CONFLICTS
                 outcome.errors.append(f"after {elapsed:.3f} s: {failure}")
                 self.retries[failure.code] += 1
                 time.sleep(backoff * random.uniform(0.5, 1))

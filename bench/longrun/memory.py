@@ -5,6 +5,8 @@ The measure is a node's anonymous resident memory, which excludes the program's 
 - The mean of all nodes in the last quarter of the run, against the second quarter. This finds growth that survives a restart.
 - The second half of a process's life against the first, after its warm-up, as the median of all processes. This finds leaks that the kills would hide.
 
+Both leave out the samples of a node while the hoarder uses it, and shortly afterwards. Those count only for the peak.
+
 History need not fill `storage.history_ms` first: it leaves memory at each checkpoint.
 """
 
@@ -19,7 +21,11 @@ from typing import NamedTuple
 
 from .nodes import Cluster
 
-SAMPLE_SECONDS = 5
+SAMPLE_SECONDS = 2
+# The allocator returns freed memory gradually.
+RELEASE_SECONDS = 30
+# The default limit is this share of the machine. A node that outgrows such a machine would have been killed.
+LIMIT_SHARE = 0.7
 WARM_UP_SECONDS = 120
 # Shorter runs and processes are not judged, because their caches are still filling.
 RUN_SECONDS_MIN = 1200
@@ -28,6 +34,7 @@ PROCESS_SECONDS_MIN = 480
 
 class Sample(NamedTuple):
     time: float
+    node: int
     pid: int
     anonymous_mib: float
     resident_mib: float
@@ -47,11 +54,11 @@ def allowance(mib: float) -> float:
 
 def sample(cluster: Cluster, samples: list[Sample], stop: threading.Event) -> None:
     while not stop.wait(SAMPLE_SECONDS):
-        for node in cluster.nodes:
+        for index, node in enumerate(cluster.nodes):
             # A node that is down has no status, or none with these fields.
             with contextlib.suppress(OSError, KeyError):
                 kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path(f"/proc/{node.process.pid}/status").read_text()))
-                samples.append(Sample(time.monotonic(), node.process.pid, int(kib["RssAnon"]) / 1024, int(kib["VmRSS"]) / 1024))
+                samples.append(Sample(time.monotonic(), index, node.process.pid, int(kib["RssAnon"]) / 1024, int(kib["VmRSS"]) / 1024))
 
 
 def mean_between(samples: list[Sample], start: float, end: float) -> float:
@@ -76,9 +83,16 @@ def growth_of_median_process(samples: list[Sample]) -> Growth | None:
     return sorted(growths, key=Growth.excess)[len(growths) // 2] if growths else None
 
 
-def figures(samples: list[Sample], start: float, end: float) -> dict[str, float | bool | None]:
+def figures(samples: list[Sample], cluster: Cluster, start: float, end: float) -> dict[str, float | bool | None]:
     """`memory_is_level` is None if the run is too short to tell."""
-    run, process = growth_of_run(samples, start, end), growth_of_median_process(samples)
+    hoarding = [fault for fault in cluster.faults if fault.cause == "hoarding"]
+    calm = [
+        sample
+        for sample in samples
+        if not any(fault.node == sample.node and fault.start <= sample.time <= fault.end + RELEASE_SECONDS for fault in hoarding)
+    ]
+    run, process = growth_of_run(calm, start, end), growth_of_median_process(calm)
+    peak = max(sample.anonymous_mib for sample in samples)
     level = run.excess() <= 0 and (process is None or process.excess() <= 0)
     return {
         "memory_is_level": level if round(end - start) >= RUN_SECONDS_MIN else None,
@@ -86,5 +100,7 @@ def figures(samples: list[Sample], start: float, end: float) -> dict[str, float 
         "node_anonymous_mib_last_quarter": round(run.after_mib, 1),
         "median_process_anonymous_mib_first_half": round(process.before_mib, 1) if process else None,
         "median_process_anonymous_mib_second_half": round(process.after_mib, 1) if process else None,
+        "memory_is_bounded": peak <= cluster.memory_mib / LIMIT_SHARE,
+        "node_anonymous_mib_max": round(peak, 1),
         "node_resident_mib_max": round(max(sample.resident_mib for sample in samples), 1),
     }

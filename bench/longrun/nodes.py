@@ -1,6 +1,7 @@
-"""Nodes with default settings that can be stopped and restarted, and the schedule of faults."""
+"""Nodes that can be stopped and restarted, and the schedule of kills."""
 
 import json
+import os
 import subprocess
 import sys
 import time
@@ -12,9 +13,17 @@ from typing import Any, NamedTuple
 
 from workloads import HTTP, NEXT_NODE, PEER, Node, output
 
+from .users import ADMIN
+
 # A node drains requests for up to 30 seconds.
 STOP_SECONDS_MAX = 60
-CAUSES = ["leader_kill", "follower_kill", "restart_after_kill", "rolling_restart"]
+ELECTION_SECONDS_MAX = 10
+NODE_CAUSES = ["leader_kill", "follower_kill", "restart_after_kill", "rolling_restart"]
+DISK_CAUSES = ["hung_disk", "slow_disk"]
+CAUSES = [*NODE_CAUSES, *DISK_CAUSES, "hoarding"]
+
+# Seconds from the start of the load, and what happens then.
+Step = tuple[float, Callable[[], None]]
 
 
 class Fault(NamedTuple):
@@ -26,19 +35,23 @@ class Fault(NamedTuple):
 
 def get(port: int, path: str) -> str:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{port + HTTP}{path}", timeout=10) as response:
+    request = urllib.request.Request(f"http://127.0.0.1:{port + HTTP}{path}", headers=ADMIN.http_headers())
+    with opener.open(request, timeout=10) as response:
         return str(response.read().decode())
 
 
 class Cluster:
-    def __init__(self, programs: Path, home: Path, port: int, size: int) -> None:
-        self.programs, self.home = programs, home
+    def __init__(self, programs: Path, home: Path, port: int, size: int, memory_mib: int) -> None:
+        self.programs, self.home, self.memory_mib = programs, home, memory_mib
+        self.library, self.password_file = home / "sync_faults.so", home / "password"
         self.ports = [port + NEXT_NODE * nth for nth in range(size)]
         self.nodes: list[Node] = []
         self.faults: list[Fault] = []
 
     def __enter__(self) -> "Cluster":
-        self.home.mkdir()
+        self.home.mkdir(mode=0o700)
+        self.password_file.write_text(ADMIN.password)
+        output("cc", "-O2", "-shared", "-fPIC", "-o", self.library, Path(__file__).with_name("sync_faults.c"))
         try:
             for port in self.ports:
                 self.nodes.append(self._start(port))
@@ -58,9 +71,15 @@ class Cluster:
         command = [f"{self.programs}/trandb-node", "--data-dir", f"{self.home}/{port}", "--port-base", str(port), "--end-with-parent"]
         if len(self.ports) > 1:
             command += ["--seeds", ",".join(f"127.0.0.1:{seed + PEER}" for seed in self.ports)]
+        environment = os.environ | {
+            "TRANDB_AUTH__ADMIN_PASSWORD_FILE": str(self.password_file),
+            "TRANDB_MEMORY__LIMIT": f"{self.memory_mib}MiB",
+            "LD_PRELOAD": str(self.library),
+            "SYNC_FAULTS": str(self.home),
+        }
         log = self.home / f"{port}.log"
         with log.with_suffix(".out").open("wb") as out, log.open("ab") as errors:
-            return Node(subprocess.Popen(command, stdout=out, stderr=errors), port, log)
+            return Node(subprocess.Popen(command, stdout=out, stderr=errors, env=environment), port, log)
 
     def _restart(self, index: int) -> None:
         self.nodes[index] = self._start(self.ports[index])
@@ -68,7 +87,8 @@ class Cluster:
 
     def command(self, *arguments: str | Path) -> str:
         addresses = ",".join(f"127.0.0.1:{port}" for port in self.ports)
-        return output(self.programs / "trandb", "--addr", addresses, "--output", "json", *arguments)
+        login = ["--user", ADMIN.name, "--password-file", str(self.password_file)]
+        return output(self.programs / "trandb", "--addr", addresses, *login, "--output", "json", *arguments)
 
     def backups(self, destination: Path) -> list[dict[str, Any]]:
         return list(json.loads(self.command("backup", "list", destination)))
@@ -78,8 +98,32 @@ class Cluster:
             if node.process.poll() is not None:
                 sys.exit(f"a node exited with {node.process.returncode}:\n{node.log.read_text()[-4000:]}")
 
+    def _status(self, index: int) -> dict[str, Any]:
+        return dict(json.loads(get(self.ports[index], "/admin/cluster")))
+
+    def oracle(self) -> int:
+        """The node that leads the system group."""
+        deadline = time.monotonic() + ELECTION_SECONDS_MAX
+        while time.monotonic() < deadline:
+            for index in range(len(self.nodes)):
+                status = self._status(index)
+                if status["partitions"][0]["leader"] == status["answered_by"]:
+                    return index
+            time.sleep(0.1)
+        sys.exit("the system group has no leader")
+
+    def has_unfit_node(self) -> bool:
+        return any("is unfit to lead" in line for line in self._status(0)["health"]["details"])
+
+    def sync_fault_file(self, index: int, suffix: str) -> Path:
+        """The file whose existence delays a node's syncs."""
+        pid = self.nodes[index].process.pid
+        if self.library.name not in Path(f"/proc/{pid}/maps").read_text():
+            sys.exit("trandb-node ignores LD_PRELOAD: disk faults need a dynamically linked program")
+        return self.home / f"{pid}.{suffix}"
+
     def partitions_led(self, index: int) -> int:
-        status = json.loads(get(self.ports[index], "/admin/cluster"))
+        status = self._status(index)
         return sum(partition["leader"] == status["answered_by"] for partition in status["partitions"])
 
     def kill(self, index: int, down_seconds: int) -> None:
@@ -102,10 +146,10 @@ class Cluster:
             self._restart(index)
             self.faults.append(Fault("rolling_restart", index, stopped, time.monotonic()))
 
-    def plan_faults(self, seconds: int, kill_every: int, down_seconds: int) -> list[tuple[float, Callable[[], None]]]:
+    def plan_faults(self, seconds: int, kill_every: int, down_seconds: int) -> list[Step]:
         """Kills in rotation, beginning with the node that leads now, and a rolling restart between the second kill and the third."""
         leader = max(range(len(self.nodes)), key=self.partitions_led)
-        plan: list[tuple[float, Callable[[], None]]] = [(min(2 * kill_every, seconds / 2), self.rolling_restart)]
-        for nth, offset in enumerate(range(kill_every // 2, seconds, kill_every)):
+        plan: list[Step] = []
+        for nth, offset in enumerate(range(min(kill_every, seconds) // 2, seconds, kill_every)):
             plan.append((offset, partial(self.kill, (leader + nth) % len(self.nodes), down_seconds)))
-        return sorted(plan, key=lambda step: step[0])
+        return [*plan, (min(2 * kill_every, seconds / 2), self.rolling_restart)]

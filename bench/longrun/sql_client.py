@@ -6,6 +6,7 @@ from collections.abc import Callable
 import psycopg
 
 from .load import ATTEMPT_SECONDS_MAX, AttemptFailed, Client, Request, Violation, expect
+from .users import ADMIN, User
 
 Connection = psycopg.Connection[tuple[object, ...]]
 
@@ -25,12 +26,13 @@ UNKNOWN_OUTCOME = "40003"
 ADD_TO_BALANCE = "UPDATE accounts SET balance = balance + %s WHERE id = %s"
 
 
-def connect(ports: list[int]) -> Connection:
+def connect(ports: list[int], user: User = ADMIN) -> Connection:
     return psycopg.connect(
         host=",".join("127.0.0.1" for _ in ports),
         port=",".join(map(str, ports)),
-        user="trandb",
-        dbname="trandb",
+        user=user.name,
+        password=user.password,
+        dbname=user.database,
         load_balance_hosts="random",
         connect_timeout=2,
         options=f"-c statement_timeout={ATTEMPT_SECONDS_MAX}s",
