@@ -7,6 +7,7 @@ mod elastic;
 mod evicted_expiry;
 mod failures;
 mod health;
+mod hung_disk;
 mod idle;
 mod invitations;
 mod joining;

@@ -1,0 +1,81 @@
+//! A node whose syncs do not return, by the library that the endurance run preloads.
+
+use crate::harness::{Cluster, Node, eventually, request_within};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+use trandb_cluster::health::Health;
+
+/// So many that each partition has some.
+const KEYS: usize = 16;
+
+/// A request that reaches the hung leader is abandoned after this time, and repeated.
+const ATTEMPT_MAX: Duration = Duration::from_secs(2);
+
+/// Starts three nodes, each of which hangs while `faults` has a file `PID.hung`.
+fn start(faults: &Path) -> Cluster {
+    let (source, library) = (faults.join("sync_faults.c"), faults.join("sync_faults.so"));
+    std::fs::write(&source, include_str!("../../bench/longrun/sync_faults.c")).expect("is writable");
+    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status();
+    assert!(compiled.expect("cc runs").success());
+
+    let environment =
+        vec![("LD_PRELOAD", library.display().to_string()), ("SYNC_FAULTS", faults.display().to_string())];
+    Cluster::start_with(3, &["--partitions", "2"], environment)
+}
+
+fn put(node: &Node, key: usize, value: &str) {
+    let path = format!("/keys/k{key}");
+    eventually("a write", || {
+        match request_within(ATTEMPT_MAX, &node.ports.http, "PUT", &path, &[], value.as_bytes()) {
+            Ok(answer) if answer.status == 200 => Ok(()),
+            Ok(answer) => Err(answer.text()),
+            Err(error) => Err(error.to_string()),
+        }
+    });
+}
+
+fn wait_health(node: &Node, is_ready: bool, detail: &str) {
+    eventually(detail, || {
+        let answer = node.http_once("GET", "/readyz", &[], b"");
+        let health: Health = serde_json::from_slice(&answer.body).expect("a health report");
+        let is_named = health.details.iter().any(|line| line == detail);
+        if is_named && (answer.status == 200) == is_ready { Ok(()) } else { Err(answer.text()) }
+    });
+}
+
+#[test]
+#[ignore = "ci"]
+fn healthy_nodes_serve_and_name_a_leader_whose_disk_hangs() {
+    let faults = tempfile::tempdir().expect("a folder");
+    let mut cluster = start(faults.path());
+    cluster.wait_voters(3);
+    let leader = eventually("a system leader", || cluster.nodes[0].view().partitions[0].leader.ok_or("none"));
+    let place = cluster.nodes.iter().position(|node| node.view().answered_by == leader).expect("a member");
+    let [sick, writer, reader] = [0, 1, 2].map(|next| &cluster.nodes[(place + next) % 3]);
+
+    let hung = faults.path().join(format!("{}.hung", sick.process_id()));
+    std::fs::write(&hung, "").expect("is writable");
+    for key in 0..KEYS {
+        put(writer, key, "written");
+        assert_eq!(reader.http("GET", &format!("/keys/k{key}"), &[], b"").text(), "written");
+    }
+
+    let detail = format!("{leader} is unfit to lead: its disk is not responding");
+    for (node, is_ready) in [(sick, false), (writer, true), (reader, true)] {
+        wait_health(node, is_ready, &detail);
+    }
+    eventually("the gauge", || match sick.metric("trandb_unfit", &["disk_stalled"]) {
+        found if found > 0.0 => Ok(()),
+        found => Err(found),
+    });
+    eventually("other leaders", || {
+        let view = writer.view();
+        let has_moved = view.partitions.iter().all(|group| group.leader.is_some_and(|id| id != leader));
+        if has_moved { Ok(()) } else { Err(format!("{view:?}")) }
+    });
+
+    std::fs::remove_file(&hung).expect("was written");
+    cluster.nodes[place].wait_ready();
+    assert_eq!(cluster.wait_identical(3), KEYS as u64);
+}
