@@ -16,6 +16,7 @@ mod ingest;
 pub(crate) mod large_schemas;
 mod large_values;
 mod maintenance;
+mod memory_owners;
 mod migration_locks;
 mod migrations;
 mod pushdown;

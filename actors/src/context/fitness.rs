@@ -37,6 +37,14 @@ impl NodeContext {
         self.is_node_up(node) && !routes.stopping.contains(&node) && self.unfit_at(routes, node).is_none()
     }
 
+    /// Whether a node would lead better than one that is unfit. A slow disk is still better than a stalled one.
+    pub(crate) fn is_fitter(&self, routes: &Routes, node: NodeId, than: NodeId) -> bool {
+        let verdicts = (self.unfit_at(routes, node), self.unfit_at(routes, than));
+        self.is_node_up(node)
+            && !routes.stopping.contains(&node)
+            && matches!(verdicts, (None, _) | (Some(Unfit::DiskSlow), Some(Unfit::DiskStalled)))
+    }
+
     /// Whether a node should leave the leadership of a group to others.
     pub(crate) fn steps_aside(&self, node: NodeId, group: PartitionId) -> bool {
         if node == self.node && self.unfit().is_none() {
@@ -44,7 +52,7 @@ impl NodeContext {
         }
         let routes = self.routes.borrow().clone();
         self.unfit_at(&routes, node).is_some()
-            && is_majority(routes.voters(group).unwrap_or_default(), |voter| self.is_fit(&routes, voter))
+            && is_majority(routes.voters(group).unwrap_or_default(), |voter| self.is_fitter(&routes, voter, node))
     }
 
     /// Why a reachable node takes no puts now: it lacks memory or disk space.

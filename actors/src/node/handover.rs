@@ -21,32 +21,46 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// Gives every group that this node leads to another replica that is up and may lead. Ends early when there is none.
 pub(super) async fn hand_over(context: &NodeContext) {
-    let _ = tokio::time::timeout(HAND_OVER_MAX, give_away(context, false)).await;
+    let _ = tokio::time::timeout(HAND_OVER_MAX, give_away(context, Scope::Led)).await;
+}
+
+/// The same for as long as this is awaited, with the groups that this node comes to lead.
+pub(super) async fn keep_handing_over(context: &NodeContext) {
+    give_away(context, Scope::Continuously).await;
 }
 
 /// Gives away the groups that have a fit majority without this node, for as long as this is awaited.
 pub(super) async fn step_aside(context: &NodeContext) {
-    give_away(context, true).await;
+    give_away(context, Scope::WhileUnfit).await;
 }
 
-async fn give_away(context: &NodeContext, for_ever: bool) {
+#[derive(Clone, Copy, PartialEq)]
+enum Scope {
+    Led,
+    Continuously,
+    WhileUnfit,
+}
+
+async fn give_away(context: &NodeContext, scope: Scope) {
     let begun = Instant::now();
     let mut handover = Handover::default();
     let mut under_way = FuturesUnordered::new();
     loop {
         let (mut led, mut fit) = (led(context), successors(context));
         let routes = context.routes.borrow().clone();
-        if for_ever {
+        if scope == Scope::WhileUnfit {
             led.retain(|&group, _| context.steps_aside(context.node, group));
+            fit.retain(|&node| context.is_fitter(&routes, node, context.node));
         }
-        if for_ever || fit.iter().any(|&node| context.is_fit(&routes, node)) {
+        let is_fit = |node: &NodeId| context.is_fit(&routes, *node) && fit.contains(node);
+        if led.values().all(|voters| voters.iter().any(is_fit)) {
             fit.retain(|&node| context.is_fit(&routes, node));
         }
         for (group, to) in handover.next(ms_since(begun), &led, &fit) {
             under_way.push(transfer(context, group, to));
         }
         // The next leader may still need this node's vote.
-        if !for_ever && under_way.is_empty() && !handover.goes_on(&led, &fit) {
+        if scope == Scope::Led && under_way.is_empty() && !handover.goes_on(&led, &fit) {
             return;
         }
         tokio::select! {

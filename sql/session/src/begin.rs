@@ -86,6 +86,7 @@ impl Session {
         }
         let isolation = self.effective_isolation(begin);
         let mut store = self.shared.database.begin(Begin { at, isolation, ..begin }).await?;
+        store.charge_to(&self.account);
         if has_past_catalog {
             // An index that was made later has no entries of then.
             let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut *store, &catalog)).await?));
@@ -93,7 +94,7 @@ impl Session {
                 Arc::new(Arc::unwrap_or_clone(past).with_temporary_of(&catalog).with_access_of(&catalog));
         }
         if begin.once.is_none() || !self.temporary.is_empty() {
-            store = self.temporary.store(store, self.shared.statement_bytes_max);
+            store = self.temporary.store(store, self.shared.clone());
         }
         if begin.once.is_none() && self.shared.database.can_ingest() {
             store = Box::new(Ingesting::new(

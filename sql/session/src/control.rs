@@ -105,7 +105,7 @@ impl Session {
                 self.change_setting(name, None, false).and_then(|()| done("RESET"))
             }
             Statement::Fetch { cursor, direction, returns_rows } => {
-                Box::pin(self.fetch(&cursor.name, *direction, *returns_rows)).await
+                Box::pin(self.fetch(&cursor.name, *direction, *returns_rows, None)).await
             }
             Statement::Close(cursor) => self.close(cursor.as_ref().map(|cursor| &*cursor.name)),
             Statement::Discard(what) => Box::pin(self.discard(*what)).await,
@@ -178,7 +178,7 @@ impl Session {
                 format!("{tag} cannot run inside a transaction block"),
             ));
         }
-        self.temporary = super::Temporary::default();
+        self.temporary = super::Temporary::new(&self.account);
         if what == Discard::All {
             self.discard_sequence_values();
             self.prepared.clear();

@@ -3,7 +3,7 @@
 use super::planning::{Plans, Summary};
 use super::routines::{Demand, Outcome};
 use super::{Answer, Planned, Prepared, Receiver, Session};
-use crate::cursors::Unfetched;
+use crate::cursors::{CursorQuery, Prefix};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{Amendment, CATALOG, Once};
@@ -19,7 +19,7 @@ use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::value::{Row, Value, weight};
 
 /// Bytes of rows from which on an answer is handed on while it is made. Smaller ones can be made again if something comes between.
-const HANDED_ON_FROM: usize = 4 << 20;
+pub(super) const HANDED_ON_FROM: usize = 4 << 20;
 
 /// A statement that has its snapshot and its plan.
 struct Ready {
@@ -37,7 +37,8 @@ struct Executed {
     count: u64,
     /// The rows before `rows`, which a [`Receiver`] has taken.
     taken: u64,
-    unfetched: Option<Box<Unfetched>>,
+    /// The rest of a query whose rows were not all demanded.
+    suspended: Option<Box<CursorQuery>>,
 }
 
 fn command_tag(planned: &Planned, count: u64) -> String {
@@ -70,22 +71,19 @@ impl Session {
             return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
         }
         let mut ready = self.make_ready(prepared, statement, params).await?;
-        let Executed { rows, count, taken, unfetched } =
+        let Executed { rows, count, taken, suspended } =
             self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
 
         let tag = command_tag(&ready.planned, count);
         let Some(rows) = rows else { return Ok(Answer::Done(tag)) };
         let fields = ready.planned.fields().to_vec();
-        let names = ready.plans.summary.shows_names.then_some(ready.environment);
-        match statement {
-            Statement::Declare(declared) => {
-                self.declare(declared, prepared.full_text(), (fields, rows), names, unfetched)
-            }
-            _ => {
-                self.routines.unfetched = unfetched;
-                Ok(Answer::Rows { fields, rows, tag, names, taken })
-            }
+        if let Statement::Declare(declared) = statement {
+            let opened = (fields, rows, suspended);
+            return Box::pin(self.declare(declared, prepared.full_text(), opened, ready.environment)).await;
         }
+        self.routines.suspended = suspended;
+        let names = ready.plans.summary.shows_names.then_some(ready.environment);
+        Ok(Answer::Rows { fields, rows, tag, names, taken })
     }
 
     /// The same for a function's query or change, which needs no command tag.
@@ -97,7 +95,7 @@ impl Session {
     ) -> Result<Outcome> {
         let mut ready = self.make_ready(prepared, statement, params).await?;
         let executed = self.run_ready(&mut ready, prepared, statement, params, None).await?;
-        self.routines.unfetched = executed.unfetched;
+        self.routines.suspended = executed.suspended;
         Ok(Outcome {
             rows: executed.rows.map(|rows| (ready.plans.shared_fields(), rows)),
             count: Some(executed.count),
@@ -218,16 +216,14 @@ impl Session {
         }
 
         let executed = match &*ready.planned {
-            Planned::Query(query) => {
-                self.run_query((query, summary), statement, params, environment, receiver).await
-            }
+            Planned::Query(query) => self.run_query((query, ready), statement, params, receiver).await,
             Planned::Change(change, _) => {
                 let receiver = receiver.map(|(receiver, taken)| (receiver, taken, ready.planned.fields()));
                 self.run_change((change, summary), statement, params, environment, receiver).await
             }
             Planned::Other => Err(SqlError::internal("a statement has no plan")),
         };
-        if let (Some(watched), Ok(_)) = (watched, &executed) {
+        if let (Some(watched), Ok(Executed { suspended: None, .. })) = (watched, &executed) {
             self.end_watched(execution, watched, &ready.planned);
         }
         self.end_statement();
@@ -271,35 +267,43 @@ impl Session {
         }
     }
 
+    /// How much of a query its statement runs, unless that is all.
+    fn prefix_of(&self, query: &Query, statement: &Statement) -> Option<Prefix> {
+        let rows = match (statement, self.nesting.demand) {
+            (Statement::Declare(_), _) | (_, Demand::Cursor) => 0,
+            (_, Demand::All | Demand::First(_)) => return None,
+            _ if SingleRowQuery::of(&query.plan).is_some() => return None,
+            (_, Demand::Portal(prefix)) => return Some(prefix),
+            (_, Demand::Loop) => self.loop_rows(query.plan.is_volatile(), true),
+        };
+        Some(Prefix { rows, is_final: false })
+    }
+
     async fn run_query(
         &mut self,
-        (query, summary): (&Query, &Summary),
+        (query, Ready { plans, planned, environment }): (&Query, &Ready),
         statement: &Statement,
         params: &[Value],
-        environment: &Arc<Environment>,
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Executed> {
+        let summary = &plans.summary;
         let changes = summary.has_nested_changes;
         if (self.is_nested() || environment.modes.read_only) && (changes || summary.locks_rows) {
             self.refuse_read_only(statement)?;
         }
-        let is_cursor = match statement {
-            Statement::Declare(declared) => !declared.with_hold,
-            _ => self.nesting.demand == Demand::Cursor,
-        };
-        let unfetched = match is_cursor {
-            true => Box::pin(self.find_unlocked(query, params, environment)).await?,
-            false => None,
-        };
+        if let Some(prefix) = self.prefix_of(query, statement).filter(|_| !changes) {
+            let (rows, suspended) = Box::pin(self.run_prefix((plans, planned), environment, params, prefix)).await?;
+            self.do_as_told(environment).await?;
+            return Ok(Executed { count: rows.len() as u64, rows: Some(rows), taken: 0, suspended });
+        }
 
         let mut exec = self.exec(environment, params);
         let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
-        let locked = match summary.locks_rows && !is_cursor {
+        let locked = match summary.locks_rows {
             true => Box::pin(lock_single_row(&query.plan, &mut exec)).await?,
             false => None,
         };
         let (rows, taken) = match (locked, SingleRowQuery::of(&query.plan), receiver) {
-            _ if unfetched.is_some() => (Vec::new(), 0),
             (Some(rows), ..) => (rows, 0),
             (None, Some(single), _) => (single.run(&mut exec).await?, 0),
             (None, None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
@@ -309,7 +313,7 @@ impl Session {
             }
         };
         self.do_as_told(environment).await?;
-        Ok(Executed { count: taken + rows.len() as u64, rows: Some(rows), taken, unfetched })
+        Ok(Executed { count: taken + rows.len() as u64, rows: Some(rows), taken, suspended: None })
     }
 
     async fn run_change(
@@ -340,7 +344,7 @@ impl Session {
         self.note_writes(change, changed.count, environment);
 
         let rows = change.returning.is_some().then_some(rows);
-        Ok(Executed { rows, count: changed.count, taken, unfetched: None })
+        Ok(Executed { rows, count: changed.count, taken, suspended: None })
     }
 
     /// Sets what functions of a statement have set, and tells channels what these have told them.
@@ -433,7 +437,7 @@ pub(super) async fn hand_on(
         exec.charge(weight)?;
         bytes += weight;
         rows.append(&mut more);
-        if bytes >= HANDED_ON_FROM.min(exec.memory_max / 2) {
+        if bytes >= HANDED_ON_FROM.min(exec.spill_bytes() / 2) {
             *taken += rows.len() as u64;
             receiver.take(&query.fields, std::mem::take(&mut rows), names).await?;
             exec.release(std::mem::take(&mut bytes));

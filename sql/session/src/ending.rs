@@ -45,6 +45,10 @@ impl Session {
     async fn prepare_commit(&mut self, running: &mut Option<Box<dyn Send>>) -> Result<()> {
         // Triggers and lock waits may take long, and may wait for running commits themselves.
         self.fire_deferred_triggers(true).await?;
+        if !self.cursors.is_empty() && self.open.is_some() {
+            Box::pin(self.complete_kept_cursors(true)).await?;
+            self.fire_deferred_triggers(true).await?;
+        }
         if self.open.as_ref().is_some_and(Open::writes) {
             self.lock_written_tables(Wait::Yes).await?;
             // It counts as running before it looks at the catalog. So it either sees a schema change, or the change waits for it.

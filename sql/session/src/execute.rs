@@ -5,6 +5,7 @@ use super::{Answer, Planned, Prepared, Receiver, Session, failed};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::Once;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -13,6 +14,10 @@ use trandb_sql_types::value::Value;
 
 /// How often a statement that stands alone is run again when it meets others.
 const RUNS_MAX: usize = 1000;
+
+/// The client is warned if a statement is repeated after so long, and gets the error instead after the second time.
+const WARNED_AFTER: Duration = Duration::from_secs(5);
+const REPEATED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The SQLSTATE for data that a snapshot needs and that is no longer stored.
 const SNAPSHOT_TOO_OLD: &str = "72000";
@@ -33,7 +38,7 @@ impl Session {
         is_alone: bool,
         receiver: Option<&'f mut (dyn Receiver + 'r)>,
     ) -> BoxFuture<'f, Result<Answer>> {
-        let receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
+        let mut receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
         Box::pin(async move {
             self.follow_zone();
             self.follow_recovery();
@@ -56,6 +61,9 @@ impl Session {
             let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
+                Statement::Fetch { cursor, direction, returns_rows } if self.acting.is_none() && !self.is_failed => {
+                    Some(Box::pin(self.fetch(&cursor.name, *direction, *returns_rows, receiver.take())).await)
+                }
                 _ => Box::pin(self.control(statement, prepared)).await,
             };
             let result = match controlled {
@@ -114,7 +122,7 @@ impl Session {
         if may_repeat {
             self.locks.begin_statement();
         }
-        let notices = self.notices.len();
+        let mut notices = self.notices.len();
         for run in 1.. {
             if self.open.is_none() {
                 let once = if may_repeat && run == 1 { self.once(prepared, statement).await? } else { None };
@@ -126,7 +134,7 @@ impl Session {
                     open.store.has_one_statement();
                 }
             }
-            let mut taken = 0;
+            let (mut taken, began) = (0, self.open.as_ref().map_or(0, |open| open.now));
             let receiver =
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
             let result = self.run(prepared, statement, params, receiver).await;
@@ -159,7 +167,11 @@ impl Session {
                 {
                     self.roll_back().await;
                     self.notices.truncate(notices);
-                    if error.state() == state::DEADLOCK_DETECTED && matches!(statement, Statement::Ddl(_)) {
+                    let took = Duration::from_micros(u64::try_from(self.clock_time() - began).unwrap_or(0));
+                    let is_deadlock = error.state() == state::DEADLOCK_DETECTED;
+                    self.permit_repeat(took, error)?;
+                    notices = self.notices.len();
+                    if is_deadlock && matches!(statement, Statement::Ddl(_)) {
                         // The winner needs several requests for its table locks, and must get them first.
                         self.shared.database.sleep(DEADLOCK_PAUSE_MICROS << run.min(4)).await;
                     }
@@ -176,6 +188,25 @@ impl Session {
             }
         }
         unreachable!("the loop ends with an answer")
+    }
+
+    /// Warns the client that a statement starts over, if it has run for long.
+    pub fn warn_of_repeat(&mut self, took: Duration, reason: &str) {
+        if took >= WARNED_AFTER {
+            self.notices.push(("WARNING", format!("the statement was restarted after {} s: {reason}", took.as_secs())));
+        }
+    }
+
+    /// Precedes the repetition of a statement that has failed with a transient error.
+    ///
+    /// # Errors
+    /// That error, if the statement has run for so long that its client should decide.
+    pub fn permit_repeat(&mut self, took: Duration, error: SqlError) -> Result<()> {
+        if took >= REPEATED_WITHIN {
+            return Err(error.hint("A statement that has run for a minute is not retried automatically."));
+        }
+        self.warn_of_repeat(took, &error.fields().message);
+        Ok(())
     }
 
     /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.

@@ -62,11 +62,11 @@ impl Session {
     async fn switch_to_ingest(&mut self, copy: &mut CopyIn) -> Result<()> {
         let before = copy.change.table.clone();
         Box::pin(self.define(Definition::Rewrite(&before))).await?;
-        let open = self.open.as_mut().ok_or_else(without_transaction)?;
         let Table { id, rows, indexes, .. } = &*before;
         for index in std::iter::once(rows).chain(indexes) {
-            open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
+            Box::pin(self.discard_writes(&index.keyspace)).await?;
         }
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
         copy.change.table = open.catalog.table(*id).ok_or_else(without_transaction)?.clone();
         Ok(())
     }

@@ -41,6 +41,7 @@ mod ingest;
 mod jobs;
 mod large_copy;
 mod large_objects;
+mod memory;
 mod migration;
 mod modified_rows;
 mod natives;
@@ -62,6 +63,7 @@ mod settings;
 mod settings_statements;
 mod shared;
 mod snapshots;
+mod sorted_runs;
 mod stale_reads;
 mod statement_cache;
 mod subscriptions;
@@ -71,6 +73,7 @@ mod table_steps;
 mod temporary;
 mod triggers;
 mod utility;
+mod vacuum;
 mod views;
 mod write_buffer;
 
@@ -93,6 +96,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError};
 use temporary::Temporary;
+use trandb_memory::{Account, Charge};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Resource, RetainedTypes};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
@@ -191,6 +195,9 @@ pub struct Session {
     shared: Arc<Shared>,
     user: String,
     connection: i32,
+    account: Account,
+    /// The memory of its custom settings, once it has had any.
+    settings_charge: Option<Charge>,
     /// The addresses of its connection.
     pub endpoints: Endpoints,
     /// The text of the client's running statement.
@@ -243,7 +250,11 @@ impl Session {
         let mut settings = Settings::new(user);
         settings.set_superuser(shared.database.authority().is_superuser());
         settings.set_in_recovery(shared.database.is_in_recovery());
+        let account = shared.database.memory_account().for_session(connection);
         Self {
+            temporary: Temporary::new(&account),
+            account,
+            settings_charge: None,
             shared,
             user: user.to_owned(),
             connection,
@@ -259,7 +270,6 @@ impl Session {
             locks: Locks::default(),
             table_user: None,
             building_for: None,
-            temporary: Temporary::default(),
             retained_types: Mutex::default(),
             temporary_slots: BTreeMap::new(),
             hypothetical: Default::default(),
@@ -505,7 +515,8 @@ impl Session {
     }
 
     fn recorded(&self, store: Box<dyn KvTransaction>) -> Box<WriteBuffer> {
-        Box::new(WriteBuffer::new(store, self.shared.clone(), self.is_cancelled.clone(), self.locks.clone()))
+        let (shared, account) = (self.shared.clone(), self.account.clone());
+        Box::new(WriteBuffer::new(store, (shared, account), self.is_cancelled.clone(), self.locks.clone()))
     }
 }
 

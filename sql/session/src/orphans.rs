@@ -1,6 +1,6 @@
 //! Drops the keyspaces of tables and indexes that no catalog entry refers to. A node that fails during a load or a drop leaves them behind.
 //!
-//! A keyspace is dropped once it has existed for longer than a transaction can last, so the one that created it cannot commit any more.
+//! A keyspace is dropped an hour after it was first seen, unless a transaction from before then is still open.
 
 use super::Session;
 use std::collections::{BTreeMap, BTreeSet};

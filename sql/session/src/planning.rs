@@ -56,6 +56,19 @@ pub(super) struct Plans {
     pub(super) estimated_rows: Option<f64>,
 }
 
+impl Plans {
+    /// An estimate of their memory.
+    pub(super) fn bytes(&self) -> usize {
+        self.generic.bytes() + self.logical.as_ref().map_or(0, Planned::bytes)
+    }
+}
+
+impl AsRef<Plan> for Planned {
+    fn as_ref(&self) -> &Plan {
+        self.rows().unwrap_or(&Plan::Nothing)
+    }
+}
+
 impl Planned {
     /// The plan that finds its rows.
     pub(super) fn rows(&self) -> Option<&Plan> {

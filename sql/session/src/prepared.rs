@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
+use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Cost, Text, without_constants};
@@ -60,6 +61,8 @@ pub struct Prepared {
     pub(super) prepare_command: Option<Box<str>>,
     /// When it got its name.
     pub(super) named_at: i64,
+    /// Its memory, once it has a name.
+    charge: Option<Charge>,
 }
 
 impl Prepared {
@@ -84,6 +87,7 @@ impl Prepared {
             source: None,
             prepare_command: None,
             named_at: 0,
+            charge: None,
         }
     }
 
@@ -104,6 +108,20 @@ impl Prepared {
     #[must_use]
     pub fn of_text(self, text: &str) -> Self {
         Self { text: without_constants(text).into(), source: Some(text.into()), ..self }
+    }
+
+    pub(super) fn with_text_of(self, other: &Self) -> Self {
+        Self { text: other.text().clone().into(), source: other.source.clone(), ..self }
+    }
+
+    /// An estimate of its memory, unless that is charged already.
+    pub fn bytes(&self) -> usize {
+        if self.charge.is_some() {
+            return 0;
+        }
+        let plan = self.plan.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = self.prepare_command.as_deref().unwrap_or_else(|| self.full_text());
+        super::memory::statement_bytes(text) + plan.as_ref().map_or(0, |(_, plans)| plans.bytes())
     }
 
     /// Its text without constants.
@@ -193,7 +211,7 @@ impl Session {
     /// Keeps a prepared statement under a name.
     ///
     /// # Errors
-    /// `42P05` if the name is taken, `54000` if the session has too many.
+    /// `42P05` if the name is taken, `54000` if the session has too many, `53200` if it has no memory for it.
     pub fn add_statement(&mut self, name: String, prepared: Prepared) -> Result<()> {
         if self.prepared.contains_key(&name) {
             let message = format!("prepared statement \"{name}\" already exists");
@@ -203,7 +221,8 @@ impl Session {
             let message = format!("a session has at most {PREPARED_MAX} prepared statements");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        self.prepared.insert(name, Arc::new(Prepared { named_at: self.shared.database.now(), ..prepared }));
+        let charge = Some(self.charge(Kind::PreparedStatement, name.len() + prepared.bytes())?);
+        self.prepared.insert(name, Arc::new(Prepared { named_at: self.shared.database.now(), charge, ..prepared }));
         Ok(())
     }
 

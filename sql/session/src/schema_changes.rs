@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use trandb_sql_catalog::index::markers;
-use trandb_sql_catalog::store::{Amendment, Begin, Lease, Put};
+use trandb_sql_catalog::store::{Begin, Lease, Put};
 use trandb_sql_exec::exec::dml::catch_up;
 use trandb_sql_exec::kv::{Database, KvTransaction, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
@@ -144,7 +144,7 @@ impl Session {
                 return Err(replaced(&table.name));
             }
             for index in dropped(table, later) {
-                open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
+                Box::pin(self.discard_writes(&index.keyspace)).await?;
             }
         }
         for (table, later) in tables {

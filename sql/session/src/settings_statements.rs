@@ -34,6 +34,7 @@ impl Session {
             self.notices.push(("WARNING", "SET LOCAL can only be used in transaction blocks".to_owned()));
             return self.settings.clone().set(name, value).map(drop);
         }
+        self.charge_setting(name, value)?;
         self.has_new_settings |= self.settings.set(name, value)?;
         match &mut self.open {
             Some(open) if !is_local => open.kept_settings.set(name, value).map(drop),
@@ -44,6 +45,7 @@ impl Session {
     /// Restores the session's defaults.
     pub(super) fn reset_settings(&mut self) {
         self.settings.reset_all();
+        self.settings_charge = None;
         self.has_new_settings = true;
         if let Some(open) = &mut self.open {
             open.kept_settings.reset_all();

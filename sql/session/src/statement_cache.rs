@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use trandb_memory::{Charge, Kind};
 use trandb_sql_types::types::Type;
 
 const SLOTS: u64 = 128;
@@ -27,6 +28,7 @@ struct Cached {
     /// Literals depend on the time zone and the date style.
     settings: Arc<BTreeMap<String, String>>,
     prepared: Arc<Prepared>,
+    _charge: Charge,
 }
 
 /// Each hash has one slot. A statement is cached when it is seen twice, so that texts with varying constants cost nothing.
@@ -83,11 +85,18 @@ impl Session {
         let Some(hash) = key.hash().filter(|_| is_cacheable && self.notices.is_empty()) else { return };
         let (known, cached) = self.statement_cache.0.entry(hash % SLOTS).or_default();
         let is_repeated = std::mem::replace(known, hash) == hash;
-        *cached = is_repeated.then(|| Cached {
-            text: key.0.to_owned(),
-            types: key.type_ids().collect(),
-            settings: self.settings.all().clone(),
-            prepared: prepared.clone(),
-        });
+        *cached = None;
+        // The cache must not take the memory that the session's work needs.
+        if is_repeated && self.account.bytes() < self.account.spill_bytes() / 2 {
+            let mut charge = self.account.charge(Kind::PreparedStatement);
+            charge.set(prepared.bytes());
+            *cached = Some(Cached {
+                text: key.0.to_owned(),
+                types: key.type_ids().collect(),
+                settings: self.settings.all().clone(),
+                prepared: prepared.clone(),
+                _charge: charge,
+            });
+        }
     }
 }

@@ -38,7 +38,8 @@ impl Session {
     pub(super) fn system_view_rows(&self, view: &str, environment: &Environment) -> Option<Vec<Row>> {
         Some(match view {
             "pg_settings" => self.settings.rows(environment),
-            "pg_cursors" => self.cursors.iter().map(|(name, cursor)| cursor.described(name)).collect(),
+            "pg_cursors" => self.cursors.iter().filter_map(|(name, cursor)| cursor.described(name)).collect(),
+            "trandb_memory" => self.memory_rows(),
             "pg_prepared_statements" => {
                 self.prepared.iter().map(|(name, own)| prepared_row(name, own)).collect()
             }

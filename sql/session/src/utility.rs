@@ -118,11 +118,14 @@ impl Session {
                 Box::pin(self.explain(prepared, statement, params, &environment)).await
             }
             Statement::Copy(copy) => Box::pin(self.copy(copy, &environment, receiver)).await,
-            Statement::Maintain { analyzes, tables, columns, .. } => {
+            Statement::Maintain { is_vacuum, analyzes, tables, columns, .. } => {
                 tables
                     .iter()
                     .zip(columns)
                     .try_for_each(|(table, columns)| require_columns(table, columns, &environment))?;
+                if *is_vacuum {
+                    Box::pin(self.vacuum(tables, &environment)).await?;
+                }
                 if *analyzes {
                     Box::pin(self.analyze(tables, &environment)).await?;
                 }

@@ -2,15 +2,18 @@
 //!
 //! The store keeps only the newest value of a written key. So before a key is overwritten, each statement that is still reading gets
 //! the value that it sees, its before-image. Its snapshot reads are then corrected by these.
+//!
+//! A cursor is such a statement for as long as its query is suspended.
 
 use super::Shared;
 use super::before_images::BeforeImages;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use trandb_memory::Account;
 use trandb_sql_catalog::store::{Amendment, Page, Range, Reading};
 use trandb_sql_exec::kv::KvTransaction;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 
 /// What one running statement sees.
 #[derive(Default)]
@@ -24,6 +27,8 @@ pub(super) struct View {
     pub(super) shows_writes: bool,
     /// See [`Amendment::Snapshot`].
     snapshot: usize,
+    /// Of a cursor: the only keyspaces that it reads, if they are known.
+    keyspaces: Option<BTreeSet<Arc<str>>>,
     images: BeforeImages,
     /// Keys whose writes are still buffered. The store has their before-images until the flush.
     pending: BTreeMap<Arc<str>, BTreeSet<Bytes>>,
@@ -33,13 +38,48 @@ impl View {
     fn is_reading(&self) -> bool {
         !self.reads_nothing && !self.shows_writes
     }
+
+    fn may_read(&self, keyspace: &str) -> bool {
+        self.is_reading() && self.keyspaces.as_ref().is_none_or(|keyspaces| keyspaces.contains(keyspace))
+    }
+
+    fn unused() -> Self {
+        Self { reads_nothing: true, ..Self::default() }
+    }
+
+    async fn read_pending(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
+        while let Some((keyspace, keys)) = self.pending.first_key_value() {
+            if !keys.is_empty() {
+                let values = store.get_all(keyspace, keys.iter().cloned().collect(), Reading::Snapshot).await?;
+                keys.iter().zip(values).for_each(|(key, value)| self.images.insert(keyspace, key.clone(), value));
+            }
+            self.pending.pop_first();
+        }
+        Ok(())
+    }
 }
 
-/// The views of the innermost statement and of those that wait for a volatile function.
+/// Keeps the view of a cursor, in a slot that is also that of its [snapshot](Amendment::SaveSnapshot).
+pub(super) struct CursorView(Arc<usize>);
+
+/// Makes a saved snapshot that of a nesting level that no statement uses.
+async fn enter_snapshot(store: &mut dyn KvTransaction, level: usize, slot: usize) -> Result<()> {
+    store.amend(Amendment::Snapshot(level)).await?;
+    store.amend(Amendment::RestoreSnapshot(slot)).await
+}
+
+/// Forgets the snapshot of the current nesting level, and returns to another.
+async fn leave_snapshot(store: &mut dyn KvTransaction, level: usize) -> Result<()> {
+    store.begin_statement().await?;
+    store.amend(Amendment::Snapshot(level)).await
+}
+
+/// The views of the innermost statement, of those that wait for a volatile function, and of suspended cursors.
 #[derive(Default)]
 pub(super) struct Views {
     pub(super) current: View,
     enclosing: Vec<View>,
+    cursors: Vec<(Weak<usize>, View)>,
 }
 
 impl Views {
@@ -68,10 +108,73 @@ impl Views {
         !self.enclosing.is_empty()
     }
 
+    fn drop_closed_cursors(&mut self) {
+        while self.cursors.pop_if(|(cursor, _)| cursor.strong_count() == 0).is_some() {}
+        let closed = self.cursors.iter_mut().filter(|(cursor, view)| cursor.strong_count() == 0 && view.is_reading());
+        closed.for_each(|(_, view)| *view = View::unused());
+    }
+
+    /// Gives a new cursor the view of the running statement. A view that `is_shared` with a calling statement must have no images.
+    pub(super) async fn suspend_statement(
+        &mut self,
+        store: &mut dyn KvTransaction,
+        keyspaces: Option<BTreeSet<Arc<str>>>,
+        is_shared: bool,
+    ) -> Result<CursorView> {
+        self.drop_closed_cursors();
+        let slot = self.cursors.iter().position(|(cursor, _)| cursor.strong_count() == 0).unwrap_or(self.cursors.len());
+        let reads_nothing = keyspaces.as_ref().is_some_and(BTreeSet::is_empty);
+        let mut view = View { reads_nothing, keyspaces, ..View::default() };
+        if !reads_nothing {
+            store.amend(Amendment::SaveSnapshot(slot)).await?;
+        }
+        if !is_shared {
+            view.images = std::mem::take(&mut self.current.images);
+            view.pending = std::mem::take(&mut self.current.pending);
+        }
+
+        let cursor = Arc::new(slot);
+        self.cursors.resize_with(self.cursors.len().max(slot + 1), || (Weak::new(), View::unused()));
+        self.cursors[slot] = (Arc::downgrade(&cursor), view);
+        Ok(CursorView(cursor))
+    }
+
+    /// Makes the view of a cursor the innermost one, until [`Self::suspend_cursor`].
+    pub(super) async fn resume_cursor(&mut self, store: &mut dyn KvTransaction, cursor: &CursorView) -> Result<()> {
+        let (slot, snapshot) = (*cursor.0, self.current.snapshot + 1);
+        let Some((_, view)) = self.cursors.get_mut(slot).filter(|(own, _)| own.as_ptr() == Arc::as_ptr(&cursor.0)) else {
+            return Err(SqlError::internal("a cursor has outlived its transaction"));
+        };
+        let view = View { snapshot, ..std::mem::replace(view, View::unused()) };
+        self.enclosing.push(std::mem::replace(&mut self.current, view));
+        match self.current.is_reading() {
+            true => enter_snapshot(store, snapshot, slot).await,
+            false => store.amend(Amendment::Snapshot(snapshot)).await,
+        }
+    }
+
+    pub(super) async fn suspend_cursor(&mut self, store: &mut dyn KvTransaction, cursor: &CursorView) -> Result<()> {
+        self.cursors[*cursor.0].1 = std::mem::replace(&mut self.current, self.enclosing.pop().unwrap_or_default());
+        leave_snapshot(store, self.current.snapshot).await
+    }
+
+    /// Whether a suspended cursor may read a keyspace.
+    pub(super) fn is_read_by(&self, cursor: &CursorView, keyspace: &str) -> bool {
+        self.cursors.get(*cursor.0).is_some_and(|(_, view)| view.may_read(keyspace))
+    }
+
+    /// Whether a write to a keyspace needs before-images for a cursor or an enclosing statement.
+    pub(super) fn is_read_by_others(&self, keyspace: &str) -> bool {
+        let mut open = self.cursors.iter().filter(|(cursor, _)| cursor.strong_count() > 0);
+        open.any(|(_, view)| view.may_read(keyspace)) || self.enclosing.iter().any(|view| view.may_read(keyspace))
+    }
+
     /// Records that a key is about to be written. `buffered` is its value in the write buffer.
     pub(super) fn note_write(&mut self, keyspace: &Arc<str>, key: &Bytes, buffered: Option<&Option<Bytes>>) {
+        self.drop_closed_cursors();
         let own = Some(&mut self.current).filter(|view| view.hides_own_writes);
-        for view in self.enclosing.iter_mut().chain(own).filter(|view| view.is_reading()) {
+        let cursors = self.cursors.iter_mut().map(|(_, view)| view);
+        for view in self.enclosing.iter_mut().chain(cursors).chain(own).filter(|view| view.may_read(keyspace)) {
             view.images.note_keyspace(keyspace);
             let pending = view.pending.entry(keyspace.clone()).or_default();
             match buffered {
@@ -83,7 +186,8 @@ impl Views {
     }
 
     pub(super) fn has_pending(&self) -> bool {
-        self.enclosing.iter().chain([&self.current]).any(|view| view.is_reading() && !view.pending.is_empty())
+        let mut views = self.enclosing.iter().chain(self.cursors.iter().map(|(_, view)| view)).chain([&self.current]);
+        views.any(|view| view.is_reading() && !view.pending.is_empty())
     }
 
     /// Reads the pending before-images, each at its statement's snapshot.
@@ -91,21 +195,28 @@ impl Views {
         &mut self,
         store: &mut dyn KvTransaction,
         shared: &Shared,
+        account: &Account,
     ) -> Result<()> {
+        self.drop_closed_cursors();
         let innermost = self.current.snapshot;
-        for view in self.enclosing.iter_mut().chain([&mut self.current]).filter(|view| view.is_reading()) {
-            for (keyspace, keys) in view.pending.iter().filter(|(_, keys)| !keys.is_empty()) {
-                store.amend(Amendment::Snapshot(view.snapshot)).await?;
-                let values = store.get_all(keyspace, keys.iter().cloned().collect(), Reading::Snapshot).await;
-                store.amend(Amendment::Snapshot(innermost)).await?;
-                for (key, value) in keys.iter().zip(values?) {
-                    view.images.insert(keyspace, key.clone(), value);
-                }
-            }
-            view.pending.clear();
-            view.images.settle(&*shared.database, shared.statement_bytes_max).await?;
+        let is_due = |view: &View| view.is_reading() && !view.pending.is_empty();
+        for view in self.enclosing.iter_mut().chain([&mut self.current]).filter(|view| is_due(view)) {
+            store.amend(Amendment::Snapshot(view.snapshot)).await?;
+            let result = view.read_pending(store).await;
+            store.amend(Amendment::Snapshot(innermost)).await.and(result)?;
+            view.images.settle(shared, account).await?;
+        }
+        for (slot, (_, view)) in self.cursors.iter_mut().enumerate().filter(|(_, (_, view))| is_due(view)) {
+            enter_snapshot(store, innermost + 1, slot).await?;
+            let result = view.read_pending(store).await;
+            leave_snapshot(store, innermost).await.and(result)?;
+            view.images.settle(shared, account).await?;
         }
         Ok(())
+    }
+
+    pub(super) fn has_any_images(&self) -> bool {
+        self.current.is_reading() && !self.current.images.is_empty()
     }
 
     /// Whether a read must apply before-images.

@@ -197,6 +197,10 @@ struct Txn {
     memory: Memory,
     begin: Begin,
     snapshot: Arc<BTreeMap<Key, Bytes>>,
+    /// The snapshots of the other nesting levels, and those of cursors.
+    levels: BTreeMap<usize, Arc<BTreeMap<Key, Bytes>>>,
+    level: usize,
+    saved: BTreeMap<usize, Arc<BTreeMap<Key, Bytes>>>,
     since: u64,
     written: BTreeMap<Key, Option<Bytes>>,
     checked: BTreeSet<Key>,
@@ -259,6 +263,7 @@ fn ready<T: Send + 'static>(value: T) -> BoxFuture<'static, T> {
 
 impl KvTransaction for Txn {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.levels.retain(|level, _| *level < self.level);
         if !self.begin.isolation.has_single_snapshot() {
             self.snapshot = self.memory.state().values.clone();
         }
@@ -302,8 +307,13 @@ impl KvTransaction for Txn {
             Amendment::Savepoints(count) => self.savepoints.resize(count, self.written.clone()),
             Amendment::RollBack => self.written = self.savepoints.last().expect("there is one").clone(),
             Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
+            Amendment::Snapshot(level) => {
+                self.levels.insert(std::mem::replace(&mut self.level, level), self.snapshot.clone());
+                self.snapshot = self.levels.remove(&level).unwrap_or_else(|| self.snapshot.clone());
+            }
+            Amendment::SaveSnapshot(slot) => _ = self.saved.insert(slot, self.snapshot.clone()),
+            Amendment::RestoreSnapshot(slot) => self.snapshot = self.saved[&slot].clone(),
             Amendment::Create(_)
-            | Amendment::Snapshot(_)
             | Amendment::Observe(_)
             | Amendment::ReadLatest(_)
             | Amendment::ExpectBulk
@@ -483,6 +493,9 @@ impl Transactions for Memory {
             memory: self.clone(),
             begin,
             snapshot,
+            levels: BTreeMap::new(),
+            level: 0,
+            saved: BTreeMap::new(),
             since,
             written: BTreeMap::new(),
             checked: BTreeSet::new(),

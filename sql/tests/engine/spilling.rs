@@ -316,3 +316,53 @@ fn plans_adapt_to_wrong_estimates() {
         sessions.ask(&query, answer);
     }
 }
+
+#[test]
+fn cursors_beyond_memory() {
+    let mut sessions = Sessions::new();
+    let rows = "SELECT n, repeat('x', 200) FROM generate_series(1, 30000) AS n";
+    sessions.ask(&format!("DECLARE held SCROLL CURSOR WITH HOLD FOR {rows}"), "");
+    for (direction, answer) in [("LAST", "30000|"), ("ABSOLUTE 7", "7|"), ("RELATIVE 20000", "20007|"), ("PRIOR", "20006|")] {
+        sessions.ask(&format!("FETCH {direction} FROM held"), answer);
+    }
+
+    // Without `SCROLL`, the passed rows are kept only up to a statement's memory.
+    for statement in ["BEGIN".to_owned(), format!("DECLARE c CURSOR FOR {rows}"), "MOVE 29000 IN c".to_owned()] {
+        sessions.ask(&statement, "");
+    }
+    sessions.ask("FETCH c", "29001|");
+    assert!(shown(&mut sessions.roomy, "FETCH PRIOR c").starts_with("29000|"));
+    assert!(shown(&mut sessions.tight, "FETCH PRIOR c").contains("55000"));
+}
+
+#[test]
+fn temporary_tables_beyond_memory() {
+    let mut sessions = Sessions::new();
+    sessions.ask("CREATE TEMP TABLE t (id int PRIMARY KEY, k int UNIQUE, pad text)", "");
+    let insert = |from: u32| {
+        format!("INSERT INTO t SELECT n, n * 7919 % 100003, repeat('x', 200) FROM generate_series({from}, {from} + 9999) AS n")
+    };
+    let state = "SELECT count(*), sum(id), sum(k), sum(length(pad)) FROM t";
+    for (statement, answer) in [
+        (&*insert(1), "10000|50005000|"),
+        ("BEGIN", "10000|"),
+        ("DELETE FROM t WHERE id % 3 = 0", "6667|"),
+        ("SAVEPOINT a", "6667|"),
+        (&insert(10001), "16667|"),
+        ("SAVEPOINT b", "16667|"),
+        ("UPDATE t SET pad = 'y', k = -k", "16667|"),
+        ("ROLLBACK TO b", "16667|"),
+        ("DELETE FROM t WHERE id > 15000", "11667|"),
+        ("RELEASE a", "11667|"),
+        ("COMMIT", "11667|"),
+        ("BEGIN", "11667|"),
+        ("DELETE FROM t", "0|"),
+        (&insert(5), "10000|"),
+        ("ROLLBACK", "11667|"),
+    ] {
+        sessions.ask(statement, "");
+        sessions.ask(state, answer);
+        sessions.ask("SELECT id, k FROM t ORDER BY k DESC LIMIT 3 OFFSET 2000", "");
+    }
+    sessions.ask("INSERT INTO t VALUES (3, 7919) ON CONFLICT (k) DO UPDATE SET pad = 'z' RETURNING id", "1");
+}

@@ -188,7 +188,7 @@ impl Database {
             return self.earlier_run(txn, error, request).await;
         }
         let read_at = if blind { Timestamp::MAX } else { now };
-        let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context().clone(), txn, now));
+        let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context().clone(), now.min(txn.begin)));
         let mut core = Coordinator::new(txn, batch.isolation, false, read_at);
         let done = self.do_batch(&mut core, batch, running.as_ref(), origin, doubt, request).await;
         self.release_locks(txn).wait().await;

@@ -16,7 +16,7 @@ const ADDED: &str = "pg_available_extension_versions pg_backend_memory_contexts 
     pg_stat_wal pg_stat_wal_receiver pg_stat_xact_all_tables pg_stat_xact_sys_tables pg_stat_xact_user_functions \
     pg_stat_xact_user_tables pg_statio_all_indexes pg_statio_all_sequences pg_statio_sys_indexes \
     pg_statio_sys_sequences pg_statio_sys_tables pg_statio_user_indexes pg_statio_user_sequences pg_statistic \
-    pg_statistic_ext_data pg_stats_ext pg_stats_ext_exprs pg_subscription_rel";
+    pg_statistic_ext_data pg_stats_ext pg_stats_ext_exprs pg_subscription_rel trandb_memory";
 
 /// The columns of `information_schema` that have the domain `yes_or_no`, beside those named `is_…`.
 const YES_OR_NO: &str = "as_locator cycle_option enforced identity_cycle initially_deferred new_savepoint_level \

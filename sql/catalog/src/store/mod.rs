@@ -130,6 +130,10 @@ pub enum Amendment {
     RollBack,
     /// Read at the statement snapshot of this nesting level. A new statement replaces it and the deeper ones, and keeps the others.
     Snapshot(usize),
+    /// Keep the statement's snapshot in this slot, for a cursor. It is taken now if the statement has not read yet.
+    SaveSnapshot(usize),
+    /// Make the snapshot in this slot that of the current nesting level.
+    RestoreSnapshot(usize),
     /// The transaction has created this keyspace, and no other session writes or reads it before the commit.
     Create(Arc<str>),
     /// The next batch of writes begins a large load, whatever its own size.

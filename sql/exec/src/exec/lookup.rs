@@ -92,7 +92,7 @@ impl Exec<'_> {
                     let kept = match self.keep(scan).await {
                         // Then the scan runs each time, as slow as that is.
                         Err(error) if error.state() == state::OUT_OF_MEMORY => {
-                            self.memory = memory;
+                            self.set_memory(memory);
                             Arc::default()
                         }
                         kept => Arc::new(kept?),

@@ -21,9 +21,9 @@ mod join;
 mod key_set;
 mod keys;
 mod locking;
-mod locking_cursor;
 mod lookup;
 mod measured;
+mod memory;
 mod nested;
 mod operator;
 mod postings;
@@ -40,6 +40,7 @@ mod sort_prefix;
 mod spatial;
 mod spill;
 mod subplan;
+mod suspended;
 mod system_scan;
 mod traverse;
 mod window;
@@ -47,12 +48,12 @@ mod window;
 pub use fetch::key_of;
 pub(crate) use fetch::{find_unique, rows_with};
 
-pub use locking_cursor::UnlockedRows;
 pub use measured::{Measured, place_of, place_of_node};
+pub use memory::{out_of_memory, spill_bytes};
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
 pub use single_row::SingleRowQuery;
-pub use spill::spill_bytes;
+pub use suspended::{PlanOwner, SuspendedQuery};
 
 use crate::exec::dml::Written;
 use crate::kv::{Database, Scratch};
@@ -63,11 +64,12 @@ use spill::{Gathering, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
+use trandb_memory::{Charge, Kind as MemoryKind};
 use trandb_sql_expr::eval::{Context, Slot, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::budget::{Allowance, TURN, spend};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::budget::{Allowance, TURN};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, weight};
 
 /// Rows that a statement looks at before others have their turn: less than a millisecond's work.
@@ -105,12 +107,15 @@ pub struct Exec<'a> {
     pub memory_max: usize,
     /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
     pub written: Option<Written>,
-    /// If it fetches from a cursor: the forwarding records as of when that found its rows. It skips the rows that its transaction has
-    /// changed since.
-    cursor_records: Option<Arc<dml::Slots>>,
+    /// It continues a suspended query. So it skips the rows to lock that its transaction has changed meanwhile.
+    is_resumed: bool,
     /// While an `INSERT` computes the defaults of a row: the rows of its batch that still need theirs.
     defaults_left: usize,
     memory: usize,
+    /// The most memory that its batches in transit have taken.
+    transit: usize,
+    /// The sum of the two.
+    charge: Charge,
     /// Rows since others last had their turn.
     worked: usize,
     /// Work until they have the next one.
@@ -145,6 +150,7 @@ impl<'a> Exec<'a> {
         memory_max: usize,
     ) -> Self {
         Self {
+            charge: host.account().charge(MemoryKind::Statement),
             store: nested::HostStore(host),
             database,
             environment,
@@ -154,9 +160,10 @@ impl<'a> Exec<'a> {
             is_cancelled,
             memory_max,
             written: None,
-            cursor_records: None,
+            is_resumed: false,
             defaults_left: 0,
             memory: 0,
+            transit: 0,
             worked: 0,
             turn: Allowance::of(TURN),
             slots: BTreeMap::new(),
@@ -190,36 +197,6 @@ impl<'a> Exec<'a> {
         let shared = all.share(self).await?;
         self.named.insert(id, shared);
         Ok(())
-    }
-
-    /// Counts what is gathered.
-    ///
-    /// # Errors
-    /// `53200` beyond the limit.
-    pub fn charge(&mut self, bytes: usize) -> Result<()> {
-        self.memory += bytes;
-        if self.memory <= self.memory_max {
-            return spend(bytes);
-        }
-        Err(self.no_room_for("The statement's working set"))
-    }
-
-    /// The error of something that is too large for the statement's memory.
-    fn no_room_for(&self, what: &str) -> SqlError {
-        let limit = self.memory_max >> 20;
-        SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-            .detail(format!("{what} exceeds the memory limit of {limit} MiB per statement."))
-            .hint("Select fewer rows or columns, or raise postgres.statement_bytes_max.")
-    }
-
-    /// What was gathered is gone.
-    pub fn release(&mut self, bytes: usize) {
-        self.memory = self.memory.saturating_sub(bytes);
-    }
-
-    /// The work that may go into one batch. It keeps a batch of large rows small.
-    fn batch_room(&self) -> Allowance {
-        Allowance::of(TURN.min(self.memory_max / 8))
     }
 
     fn is_turn_over(&self) -> bool {

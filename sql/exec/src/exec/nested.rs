@@ -7,6 +7,7 @@ use crate::sequences::Given;
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use trandb_memory::Account;
 use trandb_sql_catalog::catalog::{ObjectId, Routine, Table};
 use trandb_sql_catalog::counters::{Counts, Event};
 use trandb_sql_catalog::privileges::Authority;
@@ -56,6 +57,9 @@ pub trait Host: Send + Sync {
     fn store(&self) -> &(dyn KvTransaction + 'static);
 
     fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static);
+
+    /// The account that its memory is charged to.
+    fn account(&self) -> &Account;
 
     /// The advisory and table locks of its transaction.
     fn transaction_locks(&mut self) -> &mut TransactionLocks;

@@ -164,6 +164,7 @@ impl<'p> Operator<'p> {
         match &mut self.state {
             State::Singly(input, _) | State::Append(input, _) => input.evaluate_on_demand(is_deferred),
             State::Join(join) => join.evaluate_on_demand(),
+            State::Lock(locking) => locking.input.evaluate_on_demand(is_deferred),
             State::Waiting(Plan::Values(rows)) if rows.iter().flatten().any(is_deferred) => {
                 self.state = State::Values(rows.iter());
             }
@@ -484,7 +485,7 @@ async fn filter(rows: Vec<Row>, condition: &Expr, outer: &Outer, exec: &mut Exec
     Ok(kept)
 }
 
-pub(super) async fn limits(
+async fn limits(
     (count, skip): (&Option<Expr>, &Option<Expr>),
     outer: &Outer,
     exec: &mut Exec<'_>,

@@ -195,6 +195,6 @@ impl Queue<Row> {
 impl Exec<'_> {
     /// See [`BATCH_BYTES_MAX`].
     pub(super) fn batch_bytes_max(&self) -> usize {
-        BATCH_BYTES_MAX.min(self.memory_max / 16)
+        BATCH_BYTES_MAX.min(self.memory_max / 16).min(self.charge.spill_bytes() / 2)
     }
 }

@@ -278,6 +278,10 @@ impl<'p> ScanState<'p> {
                 self.page_size = page.entries.len();
             }
         }
+        if let Some(page) = pages.iter().find(|page| page.next.is_some()) {
+            let bytes = page.entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+            self.page_size = self.page_size.min(exec.next_page_size(page.entries.len(), bytes));
+        }
         for (Range { start, end, .. }, page) in ranges.into_iter().zip(&pages).rev() {
             if let Some(next) = page.next.clone() {
                 let rest = if is_backward { Keys::Range(start, Some(next)) } else { Keys::Range(next, end) };

@@ -22,6 +22,12 @@ const PAGE: usize = 4096;
 /// A range that is known to have fewer keys is read here, without asking the store how long it is.
 const SHORT_RANGE_KEYS: usize = 256;
 
+/// The leaders' batches that may be in transit at once.
+const BATCHES_IN_TRANSIT: usize = 8;
+
+/// A statement that must spill before it has so many bytes reads small pages itself, unless the leaders aggregate them.
+const TRANSIT_BYTES_MIN: usize = 16 << 20;
+
 /// A running fragment.
 pub(super) struct Sent<'p> {
     nodes: FragmentNodes<'p>,
@@ -81,6 +87,7 @@ impl<'p> Sent<'p> {
         is_short: bool,
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
+        let is_short = is_short || groups.is_none() && exec.charge.spill_bytes() < TRANSIT_BYTES_MIN;
         let fragment = pipeline.take_fragment(groups, exec)?;
         let Pipeline { nodes, parent_nodes, bytes, .. } = pipeline;
         let scan = nodes.scan;
@@ -146,9 +153,9 @@ async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Optio
         };
         if let Ok(Some(Found { rows, .. })) = &found {
             // Another task has made them. The last one stands for all: a large row ends its batch.
-            trandb_sql_types::budget::spend(
-                super::weight(&rows[rows.len().saturating_sub(1)..]) * rows.len(),
-            )?;
+            let bytes = super::weight(&rows[rows.len().saturating_sub(1)..]) * rows.len();
+            exec.note_transit(BATCHES_IN_TRANSIT * bytes);
+            trandb_sql_types::budget::spend(bytes)?;
         }
         return found;
     }
@@ -178,7 +185,11 @@ async fn run_page(run: &mut Run, unread: &mut Option<Range>, exec: &mut Exec<'_>
     };
     let (mut rows, next) = run.take(&page, &parents)?;
     exec.pause(range.limit).await?;
-    *unread = next.map(|start| Range { start, ..range });
+    *unread = next.map(|start| {
+        let (entries, bytes) = page.size();
+        let limit = exec.next_page_size(entries, bytes).min(PAGE);
+        Range { start, limit, ..range }
+    });
     if unread.is_none() {
         rows.append(&mut run.groups());
     }

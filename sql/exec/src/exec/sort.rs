@@ -12,6 +12,9 @@ use trandb_sql_types::error::Result;
 
 use trandb_sql_types::value::{Row, weight};
 
+/// So many runs are merged at once, however little memory there is.
+const MERGED_RUNS_MIN: usize = 16;
+
 /// A row behind the values that it is sorted by.
 type Keyed = (Row, Row);
 
@@ -72,21 +75,49 @@ impl<'p> Merge<'p> {
         self.runs.insert(at, run);
     }
 
+    /// The next row, with its keys.
+    async fn pop(&mut self, exec: &mut Exec<'_>) -> Result<Option<Row>> {
+        let Some(mut run) = self.runs.pop() else { return Ok(None) };
+        let Some(next) = pull(&mut run.rows, &mut run.rest, exec).await? else { return Ok(Some(run.next)) };
+        let row = std::mem::replace(&mut run.next, next);
+        self.place(run);
+        Ok(Some(row))
+    }
+
     /// The next rows; none at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let (mut batch, room) = (Vec::with_capacity(BATCH), exec.batch_room());
         while batch.len() < BATCH
             && room.is_left()
-            && let Some(mut run) = self.runs.pop()
+            && let Some(mut row) = self.pop(exec).await?
         {
-            batch.push(run.next.split_off(self.keys.len()));
-            if let Some(next) = pull(&mut run.rows, &mut run.rest, exec).await? {
-                run.next = next;
-                self.place(run);
-            }
+            batch.push(row.split_off(self.keys.len()));
         }
         Ok(Some(batch).filter(|batch| !batch.is_empty()))
     }
+}
+
+/// Merges neighboring runs until one part of each fits in memory.
+async fn reduce_runs(keys: &[SortKey], mut runs: Vec<Kept>, exec: &mut Exec<'_>) -> Result<Vec<Kept>> {
+    // Rows take about twice as much in memory as on disk.
+    let run_bytes = 2 * exec.part_bytes();
+    let runs_max = (exec.spill_bytes() / run_bytes).max(MERGED_RUNS_MIN);
+    exec.note_transit(run_bytes * runs.len().min(runs_max));
+    let mut position = 0;
+    while runs.len() > runs_max {
+        let count = (runs.len() - runs_max + 1).min(runs_max);
+        position = if position + count > runs.len() { 0 } else { position };
+        let mut merge = Merge::begin(keys, runs.drain(position..position + count).collect(), exec).await?;
+        let mut merged = Kept::default();
+        while let Some(row) = merge.pop(exec).await? {
+            merged.push(&row, exec).await?;
+            exec.pause(1).await?;
+        }
+        merged.close(exec).await?;
+        runs.insert(position, merged);
+        position += 1;
+    }
+    Ok(runs)
 }
 
 fn sort_here(keys: &[SortKey], rows: &mut [Keyed]) -> Result<()> {
@@ -169,5 +200,6 @@ pub(super) async fn sort<'p>(
     }
     runs.push(keep_run(keys, &mut all, exec).await?);
     exec.release(bytes);
+    let runs = Box::pin(reduce_runs(keys, runs, exec)).await?;
     Merge::begin(keys, runs, exec).await.map(Sorted::Merged)
 }

@@ -1,7 +1,7 @@
 //! Rows that were gathered: in memory, and on disk for what is more than a statement may have there.
 
 use super::{BATCH, Exec};
-use crate::kv::{Database, Scratch};
+use crate::kv::Scratch;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use trandb_sql_expr::functions::variables::TransitionRows;
@@ -14,15 +14,6 @@ const PART_BYTES: usize = 256 << 10;
 
 /// Pages that are in memory at least, so that a few readers can stand at different places.
 const PAGES_MIN: usize = 6;
-
-/// A statement spills once it holds one part in so many of the node's memory, most of which is a cache.
-const NODE_SHARE: u64 = 8;
-
-/// The memory from which a statement with this limit spills. Half of its limit is left for what cannot be spilled.
-pub fn spill_bytes(memory_max: usize, database: &dyn Database) -> usize {
-    let share = database.memory_limit().map_or(u64::MAX, |limit| limit / NODE_SHARE);
-    share.min(memory_max as u64 / 2) as usize
-}
 
 /// Rows in the order in which they were written. Once they are closed, a clone reads them again.
 #[derive(Default, Clone)]
@@ -138,12 +129,12 @@ pub(super) enum Shared {
 impl Exec<'_> {
     /// Whether so many more bytes that could go to disk should stay in memory.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
-        self.memory + bytes <= spill_bytes(self.memory_max, &*self.database)
+        self.memory + bytes <= self.spill_bytes()
     }
 
     /// Whether somebody who has gathered so many bytes should put them on disk. Few would only make many small lists.
     pub(super) fn may_keep(&mut self, gathered: usize) -> bool {
-        gathered >= spill_bytes(self.memory_max, &*self.database) / 4 && self.has_scratch()
+        gathered >= self.spill_bytes() / 4 && self.has_scratch()
     }
 
     /// Whether there is a disk for temporary data.
@@ -156,7 +147,7 @@ impl Exec<'_> {
 
     /// How many bytes are written at once: few where there is little memory.
     pub(super) fn part_bytes(&self) -> usize {
-        PART_BYTES.min(self.memory_max / 16).max(1)
+        PART_BYTES.min(self.memory_max / 16).min(self.charge.spill_bytes() / 32).max(1)
     }
 
     pub(super) fn disk(&mut self) -> Result<&mut dyn Scratch> {
@@ -206,7 +197,7 @@ impl Kept {
             count += part.rows;
         }
         // Rows take a few times as much in memory as on disk.
-        let loaded_max = (exec.memory_max / 16 / exec.part_bytes()).max(PAGES_MIN);
+        let loaded_max = (exec.spill_bytes() / 8 / exec.part_bytes()).max(PAGES_MIN);
         Ok(Pages { parts, starts, count, loaded: Vec::new(), loaded_max })
     }
 }

@@ -53,7 +53,7 @@ impl Exec<'_> {
         let value = self.compute_subplan(subplan, row, outer).await?;
         // What a subquery has gathered is gone, but for what is kept for other rows.
         if !matches!(subplan.what, SubplanKind::Quantified { .. }) {
-            self.memory = before;
+            self.set_memory(before);
         }
         Ok(value)
     }

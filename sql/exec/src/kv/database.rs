@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_memory::{Account, Owner};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
     Activity, Begin, KeyspaceHome, Notification, PackedPuts, Page, Placement, PolicyOptions, Put, Signal,
@@ -301,6 +302,18 @@ pub trait Resources: Send + Sync {
     fn memory_limit(&self) -> Option<u64> {
         None
     }
+    /// The memory account of the user whose statements these are.
+    fn memory_account(&self) -> Account {
+        Account::default()
+    }
+    /// What the clients of this node hold, whoever their user is.
+    fn memory_owners(&self) -> Vec<Owner> {
+        Vec::new()
+    }
+    /// Starts to reclaim the disk space of dead rows in these keyspaces.
+    fn compact(&self, _keyspaces: Vec<String>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
     /// Whether this node is short of memory or disk space, so that optional work should wait.
     fn is_under_pressure(&self) -> bool {
         false
@@ -376,9 +389,9 @@ pub trait Scratch: Send + Sync {
 pub struct TableKeyspaces {
     /// Their names.
     pub names: Vec<String>,
-    /// The cluster time, in milliseconds.
+    /// A time in milliseconds, which follows the cluster time but waits for old transactions.
     pub now_ms: u64,
-    /// From this cluster time on, no transaction that is open now can commit.
+    /// Once that time reaches this, no transaction that is open now can commit.
     pub deadline_ms: u64,
 }
 

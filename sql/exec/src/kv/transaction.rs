@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_memory::Account;
 use trandb_sql_catalog::store::{
     Amendment, AutomaticWrites, Lease, Lock, LockAhead, LockMode, LockTimeout, LockedAhead, Page, Put, Range,
     Reading, Snapshot, Taken, TransactionList, Values,
@@ -61,6 +62,8 @@ pub trait KvTransaction: Send + Sync {
     /// Makes it one of a session's transactions, before its first request. While one of them waits for a lock, they all count as waiting.
     /// None of them commits a write after another one has lost its locks.
     fn join_session(&mut self, _: &TransactionList) {}
+    /// Charges its memory to a session's account instead of the user's, before its first request.
+    fn charge_to(&mut self, _: &Account) {}
     /// Lets it commit whether or not the session's other transactions still have their locks.
     fn leave_session(&mut self) {
         self.join_session(&TransactionList::default());

@@ -22,6 +22,11 @@ impl PackedPage {
         Self { next, ..page }
     }
 
+    /// The number of its entries, and their bytes.
+    pub fn size(&self) -> (usize, usize) {
+        (self.ends.len(), self.bytes.len())
+    }
+
     pub(super) fn entries(&self) -> impl DoubleEndedIterator<Item = Entry<'_>> {
         self.ends.iter().enumerate().map(|(position, &[key_end, end])| {
             let start = position.checked_sub(1).map_or(0, |previous| self.ends[previous][1]);

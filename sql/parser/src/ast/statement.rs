@@ -163,11 +163,18 @@ pub enum Discard {
     Temp,
 }
 
+/// Whether a cursor was declared with `SCROLL`, with `NO SCROLL`, or with neither.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scroll {
+    Yes,
+    No,
+    Default,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct Declare {
     pub name: Ident,
-    /// False for `NO SCROLL`.
-    pub may_scroll: bool,
+    pub scroll: Scroll,
     pub with_hold: bool,
     pub query: Box<Query>,
 }

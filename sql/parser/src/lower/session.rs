@@ -6,7 +6,7 @@ use super::setting::setting_name;
 use super::{Lowering, unsupported_in};
 use crate::ast::{
     CopyKind, CopyStatement, Declare, Discard, FetchDirection, IsolationLevel, LockMode, LockTables,
-    NamedOption, Query, Statement, Transaction, TransactionModes,
+    NamedOption, Query, Scroll, Statement, Transaction, TransactionModes,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -160,7 +160,11 @@ impl Lowering<'_> {
         }
         Ok(Declare {
             name: self.ident(node.required(node.child(CURSOR))?)?,
-            may_scroll: !node.has(NO_SCROLL),
+            scroll: match (node.has(NO_SCROLL), node.has(SCROLL) || node.has(SCROLL_KW)) {
+                (true, _) => Scroll::No,
+                (false, true) => Scroll::Yes,
+                (false, false) => Scroll::Default,
+            },
             with_hold: node.has(WITH_HOLD),
             query: self.query(node.required(node.nodes().last())?)?,
         })

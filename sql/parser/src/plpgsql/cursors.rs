@@ -3,19 +3,19 @@
 use super::parser::Parser;
 use super::tree::{BoundCursor, CursorSource, Direction, Slot, Sql, StatementKind, Variable};
 use crate::ast::FetchDirection::{Absolute, Count, Relative};
+use crate::ast::Scroll;
 use crate::error::Result;
 
 impl Parser<'_> {
-    fn may_scroll(&mut self) -> Result<bool> {
+    fn scroll(&mut self) -> Result<Scroll> {
         if self.take("no") {
-            return self.expect("scroll").map(|()| false);
+            return self.expect("scroll").map(|()| Scroll::No);
         }
-        self.take("scroll");
-        Ok(true)
+        Ok(if self.take("scroll") { Scroll::Yes } else { Scroll::Default })
     }
 
     pub(super) fn bound_cursor(&mut self, name: &str) -> Result<BoundCursor> {
-        let (may_scroll, mut parameters) = (self.may_scroll()?, Vec::new());
+        let (scroll, mut parameters) = (self.scroll()?, Vec::new());
         self.expect("cursor")?;
         self.enter(Some(name.to_owned()), false);
         if self.take("(") {
@@ -29,7 +29,7 @@ impl Parser<'_> {
         let text = self.until(&[])?;
         let query = self.sql(text.to_owned())?;
         self.leave();
-        Ok(BoundCursor { parameters, may_scroll, query })
+        Ok(BoundCursor { parameters, scroll, query })
     }
 
     pub(super) fn cursor(&mut self) -> Result<Slot> {
@@ -48,9 +48,9 @@ impl Parser<'_> {
             let (name, parameters) = (name.clone(), cursor.parameters.clone());
             return Ok((slot, CursorSource::Bound(self.cursor_arguments(&name, &parameters)?)));
         }
-        let may_scroll = self.may_scroll()?;
+        let scroll = self.scroll()?;
         self.expect("for")?;
-        Ok((slot, CursorSource::Query { may_scroll, query: self.query(&[])? }))
+        Ok((slot, CursorSource::Query { scroll, query: self.query(&[])? }))
     }
 
     fn cursor_arguments(&mut self, cursor: &str, parameters: &[Slot]) -> Result<Vec<Sql>> {

@@ -55,7 +55,7 @@ pub enum VariableType {
 #[derive(Debug)]
 pub struct BoundCursor {
     pub parameters: Vec<Slot>,
-    pub may_scroll: bool,
+    pub scroll: crate::ast::Scroll,
     pub query: Sql,
 }
 
@@ -209,7 +209,7 @@ pub enum CursorSource {
     /// The arguments of a bound cursor, in the order of its parameters.
     Bound(Vec<Sql>),
     Query {
-        may_scroll: bool,
+        scroll: crate::ast::Scroll,
         query: Command,
     },
 }

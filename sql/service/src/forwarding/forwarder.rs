@@ -148,12 +148,14 @@ impl Forwarder {
                 may_write: candidate.may_write,
                 is_cancelled: session.is_cancelled.clone(),
             };
+            let began = Instant::now();
             let report = match self.backend.forward(leader, statement).await.transpose() {
                 Some(Ok(report)) => decode(&report)
                     .map_err(|error| SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message)),
                 Some(Err(error)) => Err(translated(error)),
                 None => {
                     self.placement = Some((Instant::now(), None));
+                    session.warn_of_repeat(began.elapsed(), "the node that ran it has failed");
                     return None;
                 }
             };
@@ -167,8 +169,14 @@ impl Forwarder {
 
             match session.receive(&mut candidate, report).await {
                 Received::Ended(result) => return Some(result),
-                Received::Conflict => {}
+                Received::Conflict => {
+                    let conflict = SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to a concurrent transaction");
+                    if let Err(error) = session.permit_repeat(began.elapsed(), conflict) {
+                        return Some(Err(error));
+                    }
+                }
                 Received::Declined { is_permanent } => {
+                    session.warn_of_repeat(began.elapsed(), "it has to run on the client's node");
                     if is_permanent {
                         self.remember_declined(prepared);
                     }

@@ -25,6 +25,8 @@ pub(crate) struct Autocommit {
     /// The moment, once something was read.
     at: Option<Timestamp>,
     ahead: Option<Ahead>,
+    /// Keeps the history of that moment, however long the query runs.
+    lease: Option<Box<dyn Send + Sync>>,
 }
 
 /// Entries of a page from which on the next one is read while somebody looks at it.
@@ -44,7 +46,16 @@ impl Drop for Ahead {
 
 impl Autocommit {
     pub(crate) fn new(source: Source, once: Once, at: Option<Timestamp>) -> Self {
-        Self { source, once, at, ahead: None }
+        let mut new = Self { source, once, at: None, ahead: None, lease: None };
+        at.into_iter().for_each(|at| _ = new.read_from(at));
+        new
+    }
+
+    fn read_from(&mut self, at: Timestamp) -> Timestamp {
+        if self.lease.is_none() && self.once != Once::Key {
+            self.lease = Some(self.source.backend.hold_snapshot(at));
+        }
+        *self.at.insert(at)
     }
 
     async fn read(source: Source, scan: ScanRequest) -> Result<wire::Page, Error> {
@@ -53,7 +64,7 @@ impl Autocommit {
 
     async fn moment(&mut self) -> Result<Option<Timestamp>> {
         if self.at.is_none() && self.once == Once::More {
-            self.at = Some(self.source.fresh_timestamp().await?);
+            self.read_from(self.source.fresh_timestamp().await?);
         }
         Ok(self.at)
     }
@@ -166,9 +177,10 @@ impl KvTransaction for Autocommit {
                 None => Self::read(self.source.clone(), scan.clone()).await,
             };
             let page = page.map_err(translated)?;
-            self.at = Some(page.at);
+            self.read_from(page.at);
             let page = page_of(page);
             if scan.limit >= AHEAD_FROM
+                && self.once != Once::Key
                 && let Some(start) = &page.next
             {
                 let next = Range {
@@ -191,7 +203,7 @@ impl KvTransaction for Autocommit {
         Box::pin(async move {
             let scan = ScanRequest { at: self.at, ..scan_of(range).0 }.reversed();
             let page = Self::read(self.source.clone(), scan).await.map_err(translated)?;
-            self.at = Some(page.at);
+            self.read_from(page.at);
             Ok(reverse_page_of(page))
         })
     }
@@ -200,7 +212,7 @@ impl KvTransaction for Autocommit {
         Box::pin(async move {
             let at = match self.at {
                 Some(at) => at,
-                None => *self.at.insert(self.source.fresh_timestamp().await?),
+                None => self.read_from(self.source.fresh_timestamp().await?),
             };
             batch_scan::scan_all(&self.source, ranges, at).await
         })

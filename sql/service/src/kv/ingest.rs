@@ -129,6 +129,8 @@ impl Source {
         };
         let names = all.into_iter().map(|keyspace| keyspace.name).filter(|name| is_of_table(name)).collect();
         let now_ms = self.fresh_timestamp().await?.millis();
-        Ok(TableKeyspaces { names, now_ms, deadline_ms: now_ms + TXN_LIFE_MS_MAX + ORPHAN_MARGIN_MS })
+        let deadline_ms = now_ms + TXN_LIFE_MS_MAX + ORPHAN_MARGIN_MS;
+        let now_ms = now_ms.min(self.backend.open_since().millis().saturating_add(TXN_LIFE_MS_MAX));
+        Ok(TableKeyspaces { names, now_ms, deadline_ms })
     }
 }

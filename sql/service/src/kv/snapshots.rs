@@ -1,4 +1,4 @@
-//! The snapshots of nested statements at `READ COMMITTED`.
+//! The snapshots of nested statements and cursors at `READ COMMITTED`.
 //!
 //! The coordinator has one statement snapshot. When a function's statement replaces it, the calling statement goes on reading the
 //! committed rows of its own timestamp directly, overlaid with the transaction's writes.
@@ -6,12 +6,13 @@
 use super::autocommit::Autocommit;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::Timestamp;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
-use trandb_sql::Result;
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{Page, Range, Reading, Values};
+use trandb_sql::{Result, SqlError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StatementSnapshot {
@@ -28,6 +29,8 @@ pub(super) struct Snapshots {
     /// Those after the last one are pending.
     levels: Vec<StatementSnapshot>,
     pub(super) level: usize,
+    /// Those of cursors, by slot.
+    saved: BTreeMap<usize, Timestamp>,
 }
 
 impl Snapshots {
@@ -52,6 +55,18 @@ impl Snapshots {
     pub(super) fn taken(&mut self) {
         self.levels.resize(self.levels.len().max(self.level + 1), StatementSnapshot::Pending);
         self.replace(StatementSnapshot::Pending, StatementSnapshot::Current);
+    }
+
+    pub(super) fn save(&mut self, slot: usize, at: Timestamp) {
+        self.saved.insert(slot, at);
+    }
+
+    /// Makes a saved snapshot that of the current level.
+    pub(super) fn restore(&mut self, slot: usize) -> Result<()> {
+        let at = *self.saved.get(&slot).ok_or_else(|| SqlError::internal("a cursor has no snapshot"))?;
+        self.levels.resize(self.level, StatementSnapshot::Pending);
+        self.levels.push(StatementSnapshot::Past(at));
+        Ok(())
     }
 
     fn replace(&mut self, old: StatementSnapshot, new: StatementSnapshot) {

@@ -26,6 +26,7 @@ use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
+use trandb_memory::{Account, Owner};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::{
@@ -507,6 +508,18 @@ impl Resources for Source {
 
     fn memory_limit(&self) -> Option<u64> {
         self.backend.memory_limit()
+    }
+
+    fn memory_account(&self) -> Account {
+        self.backend.memory_account(self.user.signed)
+    }
+
+    fn memory_owners(&self) -> Vec<Owner> {
+        self.backend.memory_owners()
+    }
+
+    fn compact(&self, keyspaces: Vec<String>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.backend.compact(keyspaces, self.user.context(FAILOVER)).await.map_err(translated) })
     }
 
     fn is_under_pressure(&self) -> bool {

@@ -83,7 +83,7 @@ impl ClientSession {
     #[inline(never)]
     pub fn close(mut self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.portals.close_all();
+            self.portals.close_all(&mut self.runner.session);
             self.runner.session.end().await;
             drop(self);
         })
@@ -187,7 +187,7 @@ impl ClientSession {
             if !self.begin_step()? {
                 return Ok(());
             }
-            let result = self.portals.bind(&self.runner.session, binding, client.encoding()).await;
+            let result = self.portals.bind(&mut self.runner.session, binding, client.encoding()).await;
             self.end_step(client, result.map_err(Abort::Statement)).await
         })
     }
@@ -285,7 +285,7 @@ impl ClientSession {
 
     /// Closes a portal, if it exists.
     pub fn close_portal(&mut self, name: &str) {
-        self.portals.close(name);
+        self.portals.close(&mut self.runner.session, name);
     }
 
     /// Waits for the client's input, and enforces `idle_in_transaction_session_timeout`.
@@ -346,7 +346,7 @@ impl ClientSession {
 
     fn close_ended_portals(&mut self) {
         if self.runner.take_transaction_ended() {
-            self.portals.close_all();
+            self.portals.close_all(&mut self.runner.session);
         }
     }
 }

@@ -9,12 +9,11 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::mem::replace;
 use std::sync::Arc;
-use trandb_sql::bind::Field;
+use trandb_memory::{Charge, Kind};
 use trandb_sql::bind::hints::Hint;
-use trandb_sql::functions::Environment;
 use trandb_sql::session::{Answer, Prepared, Session, StatementKey};
 use trandb_sql::types::Type;
-use trandb_sql::value::{Row, Value};
+use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
 /// Binding a further portal fails.
@@ -62,7 +61,7 @@ impl FunctionCall {
         let (mut own, binding) =
             (Portals::default(), Binding { parameters: self.arguments, ..Binding::default() });
         own.prepare(runner, "", &text, &types).await?;
-        own.bind(&runner.session, binding, client.encoding()).await?;
+        own.bind(&mut runner.session, binding, client.encoding()).await?;
 
         let portal = own.portals.remove("").ok_or_else(|| no_portal(""))?;
         if let Answer::Rows { fields, rows, names, .. } =
@@ -81,21 +80,80 @@ struct Portal {
     prepared: Arc<Prepared>,
     params: Vec<Value>,
     format_codes: Vec<i16>,
-    unfetched: Option<Unfetched>,
     /// Its statement has started. It never runs twice.
     has_run: bool,
+    /// Set once its statement has returned rows.
+    result: Option<Rest>,
+    /// The memory of a named portal's parameters and statement.
+    _charge: Option<Charge>,
 }
 
-/// The rows that the client has not fetched yet.
-struct Unfetched {
-    rows: std::vec::IntoIter<Row>,
-    /// Their approximate size; zero if all are sent at once.
-    bytes: usize,
-    fields: Vec<Field>,
+/// What remains of a portal's result.
+struct Rest {
+    /// The session's cursor for the rows that the client has not fetched, unless there are none.
+    cursor: Option<String>,
     tag: String,
-    /// An earlier fetch has sent rows.
-    is_resumed: bool,
-    names: Option<Arc<Environment>>,
+}
+
+impl Portal {
+    fn close(self, session: &mut Session) {
+        if let Some(cursor) = self.result.and_then(|rest| rest.cursor) {
+            session.close_cursor(&cursor);
+        }
+    }
+
+    /// Runs its statement. Returns the number of rows that it has sent, and what remains. None if it is no statement with rows.
+    async fn start(
+        &mut self,
+        runner: &mut Runner,
+        client: &mut dyn Client,
+        rows_max: Option<usize>,
+        is_last: bool,
+    ) -> Result<Option<(usize, Rest)>, Abort> {
+        let streaming = Streaming { format_codes: &self.format_codes, with_columns: false };
+        if let Some(count) = rows_max {
+            runner.session.limit_rows(&self.prepared, count, is_last);
+        }
+        let streaming = rows_max.is_none().then_some(streaming);
+        let mut answer = runner.execute(client, &self.prepared, &self.params, is_last, streaming).await;
+        let cursor = match rows_max {
+            Some(count) => runner.session.split_result(answer.as_mut().ok(), count).await?,
+            None => None,
+        };
+
+        match answer? {
+            Answer::Rows { fields, rows, tag, names, .. } => {
+                let format = RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
+                if let Err(abort) = send_rows(client, rows.iter(), format).await {
+                    cursor.iter().for_each(|cursor| runner.session.close_cursor(cursor));
+                    return Err(abort);
+                }
+                Ok(Some((rows.len(), Rest { cursor, tag })))
+            }
+            answer => {
+                self.has_run = !matches!(answer, Answer::Empty);
+                send(client, answer).await.map(|()| None)
+            }
+        }
+    }
+
+    /// Sends further rows, and returns their number.
+    async fn resume(
+        &self,
+        runner: &mut Runner,
+        client: &mut dyn Client,
+        cursor: &str,
+        rows_max: Option<usize>,
+    ) -> Result<usize, Abort> {
+        let streaming = Streaming { format_codes: &self.format_codes, with_columns: false };
+        let fetch = self.prepared.continued(cursor, rows_max);
+        let Answer::Rows { fields, rows, names, taken, .. } = runner.resume(client, &fetch, streaming).await? else {
+            return Err(SqlError::internal("a fetch has returned no rows").into());
+        };
+        let format = RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
+        send_rows(client, rows.iter(), format).await?;
+        Ok(taken as usize + rows.len())
+    }
 }
 
 #[derive(Default)]
@@ -114,13 +172,17 @@ impl Portals {
         if name.is_empty() { self.unnamed = None } else { session.close_statement(name) }
     }
 
-    pub(super) fn close(&mut self, name: &str) {
-        self.portals.remove(name);
+    pub(super) fn close(&mut self, session: &mut Session, name: &str) {
+        if let Some(portal) = self.portals.remove(name) {
+            portal.close(session);
+        }
     }
 
-    pub(super) fn close_all(&mut self) {
+    pub(super) fn close_all(&mut self, session: &mut Session) {
         // Unlike `clear`, this keeps the map's node for the next statement.
-        while self.portals.pop_first().is_some() {}
+        while let Some((_, portal)) = self.portals.pop_first() {
+            portal.close(session);
+        }
     }
 
     pub(super) fn statement(&self, session: &Session, name: &str) -> Result<Arc<Prepared>> {
@@ -193,7 +255,7 @@ impl Portals {
 
     pub(super) async fn bind(
         &mut self,
-        session: &Session,
+        session: &mut Session,
         binding: Binding,
         encoding: Encoding,
     ) -> Result<()> {
@@ -236,7 +298,12 @@ impl Portals {
             let message = format!("a connection has at most {PORTALS_MAX} portals");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        self.portals.insert(name, Portal { prepared, params, format_codes, unfetched: None, has_run: false });
+        let bytes = || name.len() + prepared.bytes() + params.iter().map(Value::weight).sum::<usize>();
+        let _charge = if name.is_empty() { None } else { Some(session.charge(Kind::Cursor, bytes())?) };
+        let portal = Portal { prepared, params, format_codes, has_run: false, result: None, _charge };
+        if let Some(replaced) = self.portals.insert(name, portal) {
+            replaced.close(session);
+        }
         Ok(())
     }
 
@@ -248,61 +315,29 @@ impl Portals {
         rows_max: Option<usize>,
         is_last: bool,
     ) -> Result<(), Abort> {
-        let held: usize =
-            self.portals.values().filter_map(|portal| Some(portal.unfetched.as_ref()?.bytes)).sum();
         let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
         runner.session.check_not_failed(&portal.prepared)?;
-        if let Some(unfetched) = &mut portal.unfetched {
-            return unfetched.fetch(client, &portal.format_codes, rows_max).await;
-        }
-        if replace(&mut portal.has_run, true) {
-            let message = format!("portal \"{name}\" cannot be run");
-            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
-        }
-
-        let streaming = rows_max
-            .is_none()
-            .then_some(Streaming { format_codes: &portal.format_codes, with_columns: false });
-        let answer = runner.execute(client, &portal.prepared, &portal.params, is_last, streaming).await?;
-        let Answer::Rows { fields, rows, tag, names, .. } = answer else {
-            portal.has_run = !matches!(answer, Answer::Empty);
-            return send(client, answer).await;
-        };
-
-        let bytes = if rows_max.is_some() { rows.iter().flatten().map(Value::weight).sum() } else { 0 };
-        if held + bytes > runner.session.bytes_max() {
-            let detail = format!(
-                "The open portals of a connection may hold up to {} MiB of rows.",
-                runner.session.bytes_max() >> 20
-            );
-            return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory").detail(detail).into());
-        }
-        let unfetched = Unfetched { rows: rows.into_iter(), bytes, fields, tag, is_resumed: false, names };
-        portal.unfetched.insert(unfetched).fetch(client, &portal.format_codes, rows_max).await
-    }
-}
-
-impl Unfetched {
-    async fn fetch(
-        &mut self,
-        client: &mut dyn Client,
-        codes: &[i16],
-        rows_max: Option<usize>,
-    ) -> Result<(), Abort> {
-        let count = rows_max.unwrap_or(usize::MAX).min(self.rows.len());
-        let is_resumed = replace(&mut self.is_resumed, true);
-        let format = RowFormat { fields: &self.fields, codes, names: self.names.as_deref() };
-        send_rows(client, self.rows.by_ref().take(count), format).await?;
-
-        if self.rows.len() > 0 {
-            client.suspended();
-        } else {
-            self.bytes = 0;
-            // The tag counts the rows of this fetch.
-            match self.tag.rsplit_once(' ').filter(|_| is_resumed) {
-                Some((command, _)) => client.complete(&format!("{command} {count}")),
-                None => client.complete(&self.tag),
+        let (mut count, mut is_resumed) = (0, portal.result.is_some());
+        if !is_resumed {
+            if replace(&mut portal.has_run, true) {
+                let message = format!("portal \"{name}\" cannot be run");
+                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
             }
+            let Some((sent, rest)) = portal.start(runner, client, rows_max, is_last).await? else { return Ok(()) };
+            (count, portal.result) = (sent, Some(rest));
+        }
+
+        let Some(Rest { cursor, tag }) = &portal.result else { return Ok(()) };
+        if let Some(cursor) = cursor.as_deref().filter(|_| rows_max != Some(count)) {
+            runner.session.cursor_fields(cursor).ok_or_else(|| no_portal(name))?;
+            count += Box::pin(portal.resume(runner, client, cursor, rows_max.map(|max| max - count))).await?;
+            is_resumed = true;
+        }
+        // The tag counts the rows of this execution.
+        match tag.rsplit_once(' ').filter(|_| is_resumed) {
+            _ if rows_max == Some(count) => client.suspended(),
+            Some((command, _)) => client.complete(&format!("{command} {count}")),
+            None => client.complete(tag),
         }
         Ok(())
     }

@@ -174,6 +174,16 @@ impl Runner {
         Ok(result?)
     }
 
+    /// Fetches further rows of a statement's result from its cursor. That does not count as another execution.
+    pub(super) async fn resume(
+        &mut self,
+        client: &mut dyn Client,
+        fetch: &Prepared,
+        streaming: Streaming<'_>,
+    ) -> Result<Answer, Abort> {
+        Ok(self.execute_audited(client, fetch, &[], false, Some(streaming)).await??)
+    }
+
     async fn execute_audited(
         &mut self,
         client: &mut dyn Client,

@@ -1,6 +1,7 @@
 //! The client's session: which statements it forwards, and how it takes their reports.
 
 use super::{Caller, Outcome, REQUEST_BYTES_MAX, Report, Request};
+use crate::routines::Demand;
 use crate::explain::analyzed;
 use crate::planning::Plans;
 use crate::{Answer, Planned, Prepared, Session, Settings};
@@ -114,6 +115,10 @@ impl Session {
                             .is_worth_forwarding
                             .get_or_init(|| self.is_worth_forwarding(&plans, &catalog))
                     {
+                        return None;
+                    }
+                    // The leader would evaluate the rows beyond a portal's limit too.
+                    if matches!(self.nesting.demand, Demand::Portal(_)) && plans.generic.rows().is_some_and(Plan::is_volatile) {
                         return None;
                     }
                     let may_write = match &*plans.generic {

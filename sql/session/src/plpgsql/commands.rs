@@ -142,7 +142,7 @@ impl Interpreter<'_> {
                 .hint("Only CALL and DO can end a transaction, outside of transaction blocks and of blocks with EXCEPTION."));
         }
         session.refuse_if_forwarded()?;
-        Box::pin(session.complete_kept_cursors()).await?;
+        Box::pin(session.complete_kept_cursors(commits)).await?;
         let modes = chains.then(|| session.modes());
         match commits {
             // After a conflict nothing is committed, and the statement can still be retried.

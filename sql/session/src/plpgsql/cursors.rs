@@ -1,7 +1,7 @@
 //! Cursor variables. Each holds the name of one of the session's cursors.
 
 use super::Interpreter;
-use crate::cursors::Cursor;
+use crate::cursors::Wanted;
 use crate::routines::{Demand, record_of};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::FetchDirection;
@@ -32,23 +32,21 @@ impl Interpreter<'_> {
         let name = self.cursor_name(slot)?;
         self.call.session.check_cursor_name(&name)?;
 
-        let (may_scroll, outcome) = match (source, &self.program.variables[slot].cursor) {
-            (CursorSource::Query { may_scroll, query }, _) => {
-                (*may_scroll, self.command(query, Demand::Cursor).await?.0)
+        let (scroll, outcome) = match (source, &self.program.variables[slot].cursor) {
+            (CursorSource::Query { scroll, query }, _) => {
+                (*scroll, self.command(query, Demand::Cursor).await?.0)
             }
             (CursorSource::Bound(args), Some(bound)) => {
                 for (parameter, arg) in bound.parameters.iter().zip(args) {
                     self.declare(*parameter, Some(arg)).await?;
                 }
-                (bound.may_scroll, self.call.execute(&bound.query, Demand::Cursor).await?)
+                (bound.scroll, self.call.execute(&bound.query, Demand::Cursor).await?)
             }
             (CursorSource::Bound(_), None) => return Err(SqlError::internal("a cursor has no query")),
         };
-        let unfetched = self.call.session.routines.unfetched.take().filter(|_| !outcome.is_change);
-        let (fields, rows) = outcome.into_rows()?;
-        let cursor =
-            Cursor::new((fields.to_vec(), rows), Some(self.call.environment()), may_scroll, unfetched);
-        self.call.session.add_cursor(name, cursor)
+        let query = self.call.session.routines.suspended.take();
+        let ((fields, rows), environment) = (outcome.into_rows()?, self.call.environment());
+        Box::pin(self.call.session.add_cursor(&name, (fields.to_vec(), rows, query), Some(environment), scroll)).await.map(drop)
     }
 
     /// Opens a cursor that survives a `COMMIT` in the loop's body.
@@ -66,13 +64,13 @@ impl Interpreter<'_> {
         direction: FetchDirection,
         targets: &[Target],
     ) -> Result<u64> {
-        let mut rows = self.call.session.fetch_rows(name, direction).await?;
-        let row_type = record_of(&self.call.session.cursor(name)?.fields)?;
-        let count = rows.len() as u64;
+        let wanted = if targets.is_empty() { Wanted::None } else { Wanted::Last };
+        let mut fetched = Box::pin(self.call.session.move_cursor(name, direction, wanted, None)).await?;
         if !targets.is_empty() {
-            self.assign_row(targets, rows.pop(), row_type)?;
+            let row_type = record_of(&self.call.session.cursor(name)?.fields)?;
+            self.assign_row(targets, fetched.rows.pop(), row_type)?;
         }
-        Ok(count)
+        Ok(fetched.count)
     }
 
     pub(super) async fn fetch(

@@ -1,7 +1,9 @@
 //! Loops.
 
 use super::{Flow, Interpreter};
-use crate::routines::{Typed, with_field_types};
+use crate::Session;
+use crate::cursors::Wanted;
+use crate::routines::{Demand, Typed, record_of, with_field_types};
 use std::sync::Arc;
 use std::vec::IntoIter;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -19,7 +21,8 @@ enum Iterations<'a> {
         last: i64,
         step: i64,
     },
-    Rows(&'a [Target], Type, IntoIter<Row>),
+    /// With the cursor for further rows, and how many of them are fetched at once.
+    Rows(&'a [Target], Type, IntoIter<Row>, Option<(String, usize)>),
     Cursor(&'a Target, String),
     /// With the position of the next one.
     Elements(&'a [Target], Type, Arc<Array>, usize),
@@ -55,16 +58,33 @@ fn elements((value, ty): Typed, slice: usize) -> Result<(Type, Arc<Array>)> {
     Ok((ty, Arc::new(Array::of(slices.collect()))))
 }
 
+impl Session {
+    /// The rows that a `FOR` loop fetches at once. For a volatile query these are PostgreSQL's numbers, because its effects show them.
+    pub(crate) fn loop_rows(&self, is_volatile: bool, is_first: bool) -> usize {
+        match (is_volatile, is_first) {
+            (true, _) if self.nesting.may_commit => 1,
+            (true, true) => 10,
+            (false, true) => usize::MAX,
+            (_, false) => 50,
+        }
+    }
+}
+
 impl<'a> Interpreter<'a> {
     pub(super) async fn repeat(&mut self, repeated: &'a Loop) -> Result<Flow> {
         let mut iterations = self.start(&repeated.kind).await?;
         self.call.begin_loop();
-        let held = if let Iterations::Rows(_, _, rows) = &iterations { weight(rows.as_slice()) } else { 0 };
-        self.call.charge(held)?;
-        let flow = self.iterate(repeated, &mut iterations).await;
-        self.call.session.nesting.memory -= held;
-        if let Iterations::Cursor(_, name) = &iterations {
-            self.call.session.cursors.remove(name);
+        let held = if let Iterations::Rows(_, _, rows, _) = &iterations { weight(rows.as_slice()) } else { 0 };
+        let flow = match self.call.charge(held) {
+            Ok(()) => {
+                let flow = self.iterate(repeated, &mut iterations).await;
+                self.call.release(held);
+                flow
+            }
+            Err(error) => Err(error),
+        };
+        if let Iterations::Cursor(_, name) | Iterations::Rows(.., Some((name, _))) = &iterations {
+            self.call.session.close_cursor(name);
         }
         flow
     }
@@ -120,11 +140,20 @@ impl<'a> Interpreter<'a> {
                 Iterations::Integers { slot: *slot, next, last, step: if *is_reverse { -step } else { step } }
             }
             LoopKind::Rows(targets, query) => {
-                let (row_type, rows) = self.query(query).await?;
+                let (fields, rows) = self.command(query, Demand::Loop).await?.0.into_rows()?;
+                let (row_type, rest) = (record_of(&fields)?, self.call.session.routines.suspended.take());
                 if rows.is_empty() {
                     self.assign_row(targets, None, row_type)?;
                 }
-                Iterations::Rows(targets, row_type, rows.into_iter())
+                let mut cursor = None;
+                if let Some(rest) = rest {
+                    let session = &mut *self.call.session;
+                    let count = session.loop_rows(rest.is_volatile(), false);
+                    let name = Box::pin(session.add_hidden_cursor(fields.to_vec(), Vec::new(), Some(rest), None)).await?;
+                    session.cursor(&name)?.is_kept = true;
+                    cursor = Some((name, count));
+                }
+                Iterations::Rows(targets, row_type, rows.into_iter(), cursor)
             }
             LoopKind::Cursor { target, cursor, source } => {
                 self.declare(target.slot, None).await?;
@@ -154,7 +183,11 @@ impl<'a> Interpreter<'a> {
                 self.define(*slot, (Value::Int(*next), Type::Int4));
                 *next += *step;
             }
-            Iterations::Rows(targets, row_type, rows) => {
+            Iterations::Rows(targets, row_type, rows, cursor) => {
+                if let (0, Some((name, count))) = (rows.len(), cursor) {
+                    let direction = FetchDirection::Count(*count as i64);
+                    *rows = Box::pin(self.call.session.move_cursor(name, direction, Wanted::All, None)).await?.rows.into_iter();
+                }
                 let Some(row) = rows.next() else { return Ok(false) };
                 self.assign_row(targets, Some(row), *row_type)?;
             }

@@ -10,6 +10,7 @@ use crate::{Prepared, Session};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use trandb_memory::Charge;
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::Outer;
@@ -169,11 +170,13 @@ pub(crate) struct Activation<'a> {
     state: Option<(Arc<Environment>, Arc<Generation>)>,
     /// The plan that each statement has used last, by its ID. None before the first loop.
     recent: Option<Vec<Option<Arc<Cached>>>>,
+    /// The size of the rows that it holds, once there are any.
+    held: Option<(usize, Charge)>,
 }
 
 impl<'a> Activation<'a> {
     pub(super) fn new(session: &'a mut Session, code: &'a Code) -> Self {
-        Self { session, code, values: Vec::new(), types: Vec::new(), state: None, recent: None }
+        Self { session, code, values: Vec::new(), types: Vec::new(), state: None, recent: None, held: None }
     }
 
     /// Sets the parameters, and returns the type of the result.
@@ -387,8 +390,19 @@ impl<'a> Activation<'a> {
             );
             return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory").detail(detail));
         }
+        let (held, charge) = self.held.get_or_insert_with(|| (0, self.session.account.charge(trandb_memory::Kind::Statement)));
+        charge.resize(*held + bytes).map_err(trandb_sql_exec::exec::out_of_memory)?;
+        *held += bytes;
         self.session.nesting.memory += bytes;
         spend(bytes)
+    }
+
+    pub(crate) fn release(&mut self, bytes: usize) {
+        self.session.nesting.memory -= bytes;
+        if let Some((held, charge)) = &mut self.held {
+            *held -= bytes;
+            charge.set(*held);
+        }
     }
 
     /// Counts a statement. Now and then it yields, and notices a cancellation.

@@ -4,6 +4,7 @@ use crate::catalog_changes::concurrent_change;
 use crate::{Open, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_memory::Account;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table, Volatility};
 use trandb_sql_catalog::counters::Counts;
 use trandb_sql_catalog::privileges::Authority;
@@ -22,6 +23,10 @@ impl Host for Session {
 
     fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static) {
         &mut *self.transaction().store
+    }
+
+    fn account(&self) -> &Account {
+        &self.account
     }
 
     fn transaction_locks(&mut self) -> &mut TransactionLocks {

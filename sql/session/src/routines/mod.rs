@@ -35,14 +35,18 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::Frame;
 use trandb_sql_types::types::Type;
 
-/// The rows that a function needs of a query.
-#[derive(Default, Clone, Copy, PartialEq)]
+/// The rows that a function or a client needs of a query.
+#[derive(Default, Clone, Copy)]
 pub(super) enum Demand {
     #[default]
     All,
     First(u8),
-    /// All, with their keys for `WHERE CURRENT OF`.
+    /// None yet. They will have their keys for `WHERE CURRENT OF`.
     Cursor,
+    /// The first ones of a `FOR` loop.
+    Loop,
+    /// The first ones of the client's query.
+    Portal(crate::cursors::Prefix),
 }
 
 /// The state of the innermost running function. It is restored when that returns.
@@ -84,8 +88,8 @@ pub(super) struct Routines {
     /// The actual type of the last `record` that a function returned.
     pub(super) record_type: Option<Type>,
     pub(super) unnamed_cursors: u64,
-    /// The rows of the last query for [`Demand::Cursor`] that its fetches have yet to lock.
-    pub(super) unfetched: Option<Box<crate::cursors::Unfetched>>,
+    /// The rest of the last query, if its [`Demand`] has left one.
+    pub(super) suspended: Option<Box<crate::cursors::CursorQuery>>,
     /// Statements since other tasks last had a turn.
     steps: usize,
 }

@@ -133,6 +133,7 @@ impl Session {
         check_allowed(statement, self.nesting.is_read_only)?;
         self.check_forwarded_statement(statement)?;
         let is_query = matches!(statement, Statement::Query(_));
+        self.routines.suspended = None;
         self.nesting.demand = if is_query { demand } else { Demand::All };
         self.nesting.frame.variables = match statement {
             Statement::Ddl(ddl) if matches!(**ddl, Ddl::CreateTableAs(_)) => {

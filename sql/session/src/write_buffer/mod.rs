@@ -11,12 +11,13 @@ mod store;
 
 use super::Shared;
 use super::migration::replaced;
-use super::views::Views;
+use super::views::{CursorView, Views};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use trandb_memory::Account;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::{
     AutomaticWrites, ListedLock, Lock, LockAhead, LockTarget, LockTimeout, LockedAhead, Put, Reading, Taken,
@@ -51,6 +52,7 @@ pub(super) type Key = (Arc<str>, Bytes);
 pub(super) struct WriteBuffer {
     inner: Box<dyn KvTransaction>,
     shared: Arc<Shared>,
+    account: Account,
     /// How long the present statement waits for a lock.
     pub(super) lock_timeout: LockTimeout,
     /// The next lock request continues a wait that has taken one step.
@@ -84,7 +86,7 @@ pub(super) struct WriteBuffer {
 impl WriteBuffer {
     pub(super) fn new(
         mut inner: Box<dyn KvTransaction>,
-        shared: Arc<Shared>,
+        (shared, account): (Arc<Shared>, Account),
         is_cancelled: Arc<AtomicBool>,
         session_locks: Locks,
     ) -> Self {
@@ -93,6 +95,7 @@ impl WriteBuffer {
         Self {
             inner,
             shared,
+            account,
             lock_timeout: LockTimeout::new(None),
             has_waited: false,
             views: Views::default(),
@@ -150,9 +153,27 @@ impl WriteBuffer {
         self.views.leave(&mut *self.inner).await
     }
 
+    /// See [`Views::suspend_statement`].
+    pub(super) async fn suspend_statement(
+        &mut self,
+        keyspaces: Option<BTreeSet<Arc<str>>>,
+        is_shared: bool,
+    ) -> Result<CursorView> {
+        self.views.suspend_statement(&mut *self.inner, keyspaces, is_shared).await
+    }
+
+    pub(super) async fn resume_cursor(&mut self, cursor: &CursorView) -> Result<()> {
+        self.has_waited = false;
+        self.views.resume_cursor(&mut *self.inner, cursor).await
+    }
+
+    pub(super) async fn suspend_cursor(&mut self, cursor: &CursorView) -> Result<()> {
+        self.views.suspend_cursor(&mut *self.inner, cursor).await
+    }
+
     async fn read_before_images(&mut self) -> Result<()> {
         if self.views.has_pending() {
-            Box::pin(self.views.read_pending(&mut *self.inner, &self.shared)).await
+            Box::pin(self.views.read_pending(&mut *self.inner, &self.shared, &self.account)).await
         } else {
             Ok(())
         }

@@ -74,6 +74,8 @@ impl KvTransaction for WriteBuffer {
                 }
                 Amendment::Create(_)
                 | Amendment::Snapshot(_)
+                | Amendment::SaveSnapshot(_)
+                | Amendment::RestoreSnapshot(_)
                 | Amendment::Observe(_)
                 | Amendment::ReadLatest(_)
                 | Amendment::ExpectBulk
@@ -214,6 +216,12 @@ impl KvTransaction for WriteBuffer {
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move {
             self.flush().await?;
+            for same in puts.chunk_by(|left, right| left.keyspace == right.keyspace) {
+                if self.views.is_read_by_others(&same[0].keyspace) {
+                    same.iter().for_each(|put| self.views.note_write(&put.keyspace, &put.key, None));
+                }
+            }
+            self.read_before_images().await?;
             self.inner.write_all(puts).await
         })
     }

@@ -206,11 +206,13 @@ async fn run_as_owner(
         exec.memory_max,
     );
     (inner.written, inner.scratch) = (exec.written.take(), exec.scratch.take());
-    (inner.memory, inner.worked) = (exec.memory, exec.worked);
+    (inner.memory, inner.transit, inner.worked) = (exec.memory, exec.transit, exec.worked);
+    std::mem::swap(&mut inner.charge, &mut exec.charge);
     let result = run_steps(steps, searches, writers, &mut inner).await;
 
     (exec.written, exec.scratch) = (inner.written.take(), inner.scratch.take());
-    (exec.memory, exec.worked) = (inner.memory, inner.worked);
+    (exec.memory, exec.transit, exec.worked) = (inner.memory, inner.transit, inner.worked);
+    std::mem::swap(&mut inner.charge, &mut exec.charge);
     drop(inner);
     exec.store.0.act_as(caller);
     result

@@ -3,13 +3,11 @@
 use super::large::read_locked;
 use super::lock_ahead::{is_by_primary_key, lock_remote_rows};
 use super::member::{Layout, locate};
-use super::movement::{Slots, read_slots};
 use super::recheck::{is_absent, lock_newest, recheck, replace_seen};
 use super::write::own_version;
 use crate::exec::{Exec, Operator, Outer, table_access};
 use bytes::Bytes;
-use std::collections::BTreeSet;
-use trandb_sql_catalog::store::{FORWARDING, LockAhead, LockMode, LockedAhead, Range, Reading, is_temporary};
+use trandb_sql_catalog::store::{LockAhead, LockMode, LockedAhead, Range, Reading, is_temporary};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{LockWait, LockedTable, Plan, Recheck, Scan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -20,7 +18,7 @@ const SPARE_CANDIDATES: usize = 64;
 
 /// Locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
 pub(crate) struct Locking<'p> {
-    input: Operator<'p>,
+    pub input: Operator<'p>,
     /// The input's plan, until the first row is requested.
     unread: Option<&'p Plan>,
     tables: &'p [LockedTable],
@@ -59,6 +57,7 @@ impl<'p> Locking<'p> {
     pub(crate) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if let (Some(plan), [locked]) = (self.unread.take(), self.tables)
             && exec.database.is_distributed()
+            && !exec.is_resumed
             && let Some(scan) = single_row_scan(plan, locked)
         {
             Box::pin(lock_remote_rows(scan, (locked.mode, locked.wait), false, outer, exec)).await?;
@@ -87,7 +86,7 @@ impl<'p> Locking<'p> {
             || *is_nullable
             || table.compression().is_some()
             || !table_access(table).stores_rows_by_key(table)
-            || exec.cursor_records.is_some()
+            || exec.is_resumed
         {
             return Ok(());
         }
@@ -126,7 +125,7 @@ impl<'p> Locking<'p> {
             }
 
             let layout = Layout::new(root, *target, table);
-            if exec.cursor_records.is_some() && Box::pin(has_own_change(&layout, &key, part, exec)).await? {
+            if exec.is_resumed && Box::pin(has_own_change(&layout, &key, part, exec)).await? {
                 return Ok(false);
             }
             let locked = lock_newest(&layout, &[(&key, &*part)], (*mode, *wait), exec).await?;
@@ -177,30 +176,6 @@ fn single_row_scan<'p>(plan: &'p Plan, locked: &LockedTable) -> Option<&'p Scan>
         }
         _ => None,
     }
-}
-
-/// The forwarding records of the tables in which a cursor has found these rows, at the snapshot that shows them.
-pub(crate) async fn forwarding_records(
-    tables: &[LockedTable],
-    rows: &[Row],
-    exec: &mut Exec<'_>,
-) -> Result<Slots> {
-    let (mut ids, mut slots) = (BTreeSet::new(), Slots::new());
-    if exec.store.has_single_snapshot() {
-        return Ok(slots);
-    }
-    for LockedTable { table: root, target, place, .. } in tables {
-        for row in rows {
-            let part = &row[*place..*place + target.width(root)];
-            if !is_absent(part) {
-                ids.insert(locate(root, *target, part, &exec.environment.catalog)?.0.id);
-            }
-        }
-    }
-    for id in ids {
-        slots.extend(read_slots(format!("{FORWARDING}{id}/"), Reading::Snapshot, exec).await?);
-    }
-    Ok(slots)
 }
 
 /// Whether this transaction has updated or deleted a row of the target since it was seen.

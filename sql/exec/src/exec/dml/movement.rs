@@ -40,7 +40,7 @@ const SESSION_SLOTS: i32 = 4093;
 const ORIGIN_BYTES: usize = 8;
 
 /// Forwarding records by their keys.
-pub(crate) type Slots = BTreeMap<Bytes, Bytes>;
+type Slots = BTreeMap<Bytes, Bytes>;
 
 /// A row's key and version, as a statement has seen them.
 type Sought<'a> = (&'a Bytes, RowVersion);
@@ -183,10 +183,7 @@ impl Record {
 async fn records_for(table: &Table, key: &[u8], exec: &mut Exec<'_>) -> Result<Vec<Record>> {
     let (mut records, slot) = (session_records(table, exec).await?, record_key(table, key));
     if let Some(bytes) = exec.store.get(&CATALOG.into(), slot.clone(), Reading::Current).await? {
-        let at_snapshot = match exec.cursor_records.clone() {
-            Some(records) => records.get(&slot).cloned(),
-            None => exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?,
-        };
+        let at_snapshot = exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?;
         records.push(Record::new(bytes, at_snapshot.as_ref(), exec));
     }
     Ok(records)
@@ -197,14 +194,11 @@ async fn session_records(table: &Table, exec: &mut Exec<'_>) -> Result<Vec<Recor
     if current.is_empty() {
         return Ok(Vec::new());
     }
-    let at_snapshot = match exec.cursor_records.clone() {
-        Some(records) => records,
-        None => Arc::new(read_slots(session_prefix(table), Reading::Snapshot, exec).await?),
-    };
+    let at_snapshot = read_slots(session_prefix(table), Reading::Snapshot, exec).await?;
     Ok(current.into_iter().map(|(slot, bytes)| Record::new(bytes, at_snapshot.get(&slot), exec)).collect())
 }
 
-pub(super) async fn read_slots(prefix: String, how: Reading, exec: &mut Exec<'_>) -> Result<Slots> {
+async fn read_slots(prefix: String, how: Reading, exec: &mut Exec<'_>) -> Result<Slots> {
     let prefix = Bytes::from(prefix);
     let (end, mut next, mut slots) = (after(&prefix), Some(prefix), BTreeMap::new());
     while let Some(start) = next {

@@ -6,6 +6,7 @@ VIEW 14095 pg_prepared_statements (name text, statement text, prepare_time times
 VIEW 12002 pg_settings (name text, setting text, unit text, category text, short_desc text, extra_desc text, context text,
     vartype text, source text, min_val text, max_val text, enumvals _text, boot_val text, reset_val text, sourcefile text,
     sourceline int4, pending_restart bool);
+VIEW 12974 trandb_memory (usename, pid int4, kind text, bytes int8);
 
 -- Roles. No relation shows a password.
 VIEW 1260 pg_authid (oid oid, rolname, rolsuper bool, rolinherit bool, rolcreaterole bool, rolcreatedb bool,

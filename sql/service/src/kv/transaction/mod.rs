@@ -5,7 +5,7 @@ mod ranges;
 mod store;
 
 use super::autocommit::Autocommit;
-use super::errors::translated;
+use super::errors::{translated, unexpected};
 use super::forwarded::ForwardedCommit;
 use super::snapshots::{Past, Snapshots, StatementSnapshot};
 use super::store::{PAUSE, REQUEST_MAX, Source, may_retry, timestamp_of};
@@ -21,6 +21,7 @@ use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse}
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
+use trandb_memory::Account;
 use trandb_sql::change_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql::kv::{KvTransaction, Transactions};
 use trandb_sql::store::{
@@ -56,6 +57,8 @@ pub(crate) struct Transaction {
     /// The transactions of its session, and its own entry among them once it has begun.
     session: Option<TransactionList>,
     listed: Option<TransactionId>,
+    /// The account of its session, until it has begun.
+    account: Option<Account>,
     /// Set if it is the transaction of a forwarded statement.
     forwarded: Option<Arc<ForwardedCommit>>,
 }
@@ -89,6 +92,7 @@ impl Transaction {
             early_savepoints: 0,
             session: None,
             listed: None,
+            account: None,
         }
     }
 
@@ -109,7 +113,7 @@ impl Transaction {
         let (read_only, at) = (self.begin.read_only, self.begin.at.map(timestamp_of));
         let id = self.forwarded.as_ref().map(|forwarded| forwarded.txn);
         let (backend, is_lock_holder) = (&self.source.backend, self.begin.is_lock_holder);
-        let begin = BeginSession { id, isolation, read_only, at, is_lock_holder, account: None };
+        let begin = BeginSession { id, isolation, read_only, at, is_lock_holder, account: self.account.take() };
         let txn = self.source.ask(REQUEST_MAX, |context| backend.begin_session(begin.clone(), context)).await?;
         if let Some(session) = &self.session {
             session.entries().push(*self.listed.insert((txn.id().begin.0, txn.id().node.0)));
@@ -173,6 +177,17 @@ impl Transaction {
         }
     }
 
+    /// The timestamp of the statement's snapshot, which is taken if that is due.
+    async fn statement_snapshot(&mut self) -> Result<Timestamp> {
+        if let Some(at) = self.past_of(Reading::Snapshot) {
+            return Ok(at);
+        }
+        match self.run(SessionOp::Snapshot).await.map_err(translated)? {
+            SessionReply::Snapshot(at) => Ok(at),
+            other => Err(unexpected(other)),
+        }
+    }
+
     /// The timestamp of a read, unless it is one of the coordinator's.
     fn past_of(&self, how: Reading) -> Option<Timestamp> {
         match (self.snapshots.get(), how) {
@@ -183,7 +198,7 @@ impl Transaction {
     }
 
     fn past(&mut self, keyspace: &Arc<str>, at: Timestamp) -> Past<'_> {
-        let committed = Autocommit::new(self.source.clone(), Once::More, Some(at));
+        let committed = Autocommit::new(self.source.clone(), Once::Key, Some(at));
         Past { committed, own: if self.keyspaces.contains_key(keyspace) { Some(self) } else { None } }
     }
 

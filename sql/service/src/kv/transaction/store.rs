@@ -17,6 +17,7 @@ use trandb_cluster::ErrorCode;
 use trandb_cluster::command::{Write, WriteOutcome};
 use trandb_cluster::txn::{SqlOp, TxnOp};
 use trandb_cluster::wire::ScanRequest;
+use trandb_memory::Account;
 use trandb_sql::kv::{KvTransaction, lost_locks};
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{
@@ -109,6 +110,10 @@ impl KvTransaction for Transaction {
         self.session = Some(transactions.clone());
     }
 
+    fn charge_to(&mut self, account: &Account) {
+        self.account = Some(account.clone());
+    }
+
     fn leave_session(&mut self) {
         self.unlist();
     }
@@ -166,8 +171,12 @@ impl KvTransaction for Transaction {
             let is_validated = self.begin.isolation == Isolation::Serializable && !self.begin.read_only;
             let read = [Some(range.keyspace.clone()), fragment.joined_keyspace().map(Arc::from)];
             let has_written = read.iter().flatten().any(|keyspace| self.keyspaces.contains_key(keyspace));
-            if is_validated || has_written || !fragment.reduces_rows() || self.past_of(range.how).is_some() {
+            if is_validated || has_written || !fragment.reduces_rows() {
                 return Ok(None);
+            }
+            if let Some(at) = self.past_of(range.how) {
+                read.iter().flatten().for_each(|keyspace| self.note_scan(keyspace, at));
+                return pushdown::send(&self.source, range, fragment, at);
             }
 
             // This scan tells the statement's snapshot, and whether the range is worth a request to each leader.
@@ -198,6 +207,13 @@ impl KvTransaction for Transaction {
                     self.snapshots.level = level;
                     return Ok(());
                 }
+                Amendment::SaveSnapshot(slot) => {
+                    let at = self.statement_snapshot().await?;
+                    self.snapshots.save(slot, at);
+                    return Ok(());
+                }
+                Amendment::RestoreSnapshot(_) if self.has_single_snapshot() => return Ok(()),
+                Amendment::RestoreSnapshot(slot) => return self.snapshots.restore(slot),
                 Amendment::Create(_) | Amendment::ExpectBulk => return Ok(()),
                 Amendment::Savepoints(count) => SqlOp::Savepoints(count),
                 Amendment::RollBack => SqlOp::RollBack,

@@ -1,0 +1,86 @@
+//! A statement's memory. Two limits apply: `postgres.statement_bytes_max`, and what the session's account leaves.
+
+use super::Exec;
+use crate::kv::Database;
+use trandb_memory::{Charge, Exhausted};
+use trandb_sql_types::budget::{Allowance, TURN, spend};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// A holder spills at the latest when it has one part in so many of the node's memory, most of which is a cache.
+const NODE_SHARE: u64 = 8;
+
+/// A page in transit is in memory in three forms: as stored entries, as rows, and as messages.
+const PAGE_COPIES: usize = 3;
+
+/// The memory of an entry besides its key and value.
+const ENTRY_BYTES: usize = 64;
+
+/// The size from which a holder with this limit spills. Half of its limit is left for what cannot be spilled.
+pub fn spill_bytes(memory_max: usize, charge: &Charge, database: &dyn Database) -> usize {
+    let share = database.memory_limit().map_or(u64::MAX, |limit| limit / NODE_SHARE);
+    (share.min(memory_max as u64 / 2) as usize).min(charge.spill_bytes())
+}
+
+/// The error of a holder that its account refuses.
+pub fn out_of_memory(exhausted: Exhausted) -> SqlError {
+    SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+        .detail(format!("The session holds too much memory: {exhausted}."))
+        .hint("The view trandb_memory shows what holds it.")
+}
+
+impl Exec<'_> {
+    /// Counts what is gathered.
+    ///
+    /// # Errors
+    /// `53200` beyond a limit.
+    pub fn charge(&mut self, bytes: usize) -> Result<()> {
+        self.memory += bytes;
+        if self.memory > self.memory_max {
+            return Err(self.no_room_for("The statement's working set"));
+        }
+        self.charge.resize(self.memory + self.transit).map_err(out_of_memory)?;
+        spend(bytes)
+    }
+
+    /// The error of something that is too large for the statement's memory.
+    pub(super) fn no_room_for(&self, what: &str) -> SqlError {
+        let limit = self.memory_max >> 20;
+        SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+            .detail(format!("{what} exceeds the memory limit of {limit} MiB per statement."))
+            .hint("Select fewer rows or columns, or raise postgres.statement_bytes_max.")
+    }
+
+    /// What was gathered is gone.
+    pub fn release(&mut self, bytes: usize) {
+        self.set_memory(self.memory.saturating_sub(bytes));
+    }
+
+    pub(super) fn set_memory(&mut self, bytes: usize) {
+        self.memory = bytes;
+        self.charge.set(self.memory + self.transit);
+    }
+
+    /// Counts batches that are in transit between operators. They never fail the statement, but make it and others spill sooner.
+    pub(super) fn note_transit(&mut self, bytes: usize) {
+        self.transit = self.transit.max(bytes.min(self.charge.spill_bytes() / 2));
+        self.set_memory(self.memory);
+    }
+
+    /// Counts a page of a scan, and returns the most entries that the next one may have.
+    pub(super) fn next_page_size(&mut self, entries: usize, bytes: usize) -> usize {
+        let bytes = PAGE_COPIES * (bytes + ENTRY_BYTES * entries);
+        self.note_transit(bytes);
+        (self.charge.spill_bytes() / 2 / (bytes / entries.max(1)).max(1)).max(1)
+    }
+
+    /// The size from which the statement spills.
+    pub fn spill_bytes(&self) -> usize {
+        let unused = self.charge.spill_bytes().saturating_sub(self.transit).max(self.charge.spill_bytes() / 2);
+        spill_bytes(self.memory_max, &self.charge, &*self.database).min(unused)
+    }
+
+    /// The work that may go into one batch. It keeps a batch of large rows small.
+    pub(super) fn batch_room(&self) -> Allowance {
+        Allowance::of(TURN.min(self.memory_max / 8).min(self.charge.spill_bytes() / 2))
+    }
+}

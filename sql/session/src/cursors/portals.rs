@@ -1,0 +1,49 @@
+//! Portals whose client asks for a limited number of rows. The rest of such a result is a hidden cursor.
+
+use super::Prefix;
+use crate::routines::Demand;
+use crate::{Answer, Prepared, Session};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::parse::ast::{FetchDirection, Ident, Statement};
+
+impl Session {
+    /// Lets the next execution of a query stop after so many rows. `is_last` promises that the client's message ends with it.
+    /// [`Self::split_result`] must follow.
+    pub fn limit_rows(&mut self, prepared: &Prepared, rows: usize, is_last: bool) {
+        self.routines.suspended = None;
+        if let Some(Statement::Query(_)) = prepared.statement {
+            let is_final = is_last && self.status() == crate::Status::Idle;
+            self.nesting.demand = Demand::Portal(Prefix { rows, is_final });
+        }
+    }
+
+    /// Leaves so many rows in a result. Returns the name of a cursor for the others, if there may be any.
+    ///
+    /// # Errors
+    /// There is no room for them.
+    pub async fn split_result(&mut self, answer: Option<&mut Answer>, count: usize) -> Result<Option<String>> {
+        self.nesting.demand = Demand::All;
+        let query = self.routines.suspended.take();
+        let Some(Answer::Rows { fields, rows, names, .. }) = answer else { return Ok(None) };
+        let rest = rows.split_off(count.min(rows.len()));
+        if rest.is_empty() && query.is_none() {
+            return Ok(None);
+        }
+        Box::pin(self.add_hidden_cursor(fields.clone(), rest, query, names.clone())).await.map(Some)
+    }
+
+    /// Closes a cursor, if it still exists.
+    pub fn close_cursor(&mut self, name: &str) {
+        self.cursors.remove(name);
+    }
+}
+
+impl Prepared {
+    /// The statement that fetches further rows of this one's result from a cursor. It has the same text.
+    #[must_use]
+    pub fn continued(&self, cursor: &str, rows: Option<usize>) -> Self {
+        let direction = FetchDirection::Count(rows.and_then(|rows| rows.try_into().ok()).unwrap_or(i64::MAX));
+        let fetch = Statement::Fetch { cursor: Ident::quoted(cursor), direction, returns_rows: true };
+        Self::new(Some(fetch), Vec::new(), None).with_text_of(self)
+    }
+}

@@ -1,0 +1,132 @@
+//! Temporary tables and views. Only their session knows them. Their rows are not replicated, and do not count in the commit of a transaction.
+
+mod rows;
+mod store;
+
+use crate::Shared;
+use rows::Rows;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use store::WithRows;
+use trandb_memory::Account;
+use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId, TEMPORARY};
+use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_types::types::{PinnedTypes, TypeOwner};
+
+/// See the [module](self).
+pub(super) struct Temporary {
+    objects: Vec<Object>,
+    /// The row type of each object, and the types of its columns, which another session may drop.
+    types: BTreeMap<ObjectId, (Option<TypeOwner>, PinnedTypes)>,
+    /// How often these have changed: plans of statements go by it.
+    changes: u64,
+    /// The last catalog that was asked for.
+    known: Mutex<Option<Arc<Catalog>>>,
+    rows: Rows,
+}
+
+impl Temporary {
+    pub(super) fn new(account: &Account) -> Self {
+        let (objects, types, changes, known) = Default::default();
+        Self { objects, types, changes, known, rows: Rows::new(account) }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.objects.is_empty()
+    }
+
+    /// A catalog together with these tables.
+    pub(super) fn with(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
+        if self.objects.is_empty() {
+            return catalog;
+        }
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*known {
+            Some(known)
+                if (known.version, known.temporary) == (catalog.version, self.changes)
+                    && known.has_implied_corrections() == catalog.has_implied_corrections() =>
+            {
+                known.clone()
+            }
+            _ => {
+                let mut both = (*catalog).clone();
+                both.temporary = self.changes;
+                self.objects.iter().for_each(|object| both.put(object.clone()));
+                known.insert(Arc::new(both)).clone()
+            }
+        }
+    }
+
+    /// Keeps those of a catalog that was committed. Answers the others.
+    pub(super) fn keep(&mut self, catalog: Arc<Catalog>) -> Arc<Catalog> {
+        let found: Vec<Object> = catalog.in_schema(TEMPORARY).cloned().collect();
+        if found.is_empty() && self.objects.is_empty() {
+            return catalog;
+        }
+        let types_of = |object: &Object| {
+            let columns = object.as_table().into_iter().flat_map(|table| &table.columns);
+            let pinned = PinnedTypes::of(columns.filter_map(|column| column.user_type));
+            (object.id(), (object.defined_types().first().copied().map(TypeOwner::new), pinned))
+        };
+        self.types = found.iter().map(types_of).collect();
+
+        let mut others = (*catalog).clone();
+        found.iter().for_each(|object| others.remove(object.id()));
+        others.temporary = 0;
+        self.objects = found;
+        self.changes += 1;
+        Arc::new(others)
+    }
+
+    /// Does what tables want at the end of a transaction.
+    pub(super) fn committed(&mut self) {
+        let mut gone: Vec<ObjectId> = Vec::new();
+        for object in &self.objects {
+            if let Object::Table(table) = object
+                && table.at_commit != AtCommit::Keep
+            {
+                let keyspaces =
+                    std::iter::once(&table.rows).chain(&table.indexes).map(|index| &index.keyspace);
+                keyspaces.for_each(|keyspace| self.rows.clear(keyspace));
+                gone.extend((table.at_commit == AtCommit::Drop).then_some(table.id));
+            }
+        }
+        // Each round finds what needs something that the last one has found.
+        let mut found = 0;
+        while found < gone.len() {
+            found = gone.len();
+            self.changes += 1;
+            self.objects.retain(|object| {
+                let goes = match object {
+                    Object::Sequence(sequence) => {
+                        sequence.owner.is_some_and(|(owner, _)| gone.contains(&owner))
+                    }
+                    Object::View(view) => view.needs.iter().any(|id| gone.contains(id)),
+                    Object::Table(table) if table.parents.iter().any(|id| gone.contains(id)) => {
+                        std::iter::once(&table.rows)
+                            .chain(&table.indexes)
+                            .for_each(|index| self.rows.clear(&index.keyspace));
+                        true
+                    }
+                    Object::Access(record) => gone.contains(&record.subject()),
+                    other => gone.contains(&other.id()),
+                };
+                if goes && !gone.contains(&object.id()) {
+                    gone.push(object.id());
+                }
+                !goes
+            });
+            self.types.retain(|id, _| !gone.contains(id));
+        }
+    }
+
+    /// Forgets the rows of a table that was dropped or emptied.
+    pub(super) fn clear(&self, keyspace: &str) {
+        self.rows.clear(keyspace);
+    }
+
+    /// A transaction that has these rows beside those of the database.
+    pub(super) fn store(&self, inner: Box<dyn KvTransaction>, shared: Arc<Shared>) -> Box<dyn KvTransaction> {
+        Box::new(WithRows::new(inner, self.rows.clone(), shared))
+    }
+}
