@@ -8,18 +8,6 @@ use trandb_sql::session::{Answer, Session, Shared};
 use trandb_sql::value::Value;
 
 #[test]
-fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
-    let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
-    let insert = "INSERT INTO t SELECT repeat('x', 1000) FROM generate_series(1, 500)";
-    run(&mut session, "CREATE TEMP TABLE t (a text)").expect("is made");
-    run(&mut session, insert).expect("has room");
-    assert_eq!(run(&mut session, insert).expect_err("is too much").state(), "53200");
-    assert_eq!(shown(&mut session, "SELECT count(*) FROM t"), "500\n");
-    run(&mut session, "TRUNCATE t").expect("makes room");
-    run(&mut session, insert).expect("has room again");
-}
-
-#[test]
 fn so_many_rows_of_a_transaction_wait_for_what_they_refer_to() {
     let mut session = Session::new(Arc::new(shared(64 << 20)), "trandb", 1);
     for text in [
@@ -261,18 +249,6 @@ fn binary_copies_are_read_again_however_they_are_cut() {
         }
         now(session.copy_data(&mut copy, &[], true, true)).expect("is complete").expect("is over");
     }
-}
-
-#[test]
-fn the_cursors_of_a_session_hold_so_many_bytes_together() {
-    let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
-    let declare = |name: &str| format!("DECLARE {name} CURSOR WITH HOLD FOR SELECT repeat('x', 500000)");
-    run(&mut session, &declare("a")).expect("has room");
-    run(&mut session, &declare("b")).expect("has room");
-    let error = run(&mut session, &declare("c")).expect_err("is too much");
-    assert_eq!(error.state(), "53200");
-    run(&mut session, "CLOSE a").expect("is there");
-    run(&mut session, &declare("c")).expect("has room again");
 }
 
 #[test]

@@ -55,7 +55,7 @@ fetch last from b;
 fetch backward 2 from b;
 rollback;
 begin;
-declare a cursor with hold for select noted(id) from t where id <= 300 order by id;
+declare a no scroll cursor with hold for select noted(id) from t where id <= 300 order by id;
 fetch a;
 delete from t where id = 300;
 select count(*) from log;
@@ -82,7 +82,7 @@ select count(*) from log;
 create function first_rows(wanted int) returns bigint language plpgsql as $$
 declare r record; begin
   delete from log;
-  for r in select noted(id) as id from t order by id loop exit when r.id = wanted; end loop;
+  for r in select noted(id) as id from t order by t.id loop exit when r.id = wanted; end loop;
   return (select count(*) from log);
 end $$;
 select first_rows(1), first_rows(11), first_rows(61);
