@@ -137,8 +137,12 @@ impl<'a> Survey<'a> {
         let (Some(region), routes) = (self.leader_region(id), &self.groups.routes) else { return Vec::new() };
         let stays =
             |node: &NodeId| self.state.partitions.get(&id).is_none_or(|info| info.replicas.contains(node));
-        let can_lead =
-            |node: &NodeId| self.status(*node) == Status::Up && !routes.is_catching_up(*node) && stays(node) && !self.context.steps_aside(*node, id);
+        let can_lead = |node: &NodeId| {
+            self.status(*node) == Status::Up
+                && !routes.is_catching_up(*node)
+                && stays(node)
+                && !self.context.steps_aside(*node, id)
+        };
         let voters = routes.voters(id).unwrap_or_default().iter().copied();
         voters.filter(|node| self.state.layout.regions.of_node(*node) == region && can_lead(node)).collect()
     }

@@ -34,7 +34,8 @@ pub enum Unfit {
 
 impl Unfit {
     /// All reasons.
-    pub const ALL: [Self; 5] = [Self::DiskStalled, Self::DiskSlow, Self::DiskFull, Self::DiskReadOnly, Self::OutOfMemory];
+    pub const ALL: [Self; 5] =
+        [Self::DiskStalled, Self::DiskSlow, Self::DiskFull, Self::DiskReadOnly, Self::OutOfMemory];
 
     /// The label of `trandb_unfit`.
     pub fn label(self) -> &'static str {

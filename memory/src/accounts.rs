@@ -171,7 +171,8 @@ impl Accounts {
         for user in accounts.iter().chain([&self.anonymous]).map(|account| &account.0.user) {
             let name = lock(&user.name).clone();
             for session in lock(&user.sessions).iter().filter_map(Weak::upgrade) {
-                let kinds = KINDS.iter().zip(&session.kinds).map(|((_, kind), bytes)| (*kind, bytes.load(Relaxed)));
+                let kinds =
+                    KINDS.iter().zip(&session.kinds).map(|((_, kind), bytes)| (*kind, bytes.load(Relaxed)));
                 let owner = |(kind, bytes)| Owner { user: name.clone(), pid: session.pid, kind, bytes };
                 owners.extend(kinds.filter(|(_, bytes)| *bytes > 0).map(owner));
             }
@@ -334,7 +335,9 @@ impl fmt::Display for Exhausted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::User(name, bytes) => write!(f, "the user {name} is limited to {bytes} bytes on this node"),
-            Self::Share(bytes) => write!(f, "the session's share of the node's memory is {} KiB", bytes >> 10),
+            Self::Share(bytes) => {
+                write!(f, "the session's share of the node's memory is {} KiB", bytes >> 10)
+            }
         }
     }
 }
@@ -378,7 +381,8 @@ mod tests {
     fn a_limit_covers_all_sessions_and_kinds_of_its_user() {
         let accounts = Accounts::default();
         let own = user(&accounts, 1, Some(4 << 20));
-        let (mut table, mut transaction) = (own.for_session(1).charge(Kind::TemporaryTable), own.charge(Kind::Transaction));
+        let (mut table, mut transaction) =
+            (own.for_session(1).charge(Kind::TemporaryTable), own.charge(Kind::Transaction));
         assert_eq!(table.resize(3 * MIB), Ok(()));
         assert_eq!(transaction.resize(MIB + 1), Err(Exhausted::User("u1".into(), 4 * MIB)));
         assert_eq!(transaction.resize(MIB), Ok(()));

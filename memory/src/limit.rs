@@ -184,7 +184,8 @@ mod tests {
     fn clients_get_less_than_the_room_that_data_and_the_program_leave() {
         const MIB: u64 = 1 << 20;
         let pools = |allocated, resident, movable| {
-            let (pool, spill) = Budget::new(LIMIT).client_pools(of(allocated * MIB, resident * MIB), movable * MIB);
+            let (pool, spill) =
+                Budget::new(LIMIT).client_pools(of(allocated * MIB, resident * MIB), movable * MIB);
             (pool / MIB, spill / MIB)
         };
         assert_eq!(pools(596, 600, 500), (700, 256));

@@ -74,7 +74,8 @@ pub struct ScratchFile {
 impl Scratch {
     /// Files in that directory, with so many bytes together at the most, and so many that stay free on the disk.
     pub fn new(directory: PathBuf, bytes_max: u64, free_min: u64, random: Random) -> Arc<Self> {
-        let ((used, files), threads) = (Default::default(), Pool::threads("trandb-scratch", THREADS_MAX, true));
+        let ((used, files), threads) =
+            (Default::default(), Pool::threads("trandb-scratch", THREADS_MAX, true));
         Arc::new(Self { directory, bytes_max, free_min, used, files, random, threads })
     }
 
@@ -128,7 +129,11 @@ impl ScratchFile {
         job: impl FnOnce(&mut Sealed) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ScratchError> {
         let sealed = self.sealed.clone();
-        Ok(self.scratch.threads.run(move || job(&mut sealed.lock().unwrap_or_else(PoisonError::into_inner))).await?)
+        Ok(self
+            .scratch
+            .threads
+            .run(move || job(&mut sealed.lock().unwrap_or_else(PoisonError::into_inner)))
+            .await?)
     }
 }
 
@@ -139,7 +144,9 @@ impl Drop for ScratchFile {
             self.scratch.files.fetch_sub(1, Ordering::Relaxed);
             // Closing a large file takes long.
             let sealed = self.sealed.clone();
-            self.scratch.threads.submit(move || sealed.lock().unwrap_or_else(PoisonError::into_inner).file = None);
+            self.scratch
+                .threads
+                .submit(move || sealed.lock().unwrap_or_else(PoisonError::into_inner).file = None);
         }
     }
 }

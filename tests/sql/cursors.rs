@@ -104,3 +104,19 @@ fn a_cursor_follows_a_moved_row_or_fails() {
     run(&mut b, "DELETE FROM t WHERE id = -2");
     assert_eq!(ask(&mut a, "FETCH ALL c; COMMIT"), "-3 -1");
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_cursor_outlasts_the_schema_changes_of_others() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "INSERT INTO t SELECT g, g FROM generate_series(100, 3000) g; CREATE INDEX by_n ON t (n)");
+    run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY n; MOVE c");
+    run(&mut b, "DROP INDEX by_n");
+    assert_eq!(ask(&mut b, "SET lock_timeout = '200ms'; TRUNCATE t"), "55P03");
+    assert_eq!(ask(&mut a, "MOVE 2902 c; FETCH ALL c; COMMIT"), "3000");
+
+    run(&mut b, "BEGIN; TRUNCATE t");
+    run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id");
+    run(&mut b, "COMMIT");
+    assert_eq!(ask(&mut a, "MOVE 2903 c; FETCH ALL c; COMMIT"), "3000");
+}

@@ -181,3 +181,27 @@ fn what_older_nodes_would_misread_waits_for_cluster_version_11() {
         assert!(error.contains("cluster version 11"), "{arguments:?}: {error}");
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn vacuum_frees_the_space_of_deleted_rows() {
+    let settings = vec![("TRANDB_STORAGE__HISTORY_MS", "1000".to_owned())];
+    let cluster = Cluster::start_with(1, &["--partitions", "1"], settings);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    let row = "g, (SELECT string_agg(md5(g || '/' || part), '') FROM generate_series(1, 30) part)";
+    run(&mut client, "CREATE TABLE t (id int PRIMARY KEY, v text)");
+    run(&mut client, &format!("INSERT INTO t SELECT {row} FROM generate_series(1, 10000) g"));
+    assert_eq!(trandb(&cluster.addrs(), &["checkpoint"]).0, 0);
+    let stored = || cluster.nodes[0].metric("trandb_tier_bytes", &[("tier", "warm")]);
+    eventually("the rows are on disk", || if stored() > 4e6 { Ok(()) } else { Err(stored()) });
+
+    // Too little garbage for the ordinary rules.
+    let before = stored();
+    run(&mut client, "DELETE FROM t WHERE id % 5 = 0");
+    run(&mut client, "VACUUM t");
+    eventually(
+        "the space is freed",
+        || if stored() < 0.9 * before { Ok(()) } else { Err((stored(), before)) },
+    );
+    assert_eq!(ask(&mut client, "SELECT count(*) FROM t"), "8000");
+}

@@ -46,12 +46,17 @@ fn temporary_tables_and_held_cursors_exceed_the_memory_of_their_node() {
     run(&mut a, "DECLARE c SCROLL CURSOR WITH HOLD FOR SELECT * FROM w");
     assert!(held(&mut b, "temporary_table") + held(&mut b, "cursor") < 64 << 20);
     run(&mut b, "INSERT INTO orders DEFAULT VALUES");
-    assert_eq!(ask(&mut a, "MOVE LAST c; FETCH BACKWARD 2 c; SELECT count(DISTINCT g) FROM w"), "99999 99998 100000");
+    assert_eq!(
+        ask(&mut a, "MOVE LAST c; FETCH BACKWARD 2 c; SELECT count(DISTINCT g) FROM w"),
+        "99999 99998 100000"
+    );
 
     drop(a);
-    eventually("the session's memory is freed", || match held(&mut b, "temporary_table") + held(&mut b, "cursor") {
-        0 => Ok(()),
-        bytes => Err(bytes),
+    eventually("the session's memory is freed", || {
+        match held(&mut b, "temporary_table") + held(&mut b, "cursor") {
+            0 => Ok(()),
+            bytes => Err(bytes),
+        }
     });
 }
 
@@ -61,7 +66,9 @@ fn cursors_and_portals_keep_their_snapshot_and_compute_only_what_is_fetched() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "INSERT INTO t SELECT g, 'old' FROM generate_series(1, 20000) g; CREATE SEQUENCE s");
     let mut transaction = a.transaction().expect("begins");
-    transaction.batch_execute("DECLARE c CURSOR FOR SELECT count(*) FROM t WHERE v = 'old'").expect("declares");
+    transaction
+        .batch_execute("DECLARE c CURSOR FOR SELECT count(*) FROM t WHERE v = 'old'")
+        .expect("declares");
     let portal = transaction.bind("SELECT id, v, nextval('s') FROM t ORDER BY id", &[]).expect("binds");
     assert_eq!(transaction.query_portal(&portal, 3).expect("fetches").len(), 3);
     assert_eq!(transaction.query_one("SELECT currval('s')", &[]).expect("answers").get::<_, i64>(0), 3);

@@ -429,18 +429,18 @@ fn advisory_locks_let_one_in_after_the_other() {
 
 #[test]
 #[ignore = "ci"]
-fn the_open_portals_of_a_connection_hold_so_many_bytes_together() {
+fn the_rows_of_open_portals_may_exceed_the_memory_of_a_statement() {
     let setting = vec![("TRANDB_POSTGRES__STATEMENT_BYTES_MAX", (1 << 20).to_string())];
     let cluster = Cluster::start_with(1, &["--partitions", "1"], setting);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     let mut txn = client.transaction().expect("begins");
     let query = "SELECT repeat('x', 200000) FROM generate_series(1, 2)";
-    let portals: Vec<_> = (0..3).map(|_| txn.bind(query, &[]).expect("is known")).collect();
-    for portal in &portals[..2] {
-        assert_eq!(txn.query_portal(portal, 1).expect("has room").len(), 1);
+    let portals: Vec<_> = (0..8).map(|_| txn.bind(query, &[]).expect("is known")).collect();
+    for (portal, limit) in [1, 0].iter().flat_map(|limit| portals.iter().map(move |portal| (portal, *limit)))
+    {
+        let rows = txn.query_portal(portal, limit).expect("has room");
+        assert_eq!(Vec::from_iter(rows.iter().map(|row| row.get::<_, &str>(0).len())), [200_000]);
     }
-    let error = txn.query_portal(&portals[2], 1).expect_err("is too much");
-    assert_eq!(state(&error), Some(&SqlState::OUT_OF_MEMORY));
 }
 
 /// Adds to one row after the other until stopped. Counts what was surely done, and what may have been.

@@ -52,7 +52,9 @@ impl NodeContext {
         }
         let routes = self.routes.borrow().clone();
         self.unfit_at(&routes, node).is_some()
-            && is_majority(routes.voters(group).unwrap_or_default(), |voter| self.is_fitter(&routes, voter, node))
+            && is_majority(routes.voters(group).unwrap_or_default(), |voter| {
+                self.is_fitter(&routes, voter, node)
+            })
     }
 
     /// Why a reachable node takes no puts now: it lacks memory or disk space.
@@ -76,7 +78,8 @@ impl NodeContext {
 
     /// Why a partition rejects puts for the sake of a replica on another node. One that is full but still fit is evicting, and writers wait for it.
     pub(super) fn rejection_at(&self, partition: PartitionId) -> Option<Error> {
-        let routes = Some(self.routes.borrow()).filter(|it| !it.full.is_empty() || !it.impaired.is_empty())?.clone();
+        let routes =
+            Some(self.routes.borrow()).filter(|it| !it.full.is_empty() || !it.impaired.is_empty())?.clone();
         let voters = routes.voters(partition)?.iter().copied().filter(|node| *node != self.node);
         let mut short = voters.filter_map(|node| Some((node, self.shortage_at(&routes, node)?)));
         let (node, shortage) = short.find(|(node, _)| {
@@ -103,8 +106,9 @@ impl NodeContext {
     /// Whether the disk of one of a partition's reachable replicas is nearly full.
     pub(crate) fn is_disk_short(&self, partition: PartitionId) -> bool {
         let routes = self.routes.borrow().clone();
-        let is_short =
-            |node: &NodeId| routes.impaired.get(node).is_some_and(|it| it.disk_short) && self.is_node_up(*node);
+        let is_short = |node: &NodeId| {
+            routes.impaired.get(node).is_some_and(|it| it.disk_short) && self.is_node_up(*node)
+        };
         self.storage.is_short() || routes.voters(partition).unwrap_or_default().iter().any(is_short)
     }
 }

@@ -23,9 +23,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use trandb_cluster::access::UserId;
 use trandb_cluster::keyspace::SQL_CATALOG;
-use trandb_memory::{Account, Budget, CacheAdvice, Usage};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, PartitionId};
+use trandb_memory::{Account, Budget, CacheAdvice, Usage};
 use trandb_runtime::memory::{Meter, meter_for};
 
 /// Between two readings. In that time a busy node puts some 10 MB.
@@ -292,7 +292,9 @@ impl NodeContext {
             !is_catalog() && (self.unfit().is_none() || !self.can_do_without_full(&routes, partition))
         };
         let no_disk_space = self.no_disk_space().filter(|_| needs_disk());
-        if let Some(error) = no_disk_space.or(elsewhere.clone().filter(|error| !error.out_of_memory && !is_catalog())) {
+        if let Some(error) =
+            no_disk_space.or(elsewhere.clone().filter(|error| !error.out_of_memory && !is_catalog()))
+        {
             return Err(Rejection { error, is_transient: false });
         }
         if !self.storage.admit(bytes) && needs_disk() {
@@ -350,7 +352,8 @@ fn follow(context: &NodeContext, mut advice: CacheAdvice) {
 
 fn size_client_pools(context: &NodeContext, budget: &mut Budget, usage: Usage) {
     let (held, local) = (context.accounts.bytes() as u64, context.local.load());
-    let cached = local.values().filter(|_| context.can_evict()).map(|replica| replica.load().resident_bytes());
+    let cached =
+        local.values().filter(|_| context.can_evict()).map(|replica| replica.load().resident_bytes());
     let (pool, spill_pool) = budget.client_pools(usage, held + cached.sum::<u64>());
     context.accounts.set_pool(pool as usize, spill_pool as usize);
     gauge!("trandb_memory_client_bytes").set(held as f64);
@@ -362,7 +365,10 @@ fn lacks_progress(context: &NodeContext) -> bool {
     let freed = memory.evicted_bytes.swap(0, Ordering::Relaxed);
     let routes = context.routes.borrow().clone();
     let is_other_full = !routes.full.is_empty()
-        && routes.table.partitions().any(|id| context.rejection_at(id).is_some_and(|error| error.out_of_memory));
+        && routes
+            .table
+            .partitions()
+            .any(|id| context.rejection_at(id).is_some_and(|error| error.out_of_memory));
     let is_flushing = memory.limit().is_some_and(|limit| context.storage.unflushed_bytes() > limit / 32);
     let lacks_room = memory.is_full()
         || memory.wanted_bytes.load(Ordering::Relaxed) > 0

@@ -326,9 +326,9 @@ impl NodeContext {
             routes.epochs.values().any(|epoch| *epoch > routes.table.epoch())
         };
         match self.caught_up.initialized() {
-            true if self.unfit() == Some(Unfit::DiskStalled) && is_behind() => {
-                Err(Error::unavailable(format!("{} is behind the system group: {}", self.node, Unfit::DiskStalled)))
-            }
+            true if self.unfit() == Some(Unfit::DiskStalled) && is_behind() => Err(Error::unavailable(
+                format!("{} is behind the system group: {}", self.node, Unfit::DiskStalled),
+            )),
             true => Ok(()),
             false => {
                 Err(Error::unavailable("the node has not caught up with the system group since it started"))
@@ -354,7 +354,8 @@ impl NodeContext {
 
     /// Whether this node can take further replicas and leaders at all.
     pub(crate) fn may_lead(&self) -> bool {
-        !self.is_stopping() && !self.unfit().is_some_and(|unfit| unfit.lacks_disk_space() || unfit == Unfit::DiskStalled)
+        !self.is_stopping()
+            && !self.unfit().is_some_and(|unfit| unfit.lacks_disk_space() || unfit == Unfit::DiskStalled)
     }
 
     /// Says why the node can go on no more. The first reason is the one that counts: those after it are its consequences.

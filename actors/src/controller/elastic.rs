@@ -56,6 +56,9 @@ pub(super) struct Elastic {
     /// When a reshape was last seen running, and a move.
     reshaped_at: Option<Instant>,
     moved_at: Option<Instant>,
+    /// The newest partition, and when it was first seen.
+    newest: Option<PartitionId>,
+    founded_at: Option<Instant>,
 }
 
 impl Elastic {
@@ -83,11 +86,17 @@ impl Elastic {
             && survey.check_all_up().is_ok()
             && survey.knows_sizes();
         let may_balance = is_over(&mut self.reshaped_at, !layout.reshapes.is_empty()) && may_balance;
+        // A founder whose replica is moved before it has started it counts as a voter, but never votes.
+        let newest = survey.state.partitions.keys().next_back().copied();
+        let is_new = std::mem::replace(&mut self.newest, newest) < newest;
+        let has_started = is_over(&mut self.founded_at, is_new);
+        let may_balance = may_balance && has_started;
         let is_moving = survey.state.partitions.keys().any(|id| survey.is_moving(*id));
         let is_balanced = is_over(&mut self.moved_at, is_moving) && may_balance;
 
         let mut planner = survey.planner(false);
-        let moves = planner.plan(layout.settings.get(MOVES_MAX) as usize, may_balance);
+        let moves =
+            planner.plan(if has_started { layout.settings.get(MOVES_MAX) as usize } else { 0 }, may_balance);
 
         let database = Database::new(context.clone());
         let task = if !moves.is_empty() {

@@ -75,7 +75,10 @@ impl Controller {
     /// Transfers leadership to this node, which issues the timestamps, where its replica is ready for that.
     pub(super) fn gather(&mut self, survey: &Survey<'_>) {
         let me = self.context.node;
-        if !self.up_since.contains_key(&me) || survey.status(me) != Status::Up || self.context.unfit().is_some() {
+        if !self.up_since.contains_key(&me)
+            || survey.status(me) != Status::Up
+            || self.context.unfit().is_some()
+        {
             return;
         }
         for group in survey.gathered() {
@@ -140,8 +143,11 @@ impl Controller {
         leaders.insert(PartitionId::SYSTEM, self.context.node);
         replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
         // A partition takes no writes while its next leader fetches what it lacks.
-        let is_fit =
-            |node: &NodeId| self.context.is_fit(&routes, *node) && !routes.is_catching_up(*node) && !state.layout.leaving.contains_key(node);
+        let is_fit = |node: &NodeId| {
+            self.context.is_fit(&routes, *node)
+                && !routes.is_catching_up(*node)
+                && !state.layout.leaving.contains_key(node)
+        };
         let up: BTreeSet<NodeId> = self.up_since.keys().copied().filter(is_fit).collect();
         // An unfit node decides by itself which groups it keeps.
         leaders.retain(|_, leader| self.context.unfit_at(&routes, *leader).is_none());
@@ -165,8 +171,12 @@ impl Controller {
             else {
                 continue;
             };
-            let heirs: Vec<NodeId> =
-                lead.voters.iter().copied().filter(|node| survey.status(*node) == Status::Up && !self.context.steps_aside(*node, group)).collect();
+            let heirs: Vec<NodeId> = lead
+                .voters
+                .iter()
+                .copied()
+                .filter(|node| survey.status(*node) == Status::Up && !self.context.steps_aside(*node, group))
+                .collect();
             if let Some(&to) = heirs.get(self.context.random.next_u64() as usize % heirs.len().max(1)) {
                 self.ask(group, leader, ControlCall::Transfer { group, to });
             }

@@ -135,16 +135,24 @@ impl Driver<'_> {
                 self.copy_all(Some(copied), upto, copied == filled).await?;
                 copied = upto;
                 let took = began.elapsed();
-                if took < PASS_MAX + commit_time * PASS_COMMITS || took >= std::mem::replace(&mut last_pass, took) {
+                if took < PASS_MAX + commit_time * PASS_COMMITS
+                    || took >= std::mem::replace(&mut last_pass, took)
+                {
                     break;
                 }
             }
 
-            let patience = ((DRAIN + commit_time * DRAIN_COMMITS) * (1 << attempt)).min(DRAIN_MAX.max(commit_time * 4));
+            let patience =
+                ((DRAIN + commit_time * DRAIN_COMMITS) * (1 << attempt)).min(DRAIN_MAX.max(commit_time * 4));
             let (until, mut busy) = (Instant::now() + patience, Vec::new());
             while Instant::now() < until {
                 let closed = self.all(sources, ReshapeStep::Close(patience.as_millis() as u64)).await?;
-                busy = sources.iter().zip(closed).filter(|(_, status)| !status.is_drained).map(|((id, _), _)| *id).collect();
+                busy = sources
+                    .iter()
+                    .zip(closed)
+                    .filter(|(_, status)| !status.is_drained)
+                    .map(|((id, _), _)| *id)
+                    .collect();
                 if busy.is_empty()
                     && is_retired(&self.copier.step(sources[0].0, ReshapeStep::Fence(copied)).await?)
                 {
@@ -153,7 +161,13 @@ impl Driver<'_> {
                 sleep(POLL).await;
             }
             let (reshape, partitions) = (self.copier.id, names(&busy));
-            tracing::info!(reshape, partitions, ?patience, ?commit_time, "a split or merge waits for prepared transactions");
+            tracing::info!(
+                reshape,
+                partitions,
+                ?patience,
+                ?commit_time,
+                "a split or merge waits for prepared transactions"
+            );
             sleep((patience * 4).min(DRAIN_MAX)).await;
         }
         Ok(None)
@@ -165,9 +179,16 @@ impl Driver<'_> {
         upto: Timestamp,
         is_throttled: bool,
     ) -> Result<(), Error> {
-        let copies = self.reshape.sources.iter().map(|(source, _)| self.copier.copy(*source, (since, upto), is_throttled));
+        let copies = self
+            .reshape
+            .sources
+            .iter()
+            .map(|(source, _)| self.copier.copy(*source, (since, upto), is_throttled));
         let at_once = if is_throttled { 1 } else { SOURCES_AT_ONCE };
-        stream::iter(Vec::from_iter(copies)).buffer_unordered(at_once).try_for_each(|_| std::future::ready(Ok(()))).await
+        stream::iter(Vec::from_iter(copies))
+            .buffer_unordered(at_once)
+            .try_for_each(|_| std::future::ready(Ok(())))
+            .await
     }
 
     async fn fence_and_copy_rest(

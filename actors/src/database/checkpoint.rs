@@ -35,15 +35,27 @@ impl Database {
     }
 
     /// Has the replicas of these keyspaces merge away their garbage. One that cannot be reached is left to the ordinary rules.
-    pub(super) async fn compact_keyspaces(&self, names: &[String], request: &RequestContext) -> Result<(), Error> {
+    pub(super) async fn compact_keyspaces(
+        &self,
+        names: &[String],
+        request: &RequestContext,
+    ) -> Result<(), Error> {
         let (context, table) = (&self.context, self.routes.borrow().table.clone());
         let keyspaces = names.iter().filter_map(|name| table.keyspace(Some(name)).ok());
-        let partitions: BTreeSet<PartitionId> = keyspaces.flat_map(|id| table.map().partitions_of(id)).collect();
+        let partitions: BTreeSet<PartitionId> =
+            keyspaces.flat_map(|id| table.map().partitions_of(id)).collect();
         let places = partitions.iter().flat_map(|&id| table.replicas(id).iter().map(move |&node| (id, node)));
-        let understands = |node: NodeId| node == context.node || context.cluster_version() >= ClusterVersion::V12;
+        let understands =
+            |node: NodeId| node == context.node || context.cluster_version() >= ClusterVersion::V12;
         let ask = |(id, node)| {
             let make = move |reply| ControlMessage::Control(ControlCall::Compact(id), reply);
-            context.hub.call(node, "control", request.deadline.saturating_duration_since(Instant::now()), CALL_BYTES, make)
+            context.hub.call(
+                node,
+                "control",
+                request.deadline.saturating_duration_since(Instant::now()),
+                CALL_BYTES,
+                make,
+            )
         };
         join_all(places.filter(|(_, node)| understands(*node) && context.is_node_up(*node)).map(ask)).await;
         Ok(())

@@ -166,7 +166,8 @@ impl Database {
         let knows = |(node, known): (&NodeId, &Epoch)| *known >= epoch || !self.context.is_node_up(*node);
         let all_know = routes.wait_for(|routes| {
             let is_stalled = |node| self.context.unfit_at(routes, node) == Some(Unfit::DiskStalled);
-            routes.table.epoch() >= epoch && routes.epochs.iter().all(|peer| knows(peer) || is_stalled(*peer.0))
+            routes.table.epoch() >= epoch
+                && routes.epochs.iter().all(|peer| knows(peer) || is_stalled(*peer.0))
         });
         // A node that cannot be reached learns of it later.
         let _ = tokio::time::timeout_at(heard_by, all_know).await;

@@ -66,7 +66,8 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
         anchor: partition,
         part: 0,
         effects: effects.clone(),
-        is_draining: false, is_staged: false,
+        is_draining: false,
+        is_staged: false,
     };
     assert_eq!(step(TxnStep::Prepare(prepare)).await, dropped);
     assert_eq!(step(commit(begin().await)).await, dropped);

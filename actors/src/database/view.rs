@@ -163,7 +163,8 @@ impl Database {
         let (partitions, lacking) = PartitionsHealth::assess(leaders.of(PartitionId::SYSTEM), partitions);
         // No other node could serve a partition that depends on an unfit one, so that is no reason to avoid this node.
         let unfit_at = |node| self.context.unfit_at(&leaders.routes, node).filter(|_| leaders.is_up(node));
-        let depends_on_unfit = |id| leaders.routes.voters(id).unwrap_or_default().iter().any(|&node| unfit_at(node).is_some());
+        let depends_on_unfit =
+            |id| leaders.routes.voters(id).unwrap_or_default().iter().any(|&node| unfit_at(node).is_some());
         let serves = |id| PartitionsHealth::assess(leaders.of(id), []).1.is_empty();
         let is_excused = !lacking.is_empty()
             && partitions.reads_and_writes > 0

@@ -6,7 +6,9 @@ use super::parts::Parts;
 use super::root::{self, RootArguments};
 use super::status::NodeStatus;
 use super::storage::Storage;
-use super::{Addresses, StartError, catching_up, first_admin, fitness, members, monitor, readiness, room, upgrade};
+use super::{
+    Addresses, StartError, catching_up, first_admin, fitness, members, monitor, readiness, room, upgrade,
+};
 use crate::alarms::Alarms;
 use crate::context::{
     ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,

@@ -61,7 +61,10 @@ fn sample(context: &NodeContext) -> Sample {
         slow_syncs: syncs.slow,
         slow_ms: syncs.slow_time.as_millis() as u64,
         pending_ms: syncs.pending.as_millis() as u64,
-        disk: context.is_disk_read_only().then_some(Unfit::DiskReadOnly).or(is_full.then_some(Unfit::DiskFull)),
+        disk: context
+            .is_disk_read_only()
+            .then_some(Unfit::DiskReadOnly)
+            .or(is_full.then_some(Unfit::DiskFull)),
         is_memory_full: context.memory.is_full(),
     }
 }

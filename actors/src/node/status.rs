@@ -59,10 +59,7 @@ impl Probed for NodeStatus {
         }
         let context = context.upgrade().filter(|it| !it.is_stopping()).ok_or("the node is stopping")?;
         context.check_caught_up().map_err(|why| why.message)?;
-        context
-            .why_log_is_stuck()
-            .or_else(|| context.replica_health.catching_up())
-            .map_or(Ok(()), Err)
+        context.why_log_is_stuck().or_else(|| context.replica_health.catching_up()).map_or(Ok(()), Err)
     }
 
     fn safe_to_stop(&self) -> BoxFuture<'_, Result<(), String>> {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::keyspace::SQL_CATALOG;
-use trandb_cluster::partition::Loaded;
 use trandb_cluster::partition::Load;
+use trandb_cluster::partition::Loaded;
 use trandb_cluster::run::{Access, Run, RunError};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_replica::Input;
@@ -99,7 +99,9 @@ impl Partition {
                     if let Ok(Loaded::Range(page)) = &result
                         && page.tombstones >= TOMBSTONES_REPORTED_MIN
                     {
-                        let _ = seat.actor().cast(PartitionMessage::Local(LocalPartition::PassedTombstones(page.tombstones)));
+                        let _ = seat
+                            .actor()
+                            .cast(PartitionMessage::Local(LocalPartition::PassedTombstones(page.tombstones)));
                     }
                     turns.give(&seat, Input::Loaded(number, result));
                 }

@@ -9,10 +9,10 @@ use ractor::ActorProcessingErr;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_memory::write_rate;
 use trandb_cluster::raft::{GroupMessage, Record};
 use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp, TxnId};
+use trandb_memory::write_rate;
 use trandb_replica::{Effects, Input, LockCheck, Now, Push, Stamps};
 use trandb_runtime::fault::reach;
 use trandb_runtime::peer::POST_BYTES_MAX;
@@ -66,7 +66,8 @@ impl Partition {
         }
         let write_rate = write_rate(self.context.write_pressure(self.merges.runs));
         let mut now = Now { write_rate, ..self.context.turn_now(self.id) };
-        now.oldest_snapshot = now.oldest_snapshot.map(|oldest| oldest.max(self.merges.garbage.oldest_snapshot_kept));
+        now.oldest_snapshot =
+            now.oldest_snapshot.map(|oldest| oldest.max(self.merges.garbage.oldest_snapshot_kept));
         let (due, lead, is_cut_off, sleeps, patience) = loop {
             let (effects, then) = self.core(|core| {
                 core.group_mut().set_round_trip(self.context.hub.round_trip());

@@ -61,7 +61,9 @@ impl Garbage {
             self.baseline += self.estimate(runs, merged_at).0;
         }
         let bytes: u64 = runs.iter().map(|run| run.summary.bytes).sum();
-        if self.requested.take_if(|requested| *requested <= index).is_some() || self.tombstones * TOMBSTONE_BYTES > bytes {
+        if self.requested.take_if(|requested| *requested <= index).is_some()
+            || self.tombstones * TOMBSTONE_BYTES > bytes
+        {
             self.tombstones = 0;
             self.floors = vec![self.floors.first().map_or(floor, |first| floor.min(*first)), newest];
         }
@@ -120,8 +122,11 @@ mod tests {
     #[test]
     fn a_little_garbage_is_merged_once_when_asked_for_or_when_the_disk_is_short() {
         let (runs, merged) = ([run(100, 100, 10), run(1, 90, 20)], [run(95, 90, 20)]);
-        let causes: [(fn(&mut Garbage), bool); 3] =
-            [(|garbage| garbage.request(1), false), (|garbage| garbage.passed_tombstones(2 << 20), false), (|_| (), true)];
+        let causes: [(fn(&mut Garbage), bool); 3] = [
+            (|garbage| garbage.request(1), false),
+            (|garbage| garbage.passed_tombstones(2 << 20), false),
+            (|_| (), true),
+        ];
         for (cause, is_short) in causes {
             let mut garbage = Garbage::default();
             let is_due = |garbage: &mut Garbage, runs: &[RunInfo], floor, is_short| {

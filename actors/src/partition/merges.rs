@@ -97,7 +97,9 @@ impl Partition {
             let (context, replica, me) = (self.context.clone(), self.replica.clone(), self.me.clone());
             let inputs = || plan.inputs(&last.manifest.runs);
             let live_bytes = last.manifest.runs.last().map_or(0, |run| run.live_bytes);
-            let _space = context.storage.reserve_merge(inputs().map(|run| run.stored_bytes).sum::<u64>().min(live_bytes));
+            let _space = context
+                .storage
+                .reserve_merge(inputs().map(|run| run.stored_bytes).sum::<u64>().min(live_bytes));
             policy.room_bytes = context.storage.merge_room();
             let task = MergeTask { context, id: self.id, replica, me, ids, _space };
             tokio::spawn(task.run(last.clone(), plan));

@@ -100,7 +100,8 @@ pub fn is_majority(voters: &[NodeId], passes: impl Fn(NodeId) -> bool) -> bool {
 mod tests {
     use super::*;
 
-    const FAST: Sample = Sample { syncs: 50, slow_syncs: 0, slow_ms: 0, pending_ms: 0, disk: None, is_memory_full: false };
+    const FAST: Sample =
+        Sample { syncs: 50, slow_syncs: 0, slow_ms: 0, pending_ms: 0, disk: None, is_memory_full: false };
     const SLOW: Sample = Sample { syncs: 1, slow_syncs: 1, slow_ms: 250, ..FAST };
 
     /// The times at which the verdict changes, with a sample every 250 ms.

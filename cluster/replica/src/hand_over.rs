@@ -44,7 +44,8 @@ impl<C: Caller> Replica<C> {
     /// Hands over once nothing is in flight, so that no operation is caught between two leaders. An unfit node does not depend on its disk for that.
     pub(crate) fn go_on_handing_over(&mut self, now: &Now, effects: &mut Effects<C>) {
         let Some(hand_over) = &mut self.hand_over else { return };
-        let is_forced = !hand_over.was_asked && now.steps_aside && (now.is_log_stuck() || now.time >= hand_over.until);
+        let is_forced =
+            !hand_over.was_asked && now.steps_aside && (now.is_log_stuck() || now.time >= hand_over.until);
         let outcome = if !self.group.leads() {
             // Those who wait are told whom to ask, and the successor may still need this replica's vote.
             if self.group.leader().is_none() && now.time < hand_over.until {

@@ -195,7 +195,7 @@ impl<C: Caller> Replica<C> {
             Input::Keys { ops, refused, caller } => self.keys(ops, refused.as_ref(), caller, now, effects),
             Input::Scan { scan, caller } => {
                 let horizon = self.writes.horizon();
-                self.read(Read::Scan { scan, horizon, caller }, now, effects);
+                self.read(Read::Scan { scan, horizon, met: None, caller }, now, effects);
             }
             Input::History { scan, caller } => self.history(scan, caller, now, effects),
             Input::Step { step, caller } => self.step(step, caller, now, effects),

@@ -108,7 +108,14 @@ fn command_of<C>(batch: &Batch<C>, timestamp: Timestamp, gc_floor: Timestamp, no
 
 fn entry_of<C>(steps: &[CallerStep<C>], timestamp: Timestamp, gc_floor: Timestamp, now: &Now) -> TxnEntry {
     let steps = steps.iter().map(|step| step.step.clone()).collect();
-    TxnEntry { timestamp, gc_floor, steps, packs_outcomes: true, in_steps: true, has_leases: now.revocations.is_some() }
+    TxnEntry {
+        timestamp,
+        gc_floor,
+        steps,
+        packs_outcomes: true,
+        in_steps: true,
+        has_leases: now.revocations.is_some(),
+    }
 }
 
 /// An estimate that avoids reallocation.

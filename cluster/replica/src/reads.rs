@@ -7,6 +7,7 @@ use super::answer::{Answer, Refusal, Reply};
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::error::Error;
@@ -15,7 +16,7 @@ use trandb_cluster::history::HistoryScan;
 use trandb_cluster::key::EncodedKey;
 use trandb_cluster::partition::{DiskScan, NotInMemory, PartitionState};
 use trandb_cluster::timestamp::Timestamp;
-use trandb_cluster::txn::Blocker;
+use trandb_cluster::txn::{Blocker, TxnId};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangePage, RangeScan, Versioned};
 
 /// Reads that may wait at once; beyond it `overloaded`.
@@ -23,6 +24,10 @@ const WAITING_MAX: usize = 8192;
 
 /// Keys of one read that are compared with the writes in flight. A read of more keys waits for all of these writes.
 const COMPARED_KEYS_MAX: usize = 16;
+
+/// The transactions that a read met when it first had to wait, in order. One that prepares later commits above the read's snapshot. So
+/// a steady stream of commits cannot starve the read.
+type Met = Option<Vec<TxnId>>;
 
 /// A read that has not been answered.
 #[derive(Debug)]
@@ -34,6 +39,7 @@ pub(crate) enum Read<C> {
         since: u64,
         /// Batches below this may carry timestamps up to the snapshot's.
         horizon: u64,
+        met: Met,
         caller: C,
     },
     /// A range at a snapshot.
@@ -41,10 +47,11 @@ pub(crate) enum Read<C> {
         scan: RangeScan,
         /// Batches below this may carry timestamps up to the snapshot's.
         horizon: u64,
+        met: Met,
         caller: C,
     },
     /// The versions of a range between two timestamps.
-    History { scan: HistoryScan, horizon: u64, caller: C },
+    History { scan: HistoryScan, horizon: u64, met: Met, caller: C },
 }
 
 impl<C> Read<C> {
@@ -93,6 +100,14 @@ impl<C> Reads<C> {
     pub(crate) fn take_held(&mut self) -> Vec<Read<C>> {
         std::mem::take(&mut self.held)
     }
+}
+
+fn is_later(met: &Met, by: &Blocker) -> bool {
+    met.as_ref().is_some_and(|met| met.binary_search(&by.txn).is_err())
+}
+
+fn note_met(met: &mut Met, blockers: impl Iterator<Item = Blocker>) {
+    met.get_or_insert_with(|| blockers.map(|by| by.txn).collect::<BTreeSet<_>>().into_iter().collect());
 }
 
 /// The result of an existence check that found this.
@@ -215,7 +230,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    fn answer_read(&mut self, read: Read<C>, now: &Now, effects: &mut Effects<C>) {
+    fn answer_read(&mut self, mut read: Read<C>, now: &Now, effects: &mut Effects<C>) {
         let is_served = match &read {
             Read::History { scan, .. } => self.state.has_history(scan.upto),
             _ => self.state.serves_reads(),
@@ -223,7 +238,7 @@ impl<C: Caller> Replica<C> {
         if !is_served {
             return read.refuse(&Refusal::Moved, effects);
         }
-        if let Some(blocker) = self.blocker_of(&read) {
+        if let Some(blocker) = self.blocker_of(&mut read) {
             self.wait_to_read(blocker, read, now, effects);
             return;
         }
@@ -248,28 +263,38 @@ impl<C: Caller> Replica<C> {
     }
 
     /// A transaction that may be about to write what is read, as of then.
-    fn blocker_of(&self, read: &Read<C>) -> Option<Blocker> {
+    fn blocker_of(&self, read: &mut Read<C>) -> Option<Blocker> {
         if self.state.held().len() == 0 || self.is_read_closed(read) {
             return None;
         }
         match read {
-            Read::Keys { ops, since, .. } => ops.iter().find_map(|op| {
-                let at = match op {
-                    KeyOp::Get { at, .. } => *at,
-                    _ => None,
-                };
-                let passes =
-                    |by: &Blocker| self.may_pass(by, at, *since) || self.is_decided(op.key(), by.txn);
-                self.state.intents(op.key()).find(|by| !passes(by))
-            }),
-            Read::Scan { scan, .. } => self.blocker_in(scan),
+            Read::Keys { ops, since, met, .. } => {
+                let blocker = ops.iter().find_map(|op| {
+                    let at = match op {
+                        KeyOp::Get { at, .. } => *at,
+                        _ => None,
+                    };
+                    let passes = |by: &Blocker| {
+                        at.is_some() && is_later(met, by)
+                            || self.may_pass(by, at, *since)
+                            || self.is_decided(op.key(), by.txn)
+                    };
+                    self.state.intents(op.key()).find(|by| !passes(by))
+                })?;
+                note_met(met, ops.iter().flat_map(|op| self.state.intents(op.key())));
+                Some(blocker)
+            }
+            Read::Scan { scan, met, .. } => self.blocker_in(scan, met),
             Read::History { .. } if is_planted(Planted::FeedIgnoresIntents) => None,
-            Read::History { scan, .. } => self.blocker_in(&scan.as_range()),
+            Read::History { scan, met, .. } => self.blocker_in(&scan.as_range(), met),
         }
     }
 
-    fn blocker_in(&self, scan: &RangeScan) -> Option<Blocker> {
-        self.state.intents_of(scan).into_iter().find(|by| !self.may_pass(by, Some(scan.at), 0))
+    fn blocker_in(&self, scan: &RangeScan, met: &mut Met) -> Option<Blocker> {
+        let all = self.state.intents_of(scan);
+        let blocker = *all.iter().find(|by| !is_later(met, by) && !self.may_pass(by, Some(scan.at), 0))?;
+        note_met(met, all.into_iter());
+        Some(blocker)
     }
 
     /// Whether a read at `at` precedes a transaction's commit. `since` is that of [`Read::Keys`].

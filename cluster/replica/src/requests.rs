@@ -25,7 +25,7 @@ impl<C: Caller> Replica<C> {
     ) {
         if ops.iter().all(|op| !op.is_write()) {
             let (since, horizon) = (self.blocked.next_push(), self.writes.horizon());
-            self.read(Read::Keys { ops, since, horizon, caller }, now, effects);
+            self.read(Read::Keys { ops, since, horizon, met: None, caller }, now, effects);
             return;
         }
         if let Err(refusal) = self.takes_proposals(now) {
@@ -122,7 +122,10 @@ impl<C: Caller> Replica<C> {
         for read in self.reads.take_unconfirmed() {
             read.refuse(&refusal, effects);
         }
-        self.abandon_in_flight(format!("{} lost contact with its other replicas during the write", self.id), effects);
+        self.abandon_in_flight(
+            format!("{} lost contact with its other replicas during the write", self.id),
+            effects,
+        );
     }
 
     /// Tells the callers of the proposed entries that their outcome is unknown.

@@ -35,7 +35,8 @@ fn with_gaps<T>(runs: &[Arc<Run>], visit: impl FnOnce(&mut VecDeque<Gap>) -> T) 
 
 /// A known gap that contains the key at this snapshot.
 pub(super) fn find(runs: &[Arc<Run>], key: &[u8], at: Timestamp) -> Option<Gap> {
-    let contains = |gap: &&Gap| (gap.from..=gap.until).contains(&at) && (&*gap.first..=&*gap.last).contains(&key);
+    let contains =
+        |gap: &&Gap| (gap.from..=gap.until).contains(&at) && (&*gap.first..=&*gap.last).contains(&key);
     with_gaps(runs, |gaps| gaps.iter().rev().find(contains).cloned())?
 }
 

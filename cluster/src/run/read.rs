@@ -157,11 +157,19 @@ fn scan_to_gap(runs: &[Arc<Run>], scan: &RunScan, page: &mut RunPage) -> Result<
         if entry.value.is_none() {
             // The lookup takes a lock, so a long gap repeats it only now and then.
             let passed = gap.as_ref().map_or(0, |gap| gap.tombstones);
-            if passed.is_multiple_of(64) && let Some(known) = gaps::find(runs, entry.key, scan.at) {
+            if passed.is_multiple_of(64)
+                && let Some(known) = gaps::find(runs, entry.key, scan.at)
+            {
                 gaps::remember(runs, gap);
                 return Ok(Some(known));
             }
-            let gap = gap.get_or_insert_with(|| Gap { first: entry.key.to_vec(), last: entry.key.to_vec(), from: entry.timestamp, until: scan.at, tombstones: 0 });
+            let gap = gap.get_or_insert_with(|| Gap {
+                first: entry.key.to_vec(),
+                last: entry.key.to_vec(),
+                from: entry.timestamp,
+                until: scan.at,
+                tombstones: 0,
+            });
             entry.key.clone_into(if scan.is_reverse { &mut gap.first } else { &mut gap.last });
             (gap.from, gap.tombstones) = (gap.from.max(entry.timestamp), passed + 1);
             page.tombstones += 1;

@@ -207,7 +207,14 @@ impl Commit {
             unlocked.writes |= part.writes.iter().any(|write| !write.is_locked);
         }
         let parts = prepares.into_iter().map(|(partition, parts)| {
-            let prepare = |(part, effects)| Prepare { txn, anchor, part, effects, is_draining: false, is_staged: false };
+            let prepare = |(part, effects)| Prepare {
+                txn,
+                anchor,
+                part,
+                effects,
+                is_draining: false,
+                is_staged: false,
+            };
             (partition, (0..).zip(parts).map(prepare).collect())
         });
         let parts: BTreeMap<_, _> = parts.collect();
@@ -444,8 +451,14 @@ impl Commit {
     }
 
     fn add_part(&mut self, partition: PartitionId, effects: Effects) {
-        let prepare =
-            Prepare { txn: self.txn, anchor: self.anchor, part: self.next_part, effects, is_draining: false, is_staged: false };
+        let prepare = Prepare {
+            txn: self.txn,
+            anchor: self.anchor,
+            part: self.next_part,
+            effects,
+            is_draining: false,
+            is_staged: false,
+        };
         self.next_part += 1;
         self.parts.entry(partition).or_default().push_back(prepare);
         if !self.others.contains(&partition) {

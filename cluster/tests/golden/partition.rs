@@ -148,7 +148,8 @@ impl Runner {
         let steps =
             vec![TxnStep::DropKeys { keyspace: KeyspaceId::DEFAULT, at_once: false, keeps_history: false }];
         let (timestamp, gc_floor) = (named(args, "t")?, Timestamp::ZERO);
-        let entry = TxnEntry { timestamp, gc_floor, steps, has_leases: false, packs_outcomes: true, in_steps: true };
+        let entry =
+            TxnEntry { timestamp, gc_floor, steps, has_leases: false, packs_outcomes: true, in_steps: true };
         match self.state.apply(next(args)?, Entry::Txn(entry)) {
             Applied::Txns(answers) => Ok(format!("{answers:?}")),
             other => Err(format!("a step was answered with {other:?}").into()),

@@ -57,7 +57,8 @@ impl Log {
             timestamp,
             gc_floor,
             steps: vec![step],
-            has_leases: true, packs_outcomes: true,
+            has_leases: true,
+            packs_outcomes: true,
             in_steps: true,
         }));
     }
@@ -91,7 +92,14 @@ fn prepare(part: u32, puts: &[Put]) -> TxnStep {
         TxnPut { key, value, since: Timestamp::MAX, lifetime, is_locked: false }
     };
     let effects = Effects { writes: puts.iter().map(write).collect(), ..Effects::default() };
-    TxnStep::Prepare(Prepare { txn: txn(), anchor: PartitionId(7), part, effects, is_draining: false, is_staged: false })
+    TxnStep::Prepare(Prepare {
+        txn: txn(),
+        anchor: PartitionId(7),
+        part,
+        effects,
+        is_draining: false,
+        is_staged: false,
+    })
 }
 
 proptest! {
@@ -158,7 +166,8 @@ fn what_is_one_of_very_many_is_not_looked_for() {
             anchor: PartitionId(7),
             part: 0,
             effects,
-            is_draining: false, is_staged: false,
+            is_draining: false,
+            is_staged: false,
         }));
         log.applied().is_intended_known(&put(count - 1).key)
     };
@@ -227,7 +236,8 @@ fn a_reference_and_a_write_block_each_other_only_if_the_write_removes() {
                 anchor: PartitionId(7),
                 part: 0,
                 effects,
-                is_draining: false, is_staged: false,
+                is_draining: false,
+                is_staged: false,
             }),
         ];
         for first in [0, 1] {

@@ -93,7 +93,8 @@ impl Partitions {
             timestamp,
             gc_floor: self.gc_floor,
             steps: vec![step],
-            has_leases: true, packs_outcomes: true,
+            has_leases: true,
+            packs_outcomes: true,
             in_steps: true,
         };
         let state = self.state(partition);
@@ -218,7 +219,14 @@ pub(crate) fn steps(
 ) -> (VecDeque<(PartitionId, TxnStep)>, TxnStep) {
     let participants = prepares.keys().copied().filter(|&partition| partition != anchor).collect();
     let prepares = prepares.into_iter().flat_map(|(partition, parts)| {
-        let prepare = move |(part, effects)| Prepare { txn, anchor, part, effects, is_draining: false, is_staged: false };
+        let prepare = move |(part, effects)| Prepare {
+            txn,
+            anchor,
+            part,
+            effects,
+            is_draining: false,
+            is_staged: false,
+        };
         (0..).zip(parts).map(prepare).map(move |prepare| (partition, TxnStep::Prepare(prepare)))
     });
     (

@@ -555,8 +555,18 @@ pub const METRICS: &[Metric] = &[
     row("trandb_memory_limit_bytes", Gauge, &[], "Memory limit of the process."),
     row("trandb_memory_allocated_bytes", Gauge, &[], "Memory currently allocated by the process."),
     row("trandb_memory_resident_bytes", Gauge, &[], "Resident memory, as last sampled for the memory limit."),
-    row("trandb_memory_client_bytes", Gauge, &[], "Memory held by the statements, transactions and sessions of clients."),
-    row("trandb_unfit", Gauge, &["reason"], "1 for the reason for which the node judges itself unfit to lead."),
+    row(
+        "trandb_memory_client_bytes",
+        Gauge,
+        &[],
+        "Memory held by the statements, transactions and sessions of clients.",
+    ),
+    row(
+        "trandb_unfit",
+        Gauge,
+        &["reason"],
+        "1 for the reason for which the node judges itself unfit to lead.",
+    ),
     row("trandb_memory_full", Gauge, &[], "1 while puts are rejected because memory is exhausted."),
     row(
         "trandb_memory_refused_writes_total",

@@ -55,6 +55,9 @@ impl SyncMeter {
     pub fn take(&self, slow_from: Duration) -> Syncs {
         let mut state = self.state();
         state.slow_from = Some(slow_from);
-        Syncs { pending: state.due.map_or(Duration::ZERO, |due| due.elapsed()), ..std::mem::take(&mut state.syncs) }
+        Syncs {
+            pending: state.due.map_or(Duration::ZERO, |due| due.elapsed()),
+            ..std::mem::take(&mut state.syncs)
+        }
     }
 }

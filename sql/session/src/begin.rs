@@ -141,6 +141,7 @@ impl Session {
             savepoints: Vec::new(),
             descriptors: Default::default(),
             wanted: Wanted::default(),
+            notified: None,
             deferred: Arc::default(),
             modified_rows: UncommittedRows::default(),
             schema_change: None,

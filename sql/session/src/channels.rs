@@ -2,6 +2,7 @@
 
 use super::{Answer, Session, Status};
 use std::collections::BTreeSet;
+use trandb_memory::Kind;
 use trandb_sql_catalog::store::{Notification, check_notification};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -73,6 +74,14 @@ impl Session {
     async fn want(&mut self, mut wanted: Wanted) -> Result<()> {
         match &mut self.open {
             Some(open) => {
+                let (bytes, charge) =
+                    open.notified.get_or_insert_with(|| (0, self.account.charge(Kind::Transaction)));
+                *bytes += wanted
+                    .notifications
+                    .iter()
+                    .map(|it| size_of::<Notification>() + it.payload.len())
+                    .sum::<usize>();
+                charge.resize(*bytes).map_err(trandb_sql_exec::exec::out_of_memory)?;
                 open.wanted.heard.append(&mut wanted.heard);
                 open.wanted.notifications.append(&mut wanted.notifications);
                 Ok(())

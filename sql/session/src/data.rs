@@ -232,6 +232,9 @@ impl Session {
 
     /// Updates the transaction's catalog for the next statement.
     pub(super) async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
+        if let Some(catalog) = self.nesting.cursor_catalog.as_ref().filter(|_| self.nesting.is_read_only) {
+            return Ok(catalog.clone());
+        }
         if !self.nesting.is_catalog_fixed {
             self.transaction().catalog = self.statement_catalog().await?;
             let (is_nested, open) = (self.is_nested(), self.transaction());
@@ -292,7 +295,8 @@ impl Session {
             self.refuse_read_only(statement)?;
         }
         if let Some(prefix) = self.prefix_of(query, statement).filter(|_| !changes) {
-            let (rows, suspended) = Box::pin(self.run_prefix((plans, planned), environment, params, prefix)).await?;
+            let (rows, suspended) =
+                Box::pin(self.run_prefix(planned.clone(), environment, params, prefix)).await?;
             self.do_as_told(environment).await?;
             return Ok(Executed { count: rows.len() as u64, rows: Some(rows), taken: 0, suspended });
         }

@@ -61,7 +61,9 @@ impl Session {
             let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
-                Statement::Fetch { cursor, direction, returns_rows } if self.acting.is_none() && !self.is_failed => {
+                Statement::Fetch { cursor, direction, returns_rows }
+                    if self.acting.is_none() && !self.is_failed =>
+                {
                     Some(Box::pin(self.fetch(&cursor.name, *direction, *returns_rows, receiver.take())).await)
                 }
                 _ => Box::pin(self.control(statement, prepared)).await,
@@ -193,7 +195,10 @@ impl Session {
     /// Warns the client that a statement starts over, if it has run for long.
     pub fn warn_of_repeat(&mut self, took: Duration, reason: &str) {
         if took >= WARNED_AFTER {
-            self.notices.push(("WARNING", format!("the statement was restarted after {} s: {reason}", took.as_secs())));
+            self.notices.push((
+                "WARNING",
+                format!("the statement was restarted after {} s: {reason}", took.as_secs()),
+            ));
         }
     }
 

@@ -165,6 +165,8 @@ struct Open {
     descriptors: large_objects::Descriptors,
     /// What it does to channels once it is committed.
     wanted: Wanted,
+    /// The size of its notifications, once it has any.
+    notified: Option<(usize, Charge)>,
     deferred: Arc<Deferred>,
     modified_rows: modified_rows::UncommittedRows,
     /// See [`OfNode::snapshot_schema_changes`].

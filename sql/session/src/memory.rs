@@ -27,6 +27,14 @@ pub(super) fn statement_bytes(text: &str) -> usize {
     STATEMENT_BYTES.0 + STATEMENT_BYTES.1 * significant(text).count() + STATEMENT_BYTES.2 * text.len()
 }
 
+fn setting_bytes(name: &str, value: &str) -> usize {
+    if name.contains('.') || value.len() >= COUNTED_VALUE_BYTES {
+        SETTING_BYTES + name.len() + value.len()
+    } else {
+        0
+    }
+}
+
 fn expr_bytes(expr: &Expr) -> usize {
     let mut bytes = 0;
     expr.any(&mut |part| {
@@ -39,7 +47,12 @@ fn expr_bytes(expr: &Expr) -> usize {
 
 fn plan_bytes(plan: &Plan) -> usize {
     let (exprs, inputs) = plan.parts();
-    NODE_BYTES + exprs.into_iter().map(expr_bytes).chain(inputs.into_iter().map(|(input, _)| plan_bytes(input))).sum::<usize>()
+    NODE_BYTES
+        + exprs
+            .into_iter()
+            .map(expr_bytes)
+            .chain(inputs.into_iter().map(|(input, _)| plan_bytes(input)))
+            .sum::<usize>()
 }
 
 impl Planned {
@@ -60,20 +73,22 @@ impl Session {
         charge.resize(bytes).map(|()| charge).map_err(out_of_memory)
     }
 
+    /// The memory of another copy of its settings, if they are large.
+    pub(super) fn settings_bytes(&self) -> usize {
+        let all = self.settings.all().iter().map(|(name, value)| setting_bytes(name, value));
+        if self.settings_charge.is_some() { all.sum() } else { 0 }
+    }
+
     /// Precedes a change of a setting.
     pub(super) fn charge_setting(&mut self, name: &str, value: Option<&str>) -> Result<()> {
-        let bytes_of = |name: &str, value: &str| match name.contains('.') || value.len() >= COUNTED_VALUE_BYTES {
-            true => SETTING_COPIES * (SETTING_BYTES + name.len() + value.len()),
-            false => 0,
-        };
-        let added = bytes_of(name, value.unwrap_or_default());
+        let added = setting_bytes(name, value.unwrap_or_default());
         if added == 0 {
             return Ok(());
         }
         let others = self.settings.all().iter().filter(|(other, _)| !other.eq_ignore_ascii_case(name));
-        let bytes = added + others.map(|(name, value)| bytes_of(name, value)).sum::<usize>();
+        let bytes = added + others.map(|(name, value)| setting_bytes(name, value)).sum::<usize>();
         let charge = self.settings_charge.get_or_insert_with(|| self.account.charge(Kind::Settings));
-        charge.resize(bytes).map_err(out_of_memory)
+        charge.resize(SETTING_COPIES * bytes).map_err(out_of_memory)
     }
 
     /// The rows of `trandb_memory`. Only a superuser sees those of other users.
@@ -81,7 +96,12 @@ impl Session {
         let sees_all = self.authority().is_superuser();
         let row = |Owner { user, pid, kind, bytes }: Owner| {
             let user = if user.is_empty() { Value::Null } else { Value::text(user) };
-            vec![user, pid.map_or(Value::Null, |pid| Value::Int(pid.into())), kind.into(), Value::Int(bytes as i64)]
+            vec![
+                user,
+                pid.map_or(Value::Null, |pid| Value::Int(pid.into())),
+                kind.into(),
+                Value::Int(bytes as i64),
+            ]
         };
         let owners = self.shared.database.memory_owners().into_iter();
         owners.filter(|owner| sees_all || owner.user == self.user).map(row).collect()

@@ -222,7 +222,8 @@ impl Session {
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let charge = Some(self.charge(Kind::PreparedStatement, name.len() + prepared.bytes())?);
-        self.prepared.insert(name, Arc::new(Prepared { named_at: self.shared.database.now(), charge, ..prepared }));
+        self.prepared
+            .insert(name, Arc::new(Prepared { named_at: self.shared.database.now(), charge, ..prepared }));
         Ok(())
     }
 

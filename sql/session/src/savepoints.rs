@@ -4,6 +4,7 @@ use super::control::done;
 use super::{Answer, Session, Settings};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::store::Amendment;
 use trandb_sql_ddl::KeyspacesMark;
@@ -25,6 +26,8 @@ pub(super) struct Savepoint {
     read_only: bool,
     settings: Settings,
     kept_settings: Settings,
+    /// The memory of large settings that no earlier savepoint shares.
+    _charge: Option<Charge>,
 }
 
 impl Session {
@@ -59,6 +62,10 @@ impl Session {
     /// Returns its position. Buffered writes are flushed first, so their errors occur outside of it.
     pub(super) async fn push_savepoint(&mut self, name: String) -> Result<usize> {
         let (settings, cursors_opened) = (self.settings.clone(), self.cursors_opened);
+        let is_shared = |last: &Savepoint| Arc::ptr_eq(last.settings.all(), settings.all());
+        let has_copy =
+            self.settings_charge.is_some() && !self.transaction().savepoints.last().is_some_and(is_shared);
+        let _charge = has_copy.then(|| self.charge(Kind::Settings, 2 * self.settings_bytes())).transpose()?;
         let open = self.transaction();
         open.store.amend(Amendment::Savepoints(open.savepoints.len() + 1)).await?;
         open.savepoints.push(Savepoint {
@@ -74,6 +81,7 @@ impl Session {
             keyspaces: open.keyspaces.mark(),
             settings,
             kept_settings: open.kept_settings.clone(),
+            _charge,
         });
         Ok(open.savepoints.len() - 1)
     }

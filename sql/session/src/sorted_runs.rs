@@ -60,7 +60,8 @@ fn decode(mut block: Bytes) -> Option<Vec<Entry>> {
     let mut entries = Vec::new();
     while !block.is_empty() {
         let lengths = [block.try_get_u32_le().ok()?, block.try_get_u32_le().ok()?];
-        let mut take = |length: u32| (length as usize <= block.len()).then(|| block.split_to(length as usize));
+        let mut take =
+            |length: u32| (length as usize <= block.len()).then(|| block.split_to(length as usize));
         entries.push((take(lengths[0])?, if lengths[1] == ABSENT { None } else { Some(take(lengths[1])?) }));
     }
     Some(entries)
@@ -160,8 +161,22 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    pub(crate) fn new((start, end): (Bytes, Option<Bytes>), is_reverse: bool, count_max: usize, bytes_max: usize) -> Self {
-        Self { start, end, is_reverse, is_cut: false, entries: Entries::new(), count_max, bytes: 0, bytes_max }
+    pub(crate) fn new(
+        (start, end): (Bytes, Option<Bytes>),
+        is_reverse: bool,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> Self {
+        Self {
+            start,
+            end,
+            is_reverse,
+            is_cut: false,
+            entries: Entries::new(),
+            count_max,
+            bytes: 0,
+            bytes_max,
+        }
     }
 
     pub(crate) fn overlaps(&self, first: &Bytes, last: &Bytes) -> bool {

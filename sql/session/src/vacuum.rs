@@ -24,7 +24,8 @@ impl Session {
                 let indexes = std::iter::once(&table.rows).chain(&table.indexes).map(|index| &index.keyspace);
                 keyspaces.extend(indexes.chain(table.batch_keyspace()).map(|keyspace| keyspace.to_string()));
             } else if !names.is_empty() {
-                self.notices.push(("WARNING", format!("skipping \"{}\": permission denied to vacuum", table.name)));
+                self.notices
+                    .push(("WARNING", format!("skipping \"{}\": permission denied to vacuum", table.name)));
             }
         }
         self.shared.database.compact(keyspaces).await

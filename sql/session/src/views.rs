@@ -50,8 +50,11 @@ impl View {
     async fn read_pending(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
         while let Some((keyspace, keys)) = self.pending.first_key_value() {
             if !keys.is_empty() {
-                let values = store.get_all(keyspace, keys.iter().cloned().collect(), Reading::Snapshot).await?;
-                keys.iter().zip(values).for_each(|(key, value)| self.images.insert(keyspace, key.clone(), value));
+                let values =
+                    store.get_all(keyspace, keys.iter().cloned().collect(), Reading::Snapshot).await?;
+                keys.iter()
+                    .zip(values)
+                    .for_each(|(key, value)| self.images.insert(keyspace, key.clone(), value));
             }
             self.pending.pop_first();
         }
@@ -110,7 +113,8 @@ impl Views {
 
     fn drop_closed_cursors(&mut self) {
         while self.cursors.pop_if(|(cursor, _)| cursor.strong_count() == 0).is_some() {}
-        let closed = self.cursors.iter_mut().filter(|(cursor, view)| cursor.strong_count() == 0 && view.is_reading());
+        let closed =
+            self.cursors.iter_mut().filter(|(cursor, view)| cursor.strong_count() == 0 && view.is_reading());
         closed.for_each(|(_, view)| *view = View::unused());
     }
 
@@ -122,7 +126,11 @@ impl Views {
         is_shared: bool,
     ) -> Result<CursorView> {
         self.drop_closed_cursors();
-        let slot = self.cursors.iter().position(|(cursor, _)| cursor.strong_count() == 0).unwrap_or(self.cursors.len());
+        let slot = self
+            .cursors
+            .iter()
+            .position(|(cursor, _)| cursor.strong_count() == 0)
+            .unwrap_or(self.cursors.len());
         let reads_nothing = keyspaces.as_ref().is_some_and(BTreeSet::is_empty);
         let mut view = View { reads_nothing, keyspaces, ..View::default() };
         if !reads_nothing {
@@ -140,9 +148,15 @@ impl Views {
     }
 
     /// Makes the view of a cursor the innermost one, until [`Self::suspend_cursor`].
-    pub(super) async fn resume_cursor(&mut self, store: &mut dyn KvTransaction, cursor: &CursorView) -> Result<()> {
+    pub(super) async fn resume_cursor(
+        &mut self,
+        store: &mut dyn KvTransaction,
+        cursor: &CursorView,
+    ) -> Result<()> {
         let (slot, snapshot) = (*cursor.0, self.current.snapshot + 1);
-        let Some((_, view)) = self.cursors.get_mut(slot).filter(|(own, _)| own.as_ptr() == Arc::as_ptr(&cursor.0)) else {
+        let Some((_, view)) =
+            self.cursors.get_mut(slot).filter(|(own, _)| own.as_ptr() == Arc::as_ptr(&cursor.0))
+        else {
             return Err(SqlError::internal("a cursor has outlived its transaction"));
         };
         let view = View { snapshot, ..std::mem::replace(view, View::unused()) };
@@ -153,8 +167,13 @@ impl Views {
         }
     }
 
-    pub(super) async fn suspend_cursor(&mut self, store: &mut dyn KvTransaction, cursor: &CursorView) -> Result<()> {
-        self.cursors[*cursor.0].1 = std::mem::replace(&mut self.current, self.enclosing.pop().unwrap_or_default());
+    pub(super) async fn suspend_cursor(
+        &mut self,
+        store: &mut dyn KvTransaction,
+        cursor: &CursorView,
+    ) -> Result<()> {
+        self.cursors[*cursor.0].1 =
+            std::mem::replace(&mut self.current, self.enclosing.pop().unwrap_or_default());
         leave_snapshot(store, self.current.snapshot).await
     }
 
@@ -166,7 +185,8 @@ impl Views {
     /// Whether a write to a keyspace needs before-images for a cursor or an enclosing statement.
     pub(super) fn is_read_by_others(&self, keyspace: &str) -> bool {
         let mut open = self.cursors.iter().filter(|(cursor, _)| cursor.strong_count() > 0);
-        open.any(|(_, view)| view.may_read(keyspace)) || self.enclosing.iter().any(|view| view.may_read(keyspace))
+        open.any(|(_, view)| view.may_read(keyspace))
+            || self.enclosing.iter().any(|view| view.may_read(keyspace))
     }
 
     /// Records that a key is about to be written. `buffered` is its value in the write buffer.
@@ -174,7 +194,8 @@ impl Views {
         self.drop_closed_cursors();
         let own = Some(&mut self.current).filter(|view| view.hides_own_writes);
         let cursors = self.cursors.iter_mut().map(|(_, view)| view);
-        for view in self.enclosing.iter_mut().chain(cursors).chain(own).filter(|view| view.may_read(keyspace)) {
+        for view in self.enclosing.iter_mut().chain(cursors).chain(own).filter(|view| view.may_read(keyspace))
+        {
             view.images.note_keyspace(keyspace);
             let pending = view.pending.entry(keyspace.clone()).or_default();
             match buffered {
@@ -186,7 +207,8 @@ impl Views {
     }
 
     pub(super) fn has_pending(&self) -> bool {
-        let mut views = self.enclosing.iter().chain(self.cursors.iter().map(|(_, view)| view)).chain([&self.current]);
+        let mut views =
+            self.enclosing.iter().chain(self.cursors.iter().map(|(_, view)| view)).chain([&self.current]);
         views.any(|view| view.is_reading() && !view.pending.is_empty())
     }
 

@@ -322,12 +322,16 @@ fn cursors_beyond_memory() {
     let mut sessions = Sessions::new();
     let rows = "SELECT n, repeat('x', 200) FROM generate_series(1, 30000) AS n";
     sessions.ask(&format!("DECLARE held SCROLL CURSOR WITH HOLD FOR {rows}"), "");
-    for (direction, answer) in [("LAST", "30000|"), ("ABSOLUTE 7", "7|"), ("RELATIVE 20000", "20007|"), ("PRIOR", "20006|")] {
+    for (direction, answer) in
+        [("LAST", "30000|"), ("ABSOLUTE 7", "7|"), ("RELATIVE 20000", "20007|"), ("PRIOR", "20006|")]
+    {
         sessions.ask(&format!("FETCH {direction} FROM held"), answer);
     }
 
     // Without `SCROLL`, the passed rows are kept only up to a statement's memory.
-    for statement in ["BEGIN".to_owned(), format!("DECLARE c CURSOR FOR {rows}"), "MOVE 29000 IN c".to_owned()] {
+    for statement in
+        ["BEGIN".to_owned(), format!("DECLARE c CURSOR FOR {rows}"), "MOVE 29000 IN c".to_owned()]
+    {
         sessions.ask(&statement, "");
     }
     sessions.ask("FETCH c", "29001|");
@@ -340,7 +344,9 @@ fn temporary_tables_beyond_memory() {
     let mut sessions = Sessions::new();
     sessions.ask("CREATE TEMP TABLE t (id int PRIMARY KEY, k int UNIQUE, pad text)", "");
     let insert = |from: u32| {
-        format!("INSERT INTO t SELECT n, n * 7919 % 100003, repeat('x', 200) FROM generate_series({from}, {from} + 9999) AS n")
+        format!(
+            "INSERT INTO t SELECT n, n * 7919 % 100003, repeat('x', 200) FROM generate_series({from}, {from} + 9999) AS n"
+        )
     };
     let state = "SELECT count(*), sum(id), sum(k), sum(length(pad)) FROM t";
     for (statement, answer) in [

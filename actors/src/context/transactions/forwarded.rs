@@ -40,7 +40,11 @@ pub(crate) struct Forwarding {
 
 impl Default for Forwarding {
     fn default() -> Self {
-        Self { pending: Mutex::default(), served: Arc::new(Semaphore::new(SERVED_MAX)), anchored: Mutex::default() }
+        Self {
+            pending: Mutex::default(),
+            served: Arc::new(Semaphore::new(SERVED_MAX)),
+            anchored: Mutex::default(),
+        }
     }
 }
 
@@ -74,7 +78,8 @@ impl Forwarding {
 
     /// Lists a call until the result is dropped.
     pub(crate) fn register(&self, call: u64, is_cancelled: Option<Arc<AtomicBool>>) -> PendingCall<'_> {
-        self.pending().insert(call, Pending { is_cancelled, heard_at: Instant::now(), result: None, anchor: None });
+        self.pending()
+            .insert(call, Pending { is_cancelled, heard_at: Instant::now(), result: None, anchor: None });
         PendingCall { forwarding: self, call }
     }
 
@@ -103,7 +108,10 @@ impl PendingCall<'_> {
 
     /// Returns the result and the anchor that the leader has reported. No later ones are acknowledged.
     pub(crate) fn abandon(self) -> (Option<Bytes>, Option<PartitionId>) {
-        self.forwarding.pending().remove(&self.call).map_or((None, None), |pending| (pending.result, pending.anchor))
+        self.forwarding
+            .pending()
+            .remove(&self.call)
+            .map_or((None, None), |pending| (pending.result, pending.anchor))
     }
 }
 

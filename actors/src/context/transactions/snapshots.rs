@@ -116,13 +116,17 @@ impl NodeContext {
     /// The oldest point in time that an open transaction reads at, as far as this node knows.
     pub(crate) fn oldest_snapshot(&self) -> Option<Timestamp> {
         let snapshots = self.transactions.snapshots();
-        let oldest = snapshots.leased.unwrap_or(Timestamp::ZERO).min(snapshots.oldest_here().unwrap_or(Timestamp::MAX));
+        let oldest = snapshots
+            .leased
+            .unwrap_or(Timestamp::ZERO)
+            .min(snapshots.oldest_here().unwrap_or(Timestamp::MAX));
         Some(oldest).filter(|oldest| *oldest < Timestamp::MAX)
     }
 
     /// A time before which no open transaction has begun. Zero while a member is down, whose transactions are not known.
     pub(crate) fn open_since(&self) -> Timestamp {
-        let is_heard = |node| self.transactions.snapshots().elsewhere.contains_key(&node) && self.is_node_up(node);
+        let is_heard =
+            |node| self.transactions.snapshots().elsewhere.contains_key(&node) && self.is_node_up(node);
         match self.system().members().all(|(node, _)| node == self.node || is_heard(node)) {
             true => self.oldest_snapshot().unwrap_or(Timestamp::MAX),
             false => Timestamp::ZERO,

@@ -155,7 +155,9 @@ pub(crate) async fn begin(
     let own =
         Database { is_sql: false, coordinates_sql: database.is_sql, staleness: None, ..database.clone() };
     let snapshot = (!is_lock_holder).then(|| OpenSnapshot::new(context.clone(), read_at.min(txn.begin)));
-    let memory = (!database.is_job).then(|| account.unwrap_or_else(|| context.account_of(owner)).charge(trandb_memory::Kind::Transaction));
+    let memory = (!database.is_job).then(|| {
+        account.unwrap_or_else(|| context.account_of(owner)).charge(trandb_memory::Kind::Transaction)
+    });
     *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, memory, snapshot));
     room.1 = Some((txn, handle.clone()));
     Ok(Begun { txn, read_at, handle, slot })

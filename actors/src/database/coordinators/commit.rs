@@ -416,9 +416,11 @@ impl Run {
     fn blocks_merge_of(&self, partition: PartitionId) -> bool {
         let state = self.database.context.system();
         let blocks = |sources: &[(PartitionId, _)]| {
-            sources.iter().any(|(id, _)| *id == partition) && sources.iter().any(|(id, _)| self.prepared.contains(id))
+            sources.iter().any(|(id, _)| *id == partition)
+                && sources.iter().any(|(id, _)| self.prepared.contains(id))
         };
-        state.version() >= ClusterVersion::V12 && state.layout.reshapes.values().any(|reshape| blocks(&reshape.sources))
+        state.version() >= ClusterVersion::V12
+            && state.layout.reshapes.values().any(|reshape| blocks(&reshape.sources))
     }
 
     /// Ends the last phase's span and begins the next one's.

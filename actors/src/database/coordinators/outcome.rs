@@ -39,7 +39,10 @@ impl Database {
     ) -> Result<(TxnOutcome, Option<Bytes>), Error> {
         metrics::counter!("trandb_txn_inquiries_total").increment(1);
         loop {
-            let (mut asked, known) = (known_anchor.map_or_else(|| self.partitions(), |anchor| vec![anchor]), self.context().system());
+            let (mut asked, known) = (
+                known_anchor.map_or_else(|| self.partitions(), |anchor| vec![anchor]),
+                self.context().system(),
+            );
             asked.retain(|id| !known.layout.is_starting(*id));
             let answers = self.inquire_at(&asked, txn, request).await?;
             if let Some(committed) = answers.last().and_then(commit_of) {

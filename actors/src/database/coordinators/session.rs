@@ -67,7 +67,8 @@ impl Session {
         Self {
             keyspaces: SnapshotKeyspaces::new(&database, &core),
             queued: None,
-            expires_ms: (context.cluster_version() < ClusterVersion::V12).then(|| context.uptime_ms() + TXN_LIFE_MS_MAX),
+            expires_ms: (context.cluster_version() < ClusterVersion::V12)
+                .then(|| context.uptime_ms() + TXN_LIFE_MS_MAX),
             is_running: false,
             survives_deadlock: false,
             lost: None,
@@ -102,8 +103,10 @@ impl Session {
 
     /// Frees its memory if that is due.
     async fn spill(&mut self, request: &RequestContext) -> Result<(), Error> {
-        let Some(spiller) =
-            self.spiller.as_mut().filter(|spiller| spiller.is_due(&self.database, &self.core, self.memory.as_ref()))
+        let Some(spiller) = self
+            .spiller
+            .as_mut()
+            .filter(|spiller| spiller.is_due(&self.database, &self.core, self.memory.as_ref()))
         else {
             return Ok(());
         };

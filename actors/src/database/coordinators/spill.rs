@@ -125,7 +125,9 @@ impl Spiller {
         let is_short = core.has_spilled() && database.context().memory.is_short();
         let bytes_max = if is_short { self.bytes_max.div_ceil(SHORT_SHARE) } else { self.bytes_max };
         let is_small = core.bytes() < SMALL_BYTES;
-        core.should_spill(memory.filter(|_| !is_small).map_or(bytes_max, |memory| memory.spill_bytes().min(bytes_max)))
+        core.should_spill(
+            memory.filter(|_| !is_small).map_or(bytes_max, |memory| memory.spill_bytes().min(bytes_max)),
+        )
     }
 
     /// Frees the transaction's memory before an operation.

@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::wait_for_memory;
 use trandb_cluster::limits::TXN_STAGED_LEASE_MS;
-use trandb_memory::RESERVE_BYTES;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{
@@ -19,6 +18,7 @@ use trandb_cluster::txn::{
     TxnApplied, TxnStep, WhenBusy,
 };
 use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp, TxnId};
+use trandb_memory::RESERVE_BYTES;
 
 /// The keys and bytes that are read and sent to the partitions at a time.
 const ROUND_KEYS_MAX: usize = 16_384;

@@ -394,7 +394,8 @@ impl goldenscript::Runner for Runner {
                     anchor: PartitionId(2),
                     part: 0,
                     effects,
-                    is_draining: false, is_staged: false,
+                    is_draining: false,
+                    is_staged: false,
                 });
                 self.call(id, |caller| Input::Step { step, caller })
             }

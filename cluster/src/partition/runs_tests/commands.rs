@@ -90,8 +90,14 @@ impl Commands {
         let steps = dice.several(4, |dice| self.step(dice));
         let skips_oracle = |step: &TxnStep| matches!(step, TxnStep::Prepare(_) | TxnStep::Resolve { .. });
         let is_unstamped = steps.iter().all(skips_oracle) && timestamp.0.is_multiple_of(2);
-        let entry =
-            TxnEntry { timestamp, gc_floor, steps, has_leases: true, packs_outcomes: true, in_steps: dice.below(8) > 0 };
+        let entry = TxnEntry {
+            timestamp,
+            gc_floor,
+            steps,
+            has_leases: true,
+            packs_outcomes: true,
+            in_steps: dice.below(8) > 0,
+        };
         if is_unstamped { Command::Unstamped(entry) } else { Command::Txn(entry) }
     }
 
@@ -182,7 +188,8 @@ impl Commands {
                     anchor: PartitionId(9),
                     part: part as u32,
                     effects,
-                    is_draining: false, is_staged: false,
+                    is_draining: false,
+                    is_staged: false,
                 })
             }
             _ => TxnStep::Commit {

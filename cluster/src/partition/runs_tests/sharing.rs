@@ -150,7 +150,8 @@ impl Bench {
             timestamp,
             gc_floor,
             steps,
-            has_leases: true, packs_outcomes: true,
+            has_leases: true,
+            packs_outcomes: true,
             in_steps: true,
         }));
     }

@@ -32,7 +32,8 @@ fn prepare(txn: TxnId, part: u8, keys: Range<u8>) -> TxnStep {
         anchor: PartitionId(9),
         part: part.into(),
         effects,
-        is_draining: false, is_staged: txn == LARGE,
+        is_draining: false,
+        is_staged: txn == LARGE,
     })
 }
 
@@ -42,7 +43,14 @@ fn part(number: u8) -> TxnStep {
 
 fn apply(bench: &mut Bench, step: TxnStep) -> TxnApplied {
     let (timestamp, gc_floor) = (bench.model.last_timestamp().plus(2), Timestamp::ZERO);
-    let entry = TxnEntry { timestamp, gc_floor, steps: vec![step], has_leases: true, packs_outcomes: true, in_steps: true };
+    let entry = TxnEntry {
+        timestamp,
+        gc_floor,
+        steps: vec![step],
+        has_leases: true,
+        packs_outcomes: true,
+        in_steps: true,
+    };
     let command = Command::Txn(entry);
     let applied = bench.model.apply(bench.log.len() as u64 + 1, command.clone());
     bench.log.push((command, comparable(applied.clone())));

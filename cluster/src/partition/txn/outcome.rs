@@ -81,7 +81,15 @@ pub(super) struct Bounds {
 impl Default for Outcomes {
     fn default() -> Self {
         let bounds = Bounds { loose_max: TXN_OUTCOMES_LOOSE_MAX, all_max: TXN_OUTCOMES_MAX };
-        Self { loose: 0, packed: 0, packed_upto: None, has_evicted: false, packs: false, has_leases: false, bounds }
+        Self {
+            loose: 0,
+            packed: 0,
+            packed_upto: None,
+            has_evicted: false,
+            packs: false,
+            has_leases: false,
+            bounds,
+        }
     }
 }
 

@@ -42,7 +42,14 @@ impl Bench {
     fn entry(&mut self, steps: Vec<TxnStep>) -> TxnEntry {
         let (timestamp, packs_outcomes) = (self.now.plus(1), self.packs_outcomes);
         self.now = timestamp.plus(steps.len() as u64);
-        TxnEntry { timestamp, gc_floor: Timestamp::ZERO, steps, has_leases: false, packs_outcomes, in_steps: true }
+        TxnEntry {
+            timestamp,
+            gc_floor: Timestamp::ZERO,
+            steps,
+            has_leases: false,
+            packs_outcomes,
+            in_steps: true,
+        }
     }
 
     fn apply(&mut self, steps: Vec<TxnStep>) -> Vec<TxnApplied> {
@@ -289,4 +296,26 @@ fn what_older_entries_kept_one_by_one_is_packed_by_newer_ones() {
         assert_eq!(bench.state.outcome(txn), Some(Outcome::Committed(at)));
     }
     assert!(matches!(bench.state.outcome(aborted), Some(Outcome::Aborted(_))));
+}
+
+#[test]
+fn a_transaction_commits_at_any_age_unless_it_was_aborted_or_has_lost_its_lease() {
+    let mut bench = Bench::new(BOUNDS);
+    let [expired, open, aborted] = [(); 3].map(|()| bench.begin());
+    let step = |bench: &mut Bench, step, gc_floor| {
+        let entry = TxnEntry { has_leases: true, gc_floor, ..bench.entry(vec![step]) };
+        apply(&mut bench.state, entry).remove(0)
+    };
+    let is_committed = |applied| matches!(applied, TxnApplied::Committed(_));
+    assert!(!is_committed(step(&mut bench, TxnStep::Inquire { txn: aborted }, open.begin)));
+
+    // Enough outcomes and time for the record of the abort to be packed and then forgotten, if it could be.
+    for _ in 0..BOUNDS.all_max / 2 {
+        bench.pass(TXN_LIFE_MS_MAX / 500);
+        let txn = bench.begin();
+        step(&mut bench, TxnStep::Inquire { txn }, open.begin);
+    }
+    let outcomes =
+        [expired, open, aborted].map(|txn| is_committed(step(&mut bench, commit(txn), open.begin)));
+    assert_eq!(outcomes, [false, true, false]);
 }

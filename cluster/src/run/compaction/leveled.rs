@@ -98,8 +98,10 @@ impl Leveled {
 
     /// Begins a sweep of the garbage below the GC floor, unless one is running.
     pub fn request_sweep(&mut self, floor: Timestamp, runs: &[Candidate<'_>]) {
-        let (bytes, last_id) = (runs.iter().map(|run| run.info.summary.bytes).sum(), runs.iter().map(|run| run.info.id).max());
-        self.sweep = self.sweep.filter(|sweep| sweep.last_id.is_some()).or(Some(Sweep { at: floor, bytes, last_id }));
+        let (bytes, last_id) =
+            (runs.iter().map(|run| run.info.summary.bytes).sum(), runs.iter().map(|run| run.info.id).max());
+        self.sweep =
+            self.sweep.filter(|sweep| sweep.last_id.is_some()).or(Some(Sweep { at: floor, bytes, last_id }));
     }
 
     /// The next merge among a partition's runs, oldest first.

@@ -141,7 +141,10 @@ fn has_garbage(bytes: u64, live_bytes: u64) -> bool {
 }
 
 /// The lengths of the prefixes whose size and live size pass a test.
-fn prefixes<'a>(runs: impl Iterator<Item = &'a RunInfo>, is_due: fn(u64, u64) -> bool) -> impl Iterator<Item = usize> {
+fn prefixes<'a>(
+    runs: impl Iterator<Item = &'a RunInfo>,
+    is_due: fn(u64, u64) -> bool,
+) -> impl Iterator<Item = usize> {
     let mut bytes = 0;
     runs.zip(1..).filter_map(move |(run, count)| {
         bytes += run.summary.bytes;

@@ -24,7 +24,14 @@ pub(super) struct Staging {
 impl Commit {
     /// The step that opens a partition: an empty first part.
     pub fn opening(txn: TxnId, anchor: PartitionId) -> TxnStep {
-        TxnStep::Prepare(Prepare { txn, anchor, part: 0, effects: Effects::default(), is_draining: false, is_staged: true })
+        TxnStep::Prepare(Prepare {
+            txn,
+            anchor,
+            part: 0,
+            effects: Effects::default(),
+            is_draining: false,
+            is_staged: true,
+        })
     }
 
     /// A commit that stages parts in the `opened` partitions, which include the anchor, and then carries out a plan.
@@ -61,7 +68,14 @@ impl Commit {
                     let last = staging.staged.entry(partition).or_default();
                     for effects in parts {
                         *last += 1;
-                        let prepare = Prepare { txn, anchor, part: *last, effects, is_draining: false, is_staged: true };
+                        let prepare = Prepare {
+                            txn,
+                            anchor,
+                            part: *last,
+                            effects,
+                            is_draining: false,
+                            is_staged: true,
+                        };
                         self.parts.entry(partition).or_default().push_back(prepare);
                     }
                 }

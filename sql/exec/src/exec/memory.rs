@@ -62,7 +62,12 @@ impl Exec<'_> {
 
     /// Counts batches that are in transit between operators. They never fail the statement, but make it and others spill sooner.
     pub(super) fn note_transit(&mut self, bytes: usize) {
-        self.transit = self.transit.max(bytes.min(self.charge.spill_bytes() / 2));
+        self.note_buffer(bytes.min(self.charge.spill_bytes() / 2));
+    }
+
+    /// The same for a buffer that cannot be made smaller.
+    pub(super) fn note_buffer(&mut self, bytes: usize) {
+        self.transit = self.transit.max(bytes);
         self.set_memory(self.memory);
     }
 
@@ -75,7 +80,8 @@ impl Exec<'_> {
 
     /// The size from which the statement spills.
     pub fn spill_bytes(&self) -> usize {
-        let unused = self.charge.spill_bytes().saturating_sub(self.transit).max(self.charge.spill_bytes() / 2);
+        let unused =
+            self.charge.spill_bytes().saturating_sub(self.transit).max(self.charge.spill_bytes() / 2);
         spill_bytes(self.memory_max, &self.charge, &*self.database).min(unused)
     }
 

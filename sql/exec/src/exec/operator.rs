@@ -165,6 +165,8 @@ impl<'p> Operator<'p> {
             State::Singly(input, _) | State::Append(input, _) => input.evaluate_on_demand(is_deferred),
             State::Join(join) => join.evaluate_on_demand(),
             State::Lock(locking) => locking.input.evaluate_on_demand(is_deferred),
+            State::Distinct(distinct) => distinct.input.evaluate_on_demand(is_deferred),
+            State::Recursive(recursive) => recursive.evaluate_on_demand(is_deferred),
             State::Waiting(Plan::Values(rows)) if rows.iter().flatten().any(is_deferred) => {
                 self.state = State::Values(rows.iter());
             }

@@ -177,9 +177,14 @@ impl SideBySide {
 }
 
 async fn start(call: &RowsCall, args: Row, exec: &mut Exec<'_>) -> Result<Rows> {
+    exec.note_buffer(args.iter().map(Value::weight).sum());
     match &call.source {
         RowsSource::BuiltIn(function) => (function.run)(&args, exec.environment),
-        RowsSource::Routine(routine) => one(Box::pin(exec.call_set(routine, &args)).await?),
+        RowsSource::Routine(routine) => {
+            let set = Box::pin(exec.call_set(routine, &args)).await?;
+            exec.note_buffer(set.iter().map(Value::weight).sum());
+            one(set)
+        }
         RowsSource::Scalar(_) => one(args),
     }
 }

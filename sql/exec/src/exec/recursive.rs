@@ -2,7 +2,7 @@
 
 use super::spill::Gathering;
 use super::{Exec, Operator, Outer};
-use trandb_sql_expr::plan::Plan;
+use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{ByHash, hash};
 use trandb_sql_types::value::{Row, equal, weight};
@@ -19,6 +19,7 @@ pub(super) struct Recursive<'p> {
     /// The present round.
     running: Operator<'p>,
     rounds: usize,
+    is_deferred: Option<fn(&Expr) -> bool>,
     /// The step has CTEs, through which its subqueries may read the last round.
     has_ctes: bool,
     /// Its rows.
@@ -37,11 +38,18 @@ impl<'p> Recursive<'p> {
             running: Operator::new(start, outer.clone()),
             outer,
             rounds: 0,
+            is_deferred: None,
             has_ctes: has_ctes(step),
             fresh: Gathering::default(),
             last_bytes: 0,
             seen: (!all).then(ByHash::default),
         }
+    }
+
+    /// See [`Operator::evaluate_on_demand`].
+    pub(super) fn evaluate_on_demand(&mut self, is_deferred: fn(&Expr) -> bool) {
+        self.is_deferred = Some(is_deferred);
+        self.running.evaluate_on_demand(is_deferred);
     }
 
     /// The next rows; none at the end. There may be no rows in a batch.
@@ -78,6 +86,7 @@ impl<'p> Recursive<'p> {
             exec.forget_subqueries(self.step);
         }
         self.running = Operator::new(self.step, self.outer.clone());
+        self.is_deferred.into_iter().for_each(|is_deferred| self.running.evaluate_on_demand(is_deferred));
         Ok(Some(Vec::new()))
     }
 }

@@ -66,7 +66,7 @@ impl<'p> Set<'p> {
 
 /// The first one of rows that have the same values and follow each other.
 pub(super) struct Distinct<'p> {
-    input: Operator<'p>,
+    pub(super) input: Operator<'p>,
     on: Each<'p>,
     outer: Outer,
     last: Option<Row>,

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use trandb_memory::{Account, Charge, Kind};
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_expr::eval::Slot;
-use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_expr::plan::Plan;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, weight};
 
@@ -66,11 +66,11 @@ pub struct SuspendedQuery {
 }
 
 impl SuspendedQuery {
-    /// A query that has not begun. Its volatile expressions are evaluated only for the rows that are fetched.
+    /// A query that has not begun. Its volatile expressions and subqueries are evaluated only for the rows that are fetched.
     pub fn new(plan: PlanOwner) -> Self {
         let running = Running::new(plan, |plan| {
             let mut operator = Operator::new((**plan).as_ref(), Outer::default());
-            operator.evaluate_on_demand(Expr::is_volatile);
+            operator.evaluate_on_demand(|expr| expr.is_volatile() || expr.observes_effects());
             operator
         });
         Self { running: Mutex::new(running), state: None }
@@ -81,7 +81,12 @@ impl SuspendedQuery {
     ///
     /// # Errors
     /// Those of the query, which cannot continue afterwards.
-    pub async fn fetch(&mut self, mut exec: Exec<'_>, count: usize, bytes_max: usize) -> Result<(Vec<Row>, bool)> {
+    pub async fn fetch(
+        &mut self,
+        mut exec: Exec<'_>,
+        count: usize,
+        bytes_max: usize,
+    ) -> Result<(Vec<Row>, bool)> {
         if let Some(state) = &mut self.state {
             state.exchange(&mut exec);
             exec.is_resumed = true;

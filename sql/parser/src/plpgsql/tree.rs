@@ -55,7 +55,7 @@ pub enum VariableType {
 #[derive(Debug)]
 pub struct BoundCursor {
     pub parameters: Vec<Slot>,
-    pub scroll: crate::ast::Scroll,
+    pub scroll: ast::Scroll,
     pub query: Sql,
 }
 
@@ -209,7 +209,7 @@ pub enum CursorSource {
     /// The arguments of a bound cursor, in the order of its parameters.
     Bound(Vec<Sql>),
     Query {
-        scroll: crate::ast::Scroll,
+        scroll: ast::Scroll,
         query: Command,
     },
 }

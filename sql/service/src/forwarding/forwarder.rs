@@ -170,7 +170,10 @@ impl Forwarder {
             match session.receive(&mut candidate, report).await {
                 Received::Ended(result) => return Some(result),
                 Received::Conflict => {
-                    let conflict = SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to a concurrent transaction");
+                    let conflict = SqlError::new(
+                        state::SERIALIZATION_FAILURE,
+                        "could not serialize access due to a concurrent transaction",
+                    );
                     if let Err(error) = session.permit_repeat(began.elapsed(), conflict) {
                         return Some(Err(error));
                     }

@@ -41,9 +41,6 @@ use trandb_sql::store::{
 };
 use trandb_sql::{Result, SqlError, state};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::sql_kv::store";
-
 /// How long one request to the database may take, a wait for a lock included.
 pub(crate) const REQUEST_MAX: Duration = Duration::from_secs(30);
 
@@ -519,7 +516,9 @@ impl Resources for Source {
     }
 
     fn compact(&self, keyspaces: Vec<String>) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { self.backend.compact(keyspaces, self.user.context(FAILOVER)).await.map_err(translated) })
+        Box::pin(async move {
+            self.backend.compact(keyspaces, self.user.context(FAILOVER)).await.map_err(translated)
+        })
     }
 
     fn is_under_pressure(&self) -> bool {

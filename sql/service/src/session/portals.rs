@@ -123,7 +123,8 @@ impl Portal {
 
         match answer? {
             Answer::Rows { fields, rows, tag, names, .. } => {
-                let format = RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
+                let format =
+                    RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
                 if let Err(abort) = send_rows(client, rows.iter(), format).await {
                     cursor.iter().for_each(|cursor| runner.session.close_cursor(cursor));
                     return Err(abort);
@@ -147,7 +148,9 @@ impl Portal {
     ) -> Result<usize, Abort> {
         let streaming = Streaming { format_codes: &self.format_codes, with_columns: false };
         let fetch = self.prepared.continued(cursor, rows_max);
-        let Answer::Rows { fields, rows, names, taken, .. } = runner.resume(client, &fetch, streaming).await? else {
+        let Answer::Rows { fields, rows, names, taken, .. } =
+            runner.resume(client, &fetch, streaming).await?
+        else {
             return Err(SqlError::internal("a fetch has returned no rows").into());
         };
         let format = RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
@@ -323,7 +326,9 @@ impl Portals {
                 let message = format!("portal \"{name}\" cannot be run");
                 return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
             }
-            let Some((sent, rest)) = portal.start(runner, client, rows_max, is_last).await? else { return Ok(()) };
+            let Some((sent, rest)) = portal.start(runner, client, rows_max, is_last).await? else {
+                return Ok(());
+            };
             (count, portal.result) = (sent, Some(rest));
         }
 

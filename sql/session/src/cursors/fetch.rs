@@ -31,8 +31,11 @@ pub(crate) struct Fetched<'r> {
 impl Cursor {
     fn go_back(&mut self, to: usize) -> Result<()> {
         if to < self.at && self.scroll == Scroll::No {
-            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
-                .hint("Declare it with SCROLL option to enable backward scan."));
+            return Err(SqlError::new(
+                state::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "cursor can only scan forward",
+            )
+            .hint("Declare it with SCROLL option to enable backward scan."));
         }
         self.at = to;
         Ok(())
@@ -78,7 +81,8 @@ impl Session {
         }
         self.settle_cursor(name).await?;
         let cursor = self.cursor(name)?;
-        let (Source::Suspended(mut query), number) = (std::mem::replace(&mut cursor.source, Source::Unusable), cursor.number)
+        let (Source::Suspended(mut query), number) =
+            (std::mem::replace(&mut cursor.source, Source::Unusable), cursor.number)
         else {
             let message = format!("portal \"{}\" cannot be run", super::shown_name(name));
             return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
@@ -136,7 +140,12 @@ impl Session {
     }
 
     /// Passes so many rows, or all. They are skipped without `fetched`.
-    async fn go_forward(&mut self, name: &str, mut count: usize, mut fetched: Option<&mut Fetched<'_>>) -> Result<()> {
+    async fn go_forward(
+        &mut self,
+        name: &str,
+        mut count: usize,
+        mut fetched: Option<&mut Fetched<'_>>,
+    ) -> Result<()> {
         while count > 0 {
             let cursor = self.cursor(name)?;
             let available = cursor.rows.len().saturating_sub(cursor.at).min(count);
@@ -191,15 +200,21 @@ impl Session {
         let at = self.cursor(name)?.at as i64;
         match direction {
             FetchDirection::Count(0) => self.jump(name, at, &mut fetched).await?,
-            FetchDirection::Count(steps @ 1..) => self.go_forward(name, steps as usize, Some(&mut fetched)).await?,
-            FetchDirection::Count(steps) => self.go_backward(name, steps.unsigned_abs(), &mut fetched).await?,
+            FetchDirection::Count(steps @ 1..) => {
+                self.go_forward(name, steps as usize, Some(&mut fetched)).await?
+            }
+            FetchDirection::Count(steps) => {
+                self.go_backward(name, steps.unsigned_abs(), &mut fetched).await?
+            }
             FetchDirection::Absolute(from_end @ ..0) => {
                 self.materialize(name).await?;
                 let end = self.cursor(name)?.rows.len() as i64 + 1;
                 self.jump(name, end.saturating_add(from_end), &mut fetched).await?;
             }
             FetchDirection::Absolute(number) => self.jump(name, number, &mut fetched).await?,
-            FetchDirection::Relative(steps) => self.jump(name, at.saturating_add(steps), &mut fetched).await?,
+            FetchDirection::Relative(steps) => {
+                self.jump(name, at.saturating_add(steps), &mut fetched).await?
+            }
         }
 
         let cursor = self.cursor(name)?;

@@ -18,6 +18,7 @@ pub(crate) use query::{CursorQuery, Prefix};
 use super::{Answer, Session, Status};
 use rows::CursorRows;
 use std::sync::Arc;
+use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_catalog::store::Amendment;
 use trandb_sql_exec::kv::KvTransaction;
@@ -64,7 +65,7 @@ pub(super) struct Cursor {
     /// The number of cursors that the session has opened before it.
     pub(super) number: u64,
     /// The text of its `DECLARE`. None if PL/pgSQL has opened it.
-    statement: Option<Arc<str>>,
+    statement: Option<(Arc<str>, Charge)>,
     opened_at: i64,
 }
 
@@ -78,10 +79,11 @@ impl Cursor {
 
     /// Its row in `pg_cursors`, unless it is hidden.
     pub(super) fn described(&self, name: &str) -> Option<Row> {
-        let statement = self.statement.clone().map_or(Value::Null, Value::Text);
+        let statement = self.statement.as_ref().map_or(Value::Null, |(text, _)| Value::Text(text.clone()));
         let (may_scroll, opened_at) = (self.scroll != Scroll::No, Value::Timestamp(self.opened_at));
-        (!name.starts_with(HIDDEN))
-            .then(|| vec![name.into(), statement, self.is_held.into(), false.into(), may_scroll.into(), opened_at])
+        (!name.starts_with(HIDDEN)).then(|| {
+            vec![name.into(), statement, self.is_held.into(), false.into(), may_scroll.into(), opened_at]
+        })
     }
 }
 
@@ -149,7 +151,9 @@ impl Session {
         if self.cursors.contains_key(name) {
             return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
-        if self.cursors.len() >= CURSORS_MAX && self.cursors.keys().filter(|name| !name.starts_with(HIDDEN)).count() >= CURSORS_MAX {
+        if self.cursors.len() >= CURSORS_MAX
+            && self.cursors.keys().filter(|name| !name.starts_with(HIDDEN)).count() >= CURSORS_MAX
+        {
             let message = format!("a session has at most {CURSORS_MAX} cursors");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
@@ -157,10 +161,14 @@ impl Session {
     }
 
     /// Runs the suspended queries of the cursors that pass a test to their end.
-    async fn materialize_cursors(&mut self, is_due: impl Fn(&Self, &Cursor, &CursorQuery) -> bool) -> Result<()> {
+    async fn materialize_cursors(
+        &mut self,
+        is_due: impl Fn(&Self, &Cursor, &CursorQuery) -> bool,
+    ) -> Result<()> {
         // A query may open further cursors.
         while let Some(name) = self.cursors.iter().find_map(|(name, cursor)| {
-            matches!(&cursor.source, Source::Suspended(query) if is_due(self, cursor, query)).then(|| name.clone())
+            matches!(&cursor.source, Source::Suspended(query) if is_due(self, cursor, query))
+                .then(|| name.clone())
         }) {
             Box::pin(self.materialize(&name)).await?;
         }
@@ -188,8 +196,9 @@ impl Session {
         opened: Opened,
         environment: Arc<Environment>,
     ) -> Result<Answer> {
+        let charge = self.charge(Kind::Cursor, text.len())?;
         let cursor = self.add_cursor(&declared.name.name, opened, Some(environment), declared.scroll).await?;
-        (cursor.is_held, cursor.statement) = (declared.with_hold, Some(text.into()));
+        (cursor.is_held, cursor.statement) = (declared.with_hold, Some((text.into(), charge)));
         Ok(Answer::Done("DECLARE CURSOR".to_owned()))
     }
 
@@ -201,9 +210,11 @@ impl Session {
         scroll: Scroll,
     ) -> Result<&mut Cursor> {
         let key_field = fields.pop_if(|field| field.is_hidden && field.name.is_empty());
+        let is_unprotected = query.as_ref().is_some_and(|query| !query.has_locks);
+        let bytes = CURSOR_BYTES + self.settings_bytes() + query.as_ref().map_or(0, |query| query.bytes());
         let mut cursor = Cursor {
             fields,
-            rows: CursorRows::new(&self.account, CURSOR_BYTES + query.as_ref().map_or(0, |query| query.bytes())),
+            rows: CursorRows::new(&self.account, bytes),
             source: query.map_or(Source::Ended, Source::Suspended),
             names,
             at: 0,
@@ -220,6 +231,10 @@ impl Session {
         cursor.rows.spill_if_large(&self.shared).await?;
         self.cursors_opened += 1;
         self.cursors.insert(name.to_owned(), cursor);
+        if is_unprotected && let Err(error) = Box::pin(self.materialize(name)).await {
+            self.cursors.remove(name);
+            return Err(error);
+        }
         self.cursor(name)
     }
 
@@ -241,7 +256,7 @@ impl Session {
             None => self.cursors.retain(|name, _| name.starts_with(HIDDEN)),
             Some(name) => drop(self.cursors.remove(name).ok_or_else(|| missing(name))?),
         }
-        Ok(Answer::Done("CLOSE CURSOR".to_owned()))
+        Ok(Answer::Done(if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned()))
     }
 
     /// A transaction has ended: what was declared in it ends, too, unless it is to be held.

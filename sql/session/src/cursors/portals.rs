@@ -21,7 +21,11 @@ impl Session {
     ///
     /// # Errors
     /// There is no room for them.
-    pub async fn split_result(&mut self, answer: Option<&mut Answer>, count: usize) -> Result<Option<String>> {
+    pub async fn split_result(
+        &mut self,
+        answer: Option<&mut Answer>,
+        count: usize,
+    ) -> Result<Option<String>> {
         self.nesting.demand = Demand::All;
         let query = self.routines.suspended.take();
         let Some(Answer::Rows { fields, rows, names, .. }) = answer else { return Ok(None) };

@@ -1,8 +1,8 @@
 //! Suspends the query of a cursor, and resumes it at its own snapshot and as its own role.
 
-use crate::planning::{Planned, Plans};
-use crate::views::CursorView;
 use crate::Session;
+use crate::planning::Planned;
+use crate::views::CursorView;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::store::CATALOG;
@@ -22,6 +22,8 @@ pub(crate) struct CursorQuery {
     environment: Arc<Environment>,
     params: Vec<Value>,
     pub(super) view: CursorView,
+    /// Schema changes wait for it. Otherwise it must run to its end at once.
+    pub(super) has_locks: bool,
 }
 
 /// How much of a query its statement runs.
@@ -39,13 +41,27 @@ fn add_keyspaces(plan: &Plan, keyspaces: &mut BTreeSet<Arc<str>>) -> bool {
             let indexes = std::iter::once(&scan.table.rows).chain(&scan.table.indexes);
             keyspaces.extend(indexes.map(|index| index.keyspace.clone()));
         }
-        Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))) => return false,
+        Plan::Rows { calls, .. }
+            if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))) =>
+        {
+            return false;
+        }
         Plan::Scan(_) | Plan::Partitioned(_) | Plan::System(_) | Plan::Traverse(_) => return false,
         Plan::Lock { .. } => _ = keyspaces.insert(CATALOG.into()),
         _ => {}
     }
     let (exprs, inputs) = plan.parts();
-    !exprs.into_iter().any(Expr::needs_database) && inputs.into_iter().all(|(input, _)| add_keyspaces(input, keyspaces))
+    !exprs.into_iter().any(Expr::needs_database)
+        && inputs.into_iter().all(|(input, _)| add_keyspaces(input, keyspaces))
+}
+
+/// Moves the CTEs that are read once to their references, so that they run on demand too.
+fn stream_ctes(plan: &mut Plan) {
+    let Plan::With { id, rows, input, .. } = plan else { return };
+    stream_ctes(input);
+    if input.cte_references(*id) == 1 && input.inline_cte(*id, rows) {
+        *plan = input.take();
+    }
 }
 
 impl CursorQuery {
@@ -67,7 +83,7 @@ impl Session {
     /// Returns the first rows of the running statement's query, and the rest of it unless it has ended.
     pub(crate) async fn run_prefix(
         &mut self,
-        (plans, planned): (&Plans, &Arc<Planned>),
+        mut planned: Arc<Planned>,
         environment: &Arc<Environment>,
         params: &[Value],
         mut prefix: Prefix,
@@ -77,6 +93,9 @@ impl Session {
             prefix = Prefix { rows: usize::MAX, is_final: true };
         }
         let bytes_max = if prefix.is_final { usize::MAX } else { self.step_bytes() };
+        if let Plan::With { .. } = (*planned).as_ref() {
+            Arc::make_mut(&mut planned).rows_mut().into_iter().for_each(stream_ctes);
+        }
         let mut query = SuspendedQuery::new(planned.clone());
         let (rows, has_ended) = query.fetch(self.exec(environment, params), prefix.rows, bytes_max).await?;
         if has_ended || prefix.is_final {
@@ -84,23 +103,30 @@ impl Session {
         }
 
         let mut keyspaces = BTreeSet::new();
-        let is_known = add_keyspaces((**planned).as_ref(), &mut keyspaces);
-        let reads = plans.summary.reads_tables || plans.calls_stable;
-        let keyspaces = if reads { is_known.then_some(keyspaces) } else { Some(BTreeSet::new()) };
+        let keyspaces = add_keyspaces((*planned).as_ref(), &mut keyspaces).then_some(keyspaces);
         let is_shared = self.nesting.is_read_only;
         let view = self.transaction().store.suspend_statement(keyspaces, is_shared).await?;
-        let (planned, environment, params) = (planned.clone(), environment.clone(), params.to_vec());
-        Ok((rows, Some(Box::new(CursorQuery { query, planned, environment, params, view }))))
+        let has_locks = self.use_for_cursor(&planned, &environment.catalog).await?;
+        let (environment, params) = (environment.clone(), params.to_vec());
+        Ok((rows, Some(Box::new(CursorQuery { query, planned, environment, params, view, has_locks }))))
     }
 
     /// Returns the next rows, about `count` at most, and whether the query has ended.
-    pub(super) async fn resume(&mut self, cursor: &mut CursorQuery, count: usize) -> Result<(Vec<Row>, bool)> {
-        let CursorQuery { query, environment, params, view, .. } = cursor;
+    pub(super) async fn resume(
+        &mut self,
+        cursor: &mut CursorQuery,
+        count: usize,
+    ) -> Result<(Vec<Row>, bool)> {
+        let CursorQuery { query, environment, params, view, has_locks, .. } = cursor;
         self.given.expire_reserves();
         self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
         self.transaction().store.resume_cursor(view).await?;
         environment.follow_settings(self.settings.all());
-        let (acting, targets) = (self.acting.clone(), self.nesting.targets.replace(Arc::default()));
+        let (acting, outside) = (self.acting.clone(), self.nesting.clone());
+        (self.nesting.targets, self.nesting.cursor_catalog) =
+            (Some(Arc::default()), Some(environment.catalog.clone()));
+        // Its indexes were complete at its snapshot, even if they have been dropped since.
+        let checked_catalog = self.transaction().store.catalog.take_if(|_| *has_locks);
         if self.authority().user() != environment.authority.user() {
             self.acting = Some(environment.authority.clone());
         }
@@ -112,7 +138,10 @@ impl Session {
             failed => failed,
         };
 
-        (self.acting, self.nesting.targets) = (acting, targets);
+        (self.acting, self.nesting) = (acting, outside);
+        if checked_catalog.is_some() {
+            self.transaction().store.catalog = checked_catalog;
+        }
         self.transaction().store.suspend_cursor(view).await?;
         fetched
     }

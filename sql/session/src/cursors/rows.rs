@@ -20,6 +20,7 @@ pub(super) struct CursorRows {
     file: Option<Box<dyn Scratch>>,
     /// The block that was read last, with the position of its first row.
     loaded: (usize, Vec<Row>),
+    loaded_bytes: usize,
     /// The rows after those on disk, with the position of the first one and their size.
     recent: VecDeque<Row>,
     recent_start: usize,
@@ -43,6 +44,7 @@ impl CursorRows {
             blocks: Vec::new(),
             file: None,
             loaded: (0, Vec::new()),
+            loaded_bytes: 0,
             recent: VecDeque::new(),
             recent_start: 0,
             recent_bytes: 0,
@@ -59,8 +61,7 @@ impl CursorRows {
     }
 
     fn bytes(&self) -> usize {
-        let of_file = size_of_val(&self.blocks[..]) + self.file.as_ref().map_or(0, |_| 2 * BLOCK_BYTES);
-        self.other_bytes + self.recent_bytes + of_file
+        self.other_bytes + self.recent_bytes + self.loaded_bytes + size_of_val(&self.blocks[..])
     }
 
     pub(super) fn append(&mut self, rows: Vec<Row>) {
@@ -75,7 +76,7 @@ impl CursorRows {
         if position < self.recent_start {
             return;
         }
-        (self.blocks, self.file, self.loaded) = Default::default();
+        (self.blocks, self.file, self.loaded, self.loaded_bytes) = Default::default();
         self.drop_recent((position - self.recent_start).min(self.recent.len()));
     }
 
@@ -88,13 +89,18 @@ impl CursorRows {
     /// Moves the rows to disk if they are many. After an error they are all still there.
     pub(super) async fn spill_if_large(&mut self, shared: &Shared) -> Result<()> {
         let limit = spill_bytes(shared.statement_bytes_max, &self.charge, &*shared.database);
+        if self.loaded_bytes > limit {
+            (self.loaded, self.loaded_bytes) = Default::default();
+            self.charge.set(self.bytes());
+        }
         if self.recent_bytes > MEMORY_BYTES_MAX.min(limit / 2) {
             self.file = self.file.take().or_else(|| shared.database.scratch());
             while self.write_block().await? {}
         }
         if self.recent_bytes > shared.statement_bytes_max {
-            return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-                .detail("The rows of a cursor exceed postgres.statement_bytes_max, and the node has no disk."));
+            return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory").detail(
+                "The rows of a cursor exceed postgres.statement_bytes_max, and the node has no disk.",
+            ));
         }
         if self.bytes() <= self.granted_bytes {
             return Ok(());
@@ -132,7 +138,8 @@ impl CursorRows {
             while !rest.is_empty() {
                 rows.push(unpack(&mut rest)?);
             }
-            self.loaded = (start, rows);
+            (self.loaded_bytes, self.loaded) = (weight(&rows), (start, rows));
+            self.charge.set(self.bytes());
         }
         self.loaded.1.get(position - self.loaded.0).map(Vec::as_slice).ok_or_else(missing)
     }

@@ -1,9 +1,9 @@
 //! The client's session: which statements it forwards, and how it takes their reports.
 
 use super::{Caller, Outcome, REQUEST_BYTES_MAX, Report, Request};
-use crate::routines::Demand;
 use crate::explain::analyzed;
 use crate::planning::Plans;
+use crate::routines::Demand;
 use crate::{Answer, Planned, Prepared, Session, Settings};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -118,7 +118,9 @@ impl Session {
                         return None;
                     }
                     // The leader would evaluate the rows beyond a portal's limit too.
-                    if matches!(self.nesting.demand, Demand::Portal(_)) && plans.generic.rows().is_some_and(Plan::is_volatile) {
+                    if matches!(self.nesting.demand, Demand::Portal(_))
+                        && plans.generic.rows().is_some_and(Plan::is_volatile)
+                    {
                         return None;
                     }
                     let may_write = match &*plans.generic {

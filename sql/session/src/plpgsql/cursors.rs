@@ -46,7 +46,14 @@ impl Interpreter<'_> {
         };
         let query = self.call.session.routines.suspended.take();
         let ((fields, rows), environment) = (outcome.into_rows()?, self.call.environment());
-        Box::pin(self.call.session.add_cursor(&name, (fields.to_vec(), rows, query), Some(environment), scroll)).await.map(drop)
+        Box::pin(self.call.session.add_cursor(
+            &name,
+            (fields.to_vec(), rows, query),
+            Some(environment),
+            scroll,
+        ))
+        .await
+        .map(drop)
     }
 
     /// Opens a cursor that survives a `COMMIT` in the loop's body.

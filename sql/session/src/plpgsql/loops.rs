@@ -74,7 +74,8 @@ impl<'a> Interpreter<'a> {
     pub(super) async fn repeat(&mut self, repeated: &'a Loop) -> Result<Flow> {
         let mut iterations = self.start(&repeated.kind).await?;
         self.call.begin_loop();
-        let held = if let Iterations::Rows(_, _, rows, _) = &iterations { weight(rows.as_slice()) } else { 0 };
+        let held =
+            if let Iterations::Rows(_, _, rows, _) = &iterations { weight(rows.as_slice()) } else { 0 };
         let flow = match self.call.charge(held) {
             Ok(()) => {
                 let flow = self.iterate(repeated, &mut iterations).await;
@@ -149,7 +150,9 @@ impl<'a> Interpreter<'a> {
                 if let Some(rest) = rest {
                     let session = &mut *self.call.session;
                     let count = session.loop_rows(rest.is_volatile(), false);
-                    let name = Box::pin(session.add_hidden_cursor(fields.to_vec(), Vec::new(), Some(rest), None)).await?;
+                    let name =
+                        Box::pin(session.add_hidden_cursor(fields.to_vec(), Vec::new(), Some(rest), None))
+                            .await?;
                     session.cursor(&name)?.is_kept = true;
                     cursor = Some((name, count));
                 }
@@ -186,7 +189,10 @@ impl<'a> Interpreter<'a> {
             Iterations::Rows(targets, row_type, rows, cursor) => {
                 if let (0, Some((name, count))) = (rows.len(), cursor) {
                     let direction = FetchDirection::Count(*count as i64);
-                    *rows = Box::pin(self.call.session.move_cursor(name, direction, Wanted::All, None)).await?.rows.into_iter();
+                    *rows = Box::pin(self.call.session.move_cursor(name, direction, Wanted::All, None))
+                        .await?
+                        .rows
+                        .into_iter();
                 }
                 let Some(row) = rows.next() else { return Ok(false) };
                 self.assign_row(targets, Some(row), *row_type)?;

@@ -390,7 +390,8 @@ impl<'a> Activation<'a> {
             );
             return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory").detail(detail));
         }
-        let (held, charge) = self.held.get_or_insert_with(|| (0, self.session.account.charge(trandb_memory::Kind::Statement)));
+        let (held, charge) =
+            self.held.get_or_insert_with(|| (0, self.session.account.charge(trandb_memory::Kind::Statement)));
         charge.resize(*held + bytes).map_err(trandb_sql_exec::exec::out_of_memory)?;
         *held += bytes;
         self.session.nesting.memory += bytes;

@@ -30,7 +30,7 @@ pub(super) use statements::Outcome;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::Frame;
 use trandb_sql_types::types::Type;
@@ -61,6 +61,8 @@ pub(super) struct Nesting {
     pub(super) is_read_only: bool,
     /// An enclosing statement writes by the transaction's catalog, which therefore must not follow other sessions.
     pub(super) is_catalog_fixed: bool,
+    /// It reads at the snapshot of a cursor, which may lack the rows of later indexes and rewrites.
+    pub(super) cursor_catalog: Option<Arc<Catalog>>,
     /// A schema change evaluates it on the rows of a table.
     pub(super) forbids_writes: bool,
     /// Only `CALL` and `DO` enclose it, outside of a transaction block.

@@ -95,6 +95,25 @@ impl Session {
         self.use_tables(&needed.into_uses(), Wait::Yes).await
     }
 
+    /// Makes schema changes wait for a cursor that has just taken its snapshot, as they do for a transaction that has locked rows.
+    /// False if one has begun already: a query never waits for that.
+    pub(crate) async fn use_for_cursor(&mut self, planned: &Planned, catalog: &Catalog) -> Result<bool> {
+        let uses = super::uses_of_plan(planned, catalog);
+        let uses: Uses =
+            uses.into_iter().map(|(table, mode)| (table, mode.max(LockMode::RowShare))).collect();
+        for index in
+            uses.iter().filter_map(|(table, _)| catalog.table(*table)).flat_map(|table| &table.indexes)
+        {
+            if self.transaction().store.require_maintained(&index.keyspace).await.is_err() {
+                return Ok(false);
+            }
+        }
+        match self.use_tables(&uses, Wait::No).await {
+            Err(error) if error.state() == state::LOCK_NOT_AVAILABLE => Ok(false),
+            result => result.map(|is_outdated| !is_outdated),
+        }
+    }
+
     /// Takes the lock of a statement that writes a table.
     pub(crate) async fn lock_for_writing(&mut self, table: ObjectId) -> Result<()> {
         self.use_tables(&[(table, LockMode::RowExclusive)], Wait::Yes).await.map(drop)

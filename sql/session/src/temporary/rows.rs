@@ -62,7 +62,9 @@ impl Stack {
         for (_, layer) in self.0.split_off(self.0.partition_point(|(own, _)| *own <= level)) {
             match (layer, self.0.last()) {
                 (Layer::Memory(entries, _), Some((top, Layer::Memory(..)))) if *top == level => {
-                    Arc::unwrap_or_clone(entries).into_iter().for_each(|(key, value)| self.write(level, key, value));
+                    Arc::unwrap_or_clone(entries)
+                        .into_iter()
+                        .for_each(|(key, value)| self.write(level, key, value));
                 }
                 (layer, _) => self.0.push((level, layer)),
             }
@@ -140,7 +142,12 @@ async fn fill(mut window: Window, layers: &[(usize, Layer)]) -> Result<Window> {
 impl Rows {
     pub(super) fn new(account: &Account) -> Self {
         let (keyspaces, written, bytes) = Default::default();
-        Self(Arc::new(Mutex::new(State { keyspaces, written, bytes, charge: account.charge(Kind::TemporaryTable) })))
+        Self(Arc::new(Mutex::new(State {
+            keyspaces,
+            written,
+            bytes,
+            charge: account.charge(Kind::TemporaryTable),
+        })))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -172,11 +179,16 @@ impl Rows {
         let (mut bounds, mut page) = ((range.start, range.end), Page::default());
         // A window may consist of deleted keys.
         loop {
-            let window = Window::new(bounds.clone(), is_reverse, range.limit - page.entries.len(), PAGE_BYTES_MAX);
+            let window =
+                Window::new(bounds.clone(), is_reverse, range.limit - page.entries.len(), PAGE_BYTES_MAX);
             let window = fill(window, &layers).await?;
             page.next = window.next();
             let entries = window.entries.into_iter().filter_map(|(key, value)| Some((key, value?)));
-            if is_reverse { page.entries.extend(entries.rev()) } else { page.entries.extend(entries) }
+            if is_reverse {
+                page.entries.extend(entries.rev())
+            } else {
+                page.entries.extend(entries)
+            }
             match page.next.clone().filter(|_| page.entries.is_empty()) {
                 Some(next) if is_reverse => bounds.1 = Some(next),
                 Some(next) => bounds.0 = next,
@@ -265,7 +277,8 @@ impl Rows {
         let (mut merged, mut next) = (Run::new(File::new(scratch)), Some(Bytes::new()));
         while let Some(from) = next {
             trandb_sql_types::budget::check_cancelled()?;
-            let mut window = fill(Window::new((from, None), false, usize::MAX, PAGE_BYTES_MAX), &layers).await?;
+            let mut window =
+                fill(Window::new((from, None), false, usize::MAX, PAGE_BYTES_MAX), &layers).await?;
             window.entries.retain(|_, value| value.is_some() || start > 0);
             match merged.append(&window.entries).await {
                 // The runs serve as they are.

@@ -32,7 +32,9 @@ impl WithRows {
     /// Writes keys in order, up to the first one that must be new and is not.
     async fn write_here(&mut self, puts: &[Put]) -> Result<usize> {
         self.has_written = true;
-        self.rows.reserve(puts.iter().map(|put| bytes_of(&put.key, put.value.as_ref())).sum(), &self.shared).await?;
+        self.rows
+            .reserve(puts.iter().map(|put| bytes_of(&put.key, put.value.as_ref())).sum(), &self.shared)
+            .await?;
         for (done, Put { keyspace, key, value, is_new }) in puts.iter().enumerate() {
             if *is_new && self.rows.get(keyspace, key).await?.is_some() {
                 return Ok(done);
@@ -87,7 +89,9 @@ impl KvTransaction for WithRows {
             Amendment::RollBack if self.level > COMMITTED + 1 && self.has_written => {
                 self.rows.roll_back(self.level - 1);
             }
-            Amendment::ForbidReferences(keyspace, _) | Amendment::Guard(keyspace, _) if is_temporary(keyspace) => {
+            Amendment::ForbidReferences(keyspace, _) | Amendment::Guard(keyspace, _)
+                if is_temporary(keyspace) =>
+            {
                 return Box::pin(std::future::ready(Ok(())));
             }
             _ => {}
@@ -213,7 +217,11 @@ impl KvTransaction for WithRows {
         let Self { inner, rows, .. } = *self;
         Box::pin(async move {
             let result = inner.commit().await;
-            if result.is_ok() { rows.release(COMMITTED) } else { rows.roll_back(COMMITTED) }
+            if result.is_ok() {
+                rows.release(COMMITTED)
+            } else {
+                rows.roll_back(COMMITTED)
+            }
             result
         })
     }

@@ -13,7 +13,7 @@ fn find<'a>(catalog: &'a Catalog, keyspace: &str) -> Option<(&'a Table, &'a Inde
 
 impl WriteBuffer {
     /// Follows a read. An index is retired on all nodes before it is dropped, so the node's catalog is recent enough unless it says that.
-    pub(super) async fn require_maintained(&mut self, keyspace: &str) -> Result<()> {
+    pub(crate) async fn require_maintained(&mut self, keyspace: &str) -> Result<()> {
         // The name of an index's keyspace has two parts.
         let planned = self.catalog.as_deref().filter(|_| keyspace.contains('.'));
         let Some((table, index)) = planned.and_then(|catalog| find(catalog, keyspace)) else { return Ok(()) };

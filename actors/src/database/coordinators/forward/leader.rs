@@ -50,7 +50,9 @@ impl RemoteOrigin {
     /// Returns whether the work may continue, and cancels it otherwise.
     async fn report(&self, result: Option<Bytes>) -> bool {
         let weight = REPORT_BYTES + result.as_ref().map_or(0, Bytes::len);
-        let make = |reply| CoordinatorsMessage::Progress(ProgressCall { call: self.call, result, anchor: None }, reply);
+        let make = |reply| {
+            CoordinatorsMessage::Progress(ProgressCall { call: self.call, result, anchor: None }, reply)
+        };
         let answer = self.context.hub.call(self.node, COORDINATORS, ANSWER_MAX, weight, make).await;
         self.is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
         let continues = answer.unwrap_or(false);
@@ -89,13 +91,24 @@ impl Database {
     ///
     /// # Errors
     /// `unavailable` if the origin no longer waits for it.
-    pub(in crate::database::coordinators) async fn confirm_anchor(&self, txn: TxnId, anchor: PartitionId) -> Result<(), Error> {
-        let anchored = self.context.transactions.forwarding.anchored(txn).filter(|named| named.anchor != anchor);
+    pub(in crate::database::coordinators) async fn confirm_anchor(
+        &self,
+        txn: TxnId,
+        anchor: PartitionId,
+    ) -> Result<(), Error> {
+        let anchored =
+            self.context.transactions.forwarding.anchored(txn).filter(|named| named.anchor != anchor);
         let Some(Anchored { origin, call, is_unreachable, .. }) = anchored else { return Ok(()) };
-        let make = |reply| CoordinatorsMessage::Progress(ProgressCall { call, result: None, anchor: Some(anchor) }, reply);
-        let answer = Box::pin(self.context.hub.call(origin, COORDINATORS, ANSWER_MAX, REPORT_BYTES, make)).await;
+        let make = |reply| {
+            CoordinatorsMessage::Progress(ProgressCall { call, result: None, anchor: Some(anchor) }, reply)
+        };
+        let answer =
+            Box::pin(self.context.hub.call(origin, COORDINATORS, ANSWER_MAX, REPORT_BYTES, make)).await;
         is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
-        answer.unwrap_or(false).then_some(()).ok_or_else(|| Error::unavailable(format!("{origin} no longer waits for the result")))
+        answer
+            .unwrap_or(false)
+            .then_some(())
+            .ok_or_else(|| Error::unavailable(format!("{origin} no longer waits for the result")))
     }
 }
 
@@ -155,7 +168,8 @@ pub(in crate::database::coordinators) fn serve(
     tokio::spawn(async move {
         let (_permit, _reporter) = (permit, Reporter::start(origin.clone()));
         let _anchored = txn.zip(anchor).map(|(txn, anchor)| {
-            let anchored = Anchored { origin: node, call, anchor, is_unreachable: origin.is_unreachable.clone() };
+            let anchored =
+                Anchored { origin: node, call, anchor, is_unreachable: origin.is_unreachable.clone() };
             origin.context.transactions.forwarding.anchor(txn, anchored)
         });
         let answer = match work {

@@ -134,7 +134,8 @@ impl Database {
         let (call, epoch) = (context.random.next_u64(), self.routes.borrow().table.epoch());
         let pending = context.transactions.forwarding.register(call, is_cancelled.clone());
         let is_cancelled = || is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
-        let anchor = txn.and(Some(leader.partition)).filter(|_| context.cluster_version() >= ClusterVersion::V12);
+        let anchor =
+            txn.and(Some(leader.partition)).filter(|_| context.cluster_version() >= ClusterVersion::V12);
         let call = Box::new(ForwardCall { origin: self.node(), call, epoch, txn, anchor, work, trace });
         let make = |reply| CoordinatorsMessage::Forward(call, reply);
         let reply = tokio::select! {
@@ -169,7 +170,12 @@ impl Database {
         self.routes.borrow().leader(leader.partition) == Some(leader.node)
     }
 
-    async fn until_silent(&self, leader: Leader, pending: &PendingCall<'_>, is_cancelled: &(dyn Fn() -> bool + Sync)) {
+    async fn until_silent(
+        &self,
+        leader: Leader,
+        pending: &PendingCall<'_>,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) {
         loop {
             sleep(PROGRESS_INTERVAL).await;
             let limit = match self.still_leads(leader) {
@@ -207,7 +213,12 @@ impl Database {
         }
     }
 
-    async fn find_outcome(&self, txn: TxnId, anchor: Option<PartitionId>, delivered: Option<Bytes>) -> Result<Ended, Error> {
+    async fn find_outcome(
+        &self,
+        txn: TxnId,
+        anchor: Option<PartitionId>,
+        delivered: Option<Bytes>,
+    ) -> Result<Ended, Error> {
         let request = RequestContext::until(Instant::now() + PURSUE_MAX);
         loop {
             match self.inquire_with_result(txn, anchor, &request).await {

@@ -57,7 +57,8 @@ impl Memory {
                         timestamp,
                         gc_floor: Timestamp::ZERO,
                         steps,
-                        has_leases: true, packs_outcomes: true,
+                        has_leases: true,
+                        packs_outcomes: true,
                         in_steps: false,
                     };
                     let state = &mut self.partitions[call.partition.0 as usize];

@@ -22,7 +22,6 @@ use crate::exec::{BATCH, Exec, table_access};
 use crate::kv::repeat_if_unknown;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
 use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, Reading};

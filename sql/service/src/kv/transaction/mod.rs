@@ -113,8 +113,10 @@ impl Transaction {
         let (read_only, at) = (self.begin.read_only, self.begin.at.map(timestamp_of));
         let id = self.forwarded.as_ref().map(|forwarded| forwarded.txn);
         let (backend, is_lock_holder) = (&self.source.backend, self.begin.is_lock_holder);
-        let begin = BeginSession { id, isolation, read_only, at, is_lock_holder, account: self.account.take() };
-        let txn = self.source.ask(REQUEST_MAX, |context| backend.begin_session(begin.clone(), context)).await?;
+        let begin =
+            BeginSession { id, isolation, read_only, at, is_lock_holder, account: self.account.take() };
+        let txn =
+            self.source.ask(REQUEST_MAX, |context| backend.begin_session(begin.clone(), context)).await?;
         if let Some(session) = &self.session {
             session.entries().push(*self.listed.insert((txn.id().begin.0, txn.id().node.0)));
         }
