@@ -64,7 +64,7 @@ pub(crate) struct UserSettings {
     /// Maximum connections to each node.
     #[arg(long, value_name = "N")]
     connections: Option<u32>,
-    /// Maximum memory of the user's open transactions on each node: 64MiB, or bytes.
+    /// Maximum memory of the user's sessions and transactions on each node: 64MiB, or bytes.
     #[arg(long, value_name = "SIZE", value_parser = super::keyspace::size)]
     memory: Option<u64>,
 }

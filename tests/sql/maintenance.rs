@@ -192,7 +192,7 @@ fn vacuum_frees_the_space_of_deleted_rows() {
     run(&mut client, "CREATE TABLE t (id int PRIMARY KEY, v text)");
     run(&mut client, &format!("INSERT INTO t SELECT {row} FROM generate_series(1, 10000) g"));
     assert_eq!(trandb(&cluster.addrs(), &["checkpoint"]).0, 0);
-    let stored = || cluster.nodes[0].metric("trandb_tier_bytes", &[("tier", "warm")]);
+    let stored = || cluster.nodes[0].metric("trandb_tier_bytes", &["tier=\"warm\""]);
     eventually("the rows are on disk", || if stored() > 4e6 { Ok(()) } else { Err(stored()) });
 
     // Too little garbage for the ordinary rules.
@@ -201,7 +201,7 @@ fn vacuum_frees_the_space_of_deleted_rows() {
     run(&mut client, "VACUUM t");
     eventually(
         "the space is freed",
-        || if stored() < 0.9 * before { Ok(()) } else { Err((stored(), before)) },
+        || if stored() < 0.9 * before { Ok(()) } else { Err(stored() / before) },
     );
     assert_eq!(ask(&mut client, "SELECT count(*) FROM t"), "8000");
 }

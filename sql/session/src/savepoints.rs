@@ -11,6 +11,10 @@ use trandb_sql_ddl::KeyspacesMark;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
+/// The memory of a savepoint. It is charged for several at once, so that a few cost nothing.
+const SAVEPOINT_BYTES: usize = 512;
+const CHARGED_TOGETHER: usize = 64;
+
 /// A place in a transaction to go back to.
 pub(super) struct Savepoint {
     /// Empty for a block with exception handlers.
@@ -26,7 +30,7 @@ pub(super) struct Savepoint {
     read_only: bool,
     settings: Settings,
     kept_settings: Settings,
-    /// The memory of large settings that no earlier savepoint shares.
+    /// Includes large settings that no earlier savepoint shares.
     _charge: Option<Charge>,
 }
 
@@ -63,9 +67,11 @@ impl Session {
     pub(super) async fn push_savepoint(&mut self, name: String) -> Result<usize> {
         let (settings, cursors_opened) = (self.settings.clone(), self.cursors_opened);
         let is_shared = |last: &Savepoint| Arc::ptr_eq(last.settings.all(), settings.all());
-        let has_copy =
-            self.settings_charge.is_some() && !self.transaction().savepoints.last().is_some_and(is_shared);
-        let _charge = has_copy.then(|| self.charge(Kind::Settings, 2 * self.settings_bytes())).transpose()?;
+        let earlier = &self.transaction().savepoints;
+        let (count, is_shared) = (earlier.len() + 1, earlier.last().is_some_and(is_shared));
+        let bytes = usize::from(count.is_multiple_of(CHARGED_TOGETHER)) * CHARGED_TOGETHER * SAVEPOINT_BYTES
+            + if is_shared { 0 } else { 2 * self.settings_bytes() };
+        let _charge = (bytes > 0).then(|| self.charge(Kind::Settings, bytes)).transpose()?;
         let open = self.transaction();
         open.store.amend(Amendment::Savepoints(open.savepoints.len() + 1)).await?;
         open.savepoints.push(Savepoint {

@@ -85,6 +85,9 @@ impl Session {
         }
         if let Statement::Ddl(ddl) = statement {
             self.refuse_read_only(statement)?;
+            if !matches!(**ddl, Ddl::Drop(_) | Ddl::Truncate(_)) {
+                self.temporary.check_room().map_err(trandb_sql_exec::exec::out_of_memory)?;
+            }
             let is_online = self.may_run_online(ddl);
             self.warn_of_blocking(prepared, ddl, is_online);
             self.transaction().store.lock_timeout = self.settings.known().lock_timeout;

@@ -135,8 +135,9 @@ impl<T: Clone + PartialEq> SharedList<T> {
 
     /// Lists an entry until the result is dropped.
     pub fn insert(&self, entry: T) -> Listed<T> {
-        self.entries().push(entry.clone());
-        Listed { list: self.clone(), entry }
+        let mut entries = self.entries();
+        entries.push(entry.clone());
+        Listed { list: self.clone(), entry, position: entries.len() - 1 }
     }
 
     /// Whether both are clones of one list.
@@ -153,12 +154,15 @@ impl<T: Clone + PartialEq> SharedList<T> {
 pub struct Listed<T: Clone + PartialEq> {
     list: SharedList<T>,
     entry: T,
+    /// Where it was added. It may have moved since.
+    position: usize,
 }
 
 impl<T: Clone + PartialEq> Drop for Listed<T> {
     fn drop(&mut self) {
         let mut entries = self.list.entries();
-        if let Some(at) = entries.iter().rposition(|entry| *entry == self.entry) {
+        let unmoved = Some(self.position).filter(|at| entries.get(*at) == Some(&self.entry));
+        if let Some(at) = unmoved.or_else(|| entries.iter().rposition(|entry| *entry == self.entry)) {
             entries.swap_remove(at);
         }
         self.list.waiters().drain(..).for_each(Waker::wake);

@@ -83,6 +83,7 @@ impl Exec<'_> {
             return Ok(true);
         }
 
+        self.locks.reserve(self.store.0.account()).await?;
         // As in PostgreSQL, a transaction's snapshot precedes the wait.
         if self.store.has_single_snapshot() {
             self.store.get(&CATALOG.into(), scope.queue(&request.numbers), Reading::Snapshot).await?;

@@ -18,6 +18,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use trandb_memory::{Account, Charge, Kind};
 use trandb_sql_catalog::store::{
     AdvisoryMode, Begin, CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget, SharedList,
     TransactionList,
@@ -26,6 +27,9 @@ use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The number of keys per request.
 const KEYS_AT_ONCE: usize = 1024;
+
+/// The memory of a lock: in the session, in its holder and at its leader.
+const LOCK_BYTES: usize = 2 << 10;
 
 /// How long an acquisition lasts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,6 +95,7 @@ struct State {
     has_lost_transaction_lock: bool,
     /// A session-level lock was lost since the open transaction began.
     has_lost_session_lock: bool,
+    charge: Option<Charge>,
 }
 
 impl State {
@@ -112,6 +117,7 @@ impl State {
 
     /// Weakens keys, and ends the holder after the last lock.
     async fn unlock(&mut self, keys: Lowered) {
+        self.charge.iter_mut().for_each(|charge| charge.set(self.held.len() * LOCK_BYTES));
         if let Some(holder) = &mut self.holder {
             for keys in keys.chunks(KEYS_AT_ONCE) {
                 // It fails if the holder has ended, and then its locks are gone.
@@ -236,6 +242,16 @@ impl Locks {
     pub(crate) async fn held(&self, numbers: &Numbers) -> Option<(Scope, AdvisoryMode)> {
         let all = self.state.lock().await;
         all.held.get(numbers).and_then(|held| Some((held.scope, held.mode()?)))
+    }
+
+    /// Charges one more lock to the session's account.
+    pub(crate) async fn reserve(&self, account: &Account) -> Result<()> {
+        let all = &mut *self.state.lock().await;
+        let charge = all.charge.get_or_insert_with(|| account.charge(Kind::Transaction));
+        charge.resize((all.held.len() + 1) * LOCK_BYTES).map_err(|exhausted| {
+            SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+                .detail(format!("The session holds too many advisory locks: {exhausted}."))
+        })
     }
 
     /// Locks a key in the holder. False if it is still taken after the wait. [`Self::add`] or [`Self::withdraw`] must follow.

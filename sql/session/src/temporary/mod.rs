@@ -8,16 +8,22 @@ use rows::Rows;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::WithRows;
-use trandb_memory::Account;
+use trandb_memory::{Account, Charge, Exhausted, Kind};
 use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId, TEMPORARY};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::types::{PinnedTypes, TypeOwner};
+
+/// A definition takes about so many times its encoded size in memory.
+const DEFINITION_COPIES: usize = 2;
 
 /// See the [module](self).
 pub(super) struct Temporary {
     objects: Vec<Object>,
     /// The row type of each object, and the types of its columns, which another session may drop.
     types: BTreeMap<ObjectId, (Option<TypeOwner>, PinnedTypes)>,
+    /// The size of each definition, and their charge.
+    sizes: BTreeMap<ObjectId, usize>,
+    charge: Charge,
     /// How often these have changed: plans of statements go by it.
     changes: u64,
     /// The last catalog that was asked for.
@@ -27,12 +33,25 @@ pub(super) struct Temporary {
 
 impl Temporary {
     pub(super) fn new(account: &Account) -> Self {
-        let (objects, types, changes, known) = Default::default();
-        Self { objects, types, changes, known, rows: Rows::new(account) }
+        let (objects, types, sizes, changes, known) = Default::default();
+        Self {
+            objects,
+            types,
+            sizes,
+            charge: account.charge(Kind::TemporaryTable),
+            changes,
+            known,
+            rows: Rows::new(account),
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.objects.is_empty()
+    }
+
+    /// Checks that the session has memory for a further definition.
+    pub(super) fn check_room(&self) -> Result<(), Exhausted> {
+        if self.is_empty() { Ok(()) } else { self.charge.check(self.sizes.values().sum::<usize>() + 1) }
     }
 
     /// A catalog together with these tables.
@@ -73,6 +92,14 @@ impl Temporary {
         let mut others = (*catalog).clone();
         found.iter().for_each(|object| others.remove(object.id()));
         others.temporary = 0;
+        let before: BTreeMap<ObjectId, &Object> =
+            self.objects.iter().map(|object| (object.id(), object)).collect();
+        let size_of = |object: &Object| match self.sizes.get(&object.id()) {
+            Some(bytes) if before.get(&object.id()) == Some(&object) => *bytes,
+            _ => DEFINITION_COPIES * serde_json::to_vec(object).map_or(0, |encoded| encoded.len()),
+        };
+        self.sizes = found.iter().map(|object| (object.id(), size_of(object))).collect();
+        self.charge.set(self.sizes.values().sum());
         self.objects = found;
         self.changes += 1;
         Arc::new(others)
@@ -117,6 +144,8 @@ impl Temporary {
                 !goes
             });
             self.types.retain(|id, _| !gone.contains(id));
+            self.sizes.retain(|id, _| !gone.contains(id));
+            self.charge.set(self.sizes.values().sum());
         }
     }
 
