@@ -57,6 +57,11 @@ impl RowVersion {
         }
     }
 
+    /// Pairs of a mask and the bits under it. This version and the later ones of the row with this key match one of them.
+    pub fn patterns(self, key: &[u8]) -> [(i64, i64); 2] {
+        [(i64::MAX, self.0 & i64::MAX), (i64::from(i32::MAX) << 32, i64::from(self.identity(key)) << 32)]
+    }
+
     /// Marks a version that is newer than the statement's snapshot, for a recheck. It is negative, which makes `ctid` NULL.
     #[must_use]
     pub fn superseding(self, is_superseding: bool) -> Self {

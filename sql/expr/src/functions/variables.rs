@@ -70,7 +70,7 @@ pub struct Frame {
     pub trigger_depth: i64,
     pub variables: Option<Arc<Variables>>,
     pub transitions: Option<Arc<TransitionTables>>,
-    /// For `WHERE CURRENT OF`: the table that the cursor scans, and the key of its current row.
+    /// For `WHERE CURRENT OF`: the table that the cursor scans, and the key and version of its current row.
     pub cursor_row: Option<(Option<ObjectId>, Value)>,
 }
 

@@ -54,9 +54,9 @@ pub(super) struct Cursor {
     names: Option<Arc<Environment>>,
     /// The number of the current row. The first one has 1; 0 and the number after the last one are positions too.
     at: usize,
-    /// The only table that it scans. The last column of each row is then its key there.
+    /// The only table that it scans. The last column of each row is then its key and version there.
     table: Option<ObjectId>,
-    /// The key of the current row.
+    /// The key and version of the current row.
     key: Value,
     scroll: Scroll,
     is_held: bool,

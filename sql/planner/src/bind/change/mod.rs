@@ -76,7 +76,7 @@ impl Binder<'_> {
     /// Binds all but `RETURNING`. Adds the other columns that it can name to the scope.
     fn draft(&self, dml: &Dml, target: &Target, scope: &mut Scope<'_>) -> Result<Draft> {
         let selection = |condition: &Option<ast::Expr>, scope: &Scope<'_>| match &dml.current_of {
-            Some(cursor) => self.current_of(cursor, &target.table),
+            Some(cursor) => self.current_of(cursor, &target.table, target.kind),
             None => self.where_clause(condition.as_ref(), scope),
         };
         let kind = match &dml.kind {

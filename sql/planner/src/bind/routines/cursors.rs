@@ -1,23 +1,36 @@
-//! `WHERE CURRENT OF`. A cursor over one table keeps the key of each row, and the clause becomes a condition on that key.
+//! `WHERE CURRENT OF`. A cursor over one table keeps the key and version of each row, and the clause becomes a condition on them.
 
 use crate::bind::{Binder, Field, Query};
 use trandb_sql_catalog::catalog::{ObjectId, Table};
-use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_catalog::row_version::RowVersion;
+use trandb_sql_catalog::stored::row_key;
+use trandb_sql_expr::plan::{Expr, Kind, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
-fn key_columns(table: &Table) -> impl Iterator<Item = Expr> {
-    let places = table.rows.columns.iter().filter_map(|part| table.place(part.column));
-    places.map(|place| Expr::column(place, table.columns[place].ty(), table.columns[place].modifier()))
+fn key_places(table: &Table) -> impl Iterator<Item = usize> {
+    table.rows.columns.iter().filter_map(|part| table.place(part.column))
 }
 
-/// Passes the key of the only table through a plan. Returns the table, and the key as an expression on the plan's rows.
+fn key_columns(table: &Table) -> impl Iterator<Item = Expr> {
+    key_places(table)
+        .map(|place| Expr::column(place, table.columns[place].ty(), table.columns[place].modifier()))
+}
+
+fn equals(left: Expr, value: Value) -> Expr {
+    let right = Box::new(Expr::value(value, left.ty));
+    Expr::new(Kind::Compare { op: Comparison::Equal, left: Box::new(left), right }, Type::Bool)
+}
+
+/// Passes the key of the only table through a plan. Returns the table, and a record of the key and the version on the plan's rows.
 fn expose_key(plan: &mut Plan) -> Option<(ObjectId, Expr)> {
     match plan {
-        Plan::Scan(scan) => {
-            Some((scan.table.id, Expr::new(Kind::Row(key_columns(&scan.table).collect()), Type::Record)))
+        Plan::Scan(scan) if scan.has_version => {
+            let version = Expr::column(scan.table.columns.len(), Type::Int8, Modifier::NONE);
+            let parts = key_columns(&scan.table).chain([version]).collect();
+            Some((scan.table.id, Expr::new(Kind::Row(parts), Type::Record)))
         }
         Plan::Filter { input, .. }
         | Plan::Sort { input, .. }
@@ -32,7 +45,7 @@ fn expose_key(plan: &mut Plan) -> Option<(ObjectId, Expr)> {
     }
 }
 
-/// Appends the row's key as a hidden column, if the query reads one table without grouping.
+/// Appends the row's key and version as a hidden column, if the query reads one table without grouping.
 pub fn add_row_key(Query { plan, fields }: &mut Query) {
     let Some((table, key)) = expose_key(plan) else { return };
     let columns = fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty, field.modifier));
@@ -50,6 +63,7 @@ impl Binder<'_> {
         &self,
         Ident { name: cursor, span, .. }: &Ident,
         table: &Table,
+        kind: TargetKind,
     ) -> Result<Option<Expr>> {
         let catalog = &self.environment.catalog;
         if self.body.cursor.get() != Some(*span)
@@ -60,12 +74,13 @@ impl Binder<'_> {
                 "WHERE CURRENT OF on a view or a parent table, in WITH, or in BEGIN ATOMIC",
             ));
         }
-        let key = match &self.environment.frame.cursor_row {
+        let (key, fetched) = match &self.environment.frame.cursor_row {
             None => return Ok(Some(Expr::value(Value::Bool(false), Type::Bool))),
-            Some((Some(id), Value::Record(key)))
-                if *id == table.id && key.len() == table.rows.columns.len() =>
+            Some((Some(id), Value::Record(parts)))
+                if *id == table.id && parts.len() == table.rows.columns.len() + 1 =>
             {
-                key
+                let (key, version) = parts.split_at(table.rows.columns.len());
+                (key, RowVersion::of(&version[0]).unwrap_or_default())
             }
             Some(_) => {
                 let message =
@@ -73,10 +88,31 @@ impl Binder<'_> {
                 return Err(SqlError::new(state::INVALID_CURSOR_STATE, message));
             }
         };
-        let equals = |(column, value): (Expr, &Value)| {
-            let right = Box::new(Expr::value(value.clone(), column.ty));
-            Expr::new(Kind::Compare { op: Comparison::Equal, left: Box::new(column), right }, Type::Bool)
-        };
-        Ok(Expr::all(key_columns(table).zip(&**key).map(equals).collect()))
+
+        let version = Expr::column(kind.width(table) - 1, Type::Int8, Modifier::NONE);
+        let is_same_row = self.is_same_row(table, key, fetched, &version)?;
+        let has_key = key_columns(table).zip(key).map(|(column, value)| equals(column, value.clone()));
+        Ok(Expr::all(has_key.chain([is_same_row]).collect()))
+    }
+
+    /// The condition that `version` belongs to the fetched row, and not to another row that has taken its key.
+    fn is_same_row(&self, table: &Table, key: &[Value], fetched: RowVersion, version: &Expr) -> Result<Expr> {
+        let mut row = vec![Value::Null; table.columns.len()];
+        for (place, value) in key_places(table).zip(key) {
+            row[place] = value.clone();
+        }
+        let key = row_key(table, &row);
+
+        let mut patterns = fetched.patterns(&key).to_vec();
+        // Compression may have removed the version since the fetch.
+        if table.compression().is_some() {
+            patterns.extend(RowVersion::NONE.patterns(&key));
+        }
+        let mut matches = Vec::new();
+        for (mask, bits) in patterns {
+            let args = vec![version.clone(), Expr::value(Value::Int(mask), Type::Int8)];
+            matches.push(equals(self.call_bound("&", args)?, Value::Int(bits)));
+        }
+        Ok(Expr::new(Kind::Or(matches), Type::Bool))
     }
 }
