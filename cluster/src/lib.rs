@@ -54,7 +54,6 @@ pub mod placement;
 pub mod raft;
 pub mod recovery;
 pub mod regions;
-pub mod removal;
 pub mod replication;
 pub mod reshape;
 pub mod round_trip;

@@ -83,8 +83,13 @@ fn the_command_raises_a_connection_limit_that_is_reached() {
     write(&file, "limits.connections = 1");
     node.sighup();
     node.wait_logged("reloaded the configuration");
-    let (code, _, messages) = rows(&node.ports.native, &["cluster", "nodes", "--timeout", "500ms"]);
-    assert!(code != 0 && messages.contains("connection limit"), "{code} {messages}");
+    let mut command = crate::harness::program(env!("CARGO_BIN_EXE_trandb"));
+    let refused = command
+        .args(["cluster", "nodes", "--timeout", "500ms", "--addr", &node.ports.native])
+        .output()
+        .expect("runs");
+    let messages = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && messages.contains("connection limit"), "{messages}");
 
     write(&file, "limits.connections = 10");
     let (code, report, messages) = rows(&node.ports.native, &["config", "reload"]);

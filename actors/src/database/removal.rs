@@ -7,9 +7,9 @@ use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::removal::{Group, check};
 use trandb_cluster::system::{SystemApplied, SystemCommand};
 use trandb_cluster::{Error, NodeId, PartitionId};
+use trandb_controller::removal::{Group, check};
 
 impl Database {
     /// Removes a member that is down. Asked for twice, it is done once.

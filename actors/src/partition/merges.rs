@@ -2,7 +2,6 @@
 //!
 //! A merge works in small steps on the background threads, so a long one delays neither short ones nor shutdown.
 
-use super::garbage::Garbage;
 use super::{Partition, manifest};
 use crate::context::{Checkpointed, NodeContext, ReplicaState};
 use crate::mailboxes::{LocalPartition, PartitionMessage};
@@ -18,6 +17,7 @@ use trandb_cluster::partition::Retention;
 use trandb_cluster::reshape::Stage;
 use trandb_cluster::run::{Candidate, Compaction, Leveled, Merge, Policy, RunError, reclaimable_at};
 use trandb_cluster::{PartitionId, Timestamp};
+use trandb_replica::Garbage;
 use trandb_runtime::runs::StoredRun;
 
 /// Size-tiered merges of one partition at once: a long one, and one of the runs that arrive meanwhile.

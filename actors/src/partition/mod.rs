@@ -17,7 +17,6 @@ mod digests;
 mod effects;
 mod fetch;
 mod forget;
-mod garbage;
 mod intake;
 #[cfg(test)]
 mod intake_tests;

@@ -9,6 +9,7 @@ mod planner;
 #[cfg(test)]
 mod planner_tests;
 mod policies;
+pub mod removal;
 mod resize;
 
 pub use fitness::{Fitness, Sample, is_majority};

@@ -42,6 +42,7 @@ mod blocked;
 mod closing;
 mod fence;
 mod floor;
+mod garbage;
 mod hand_over;
 mod history;
 mod key_locks;
@@ -62,6 +63,7 @@ mod wait_reports;
 mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};
+pub use garbage::Garbage;
 pub use turn::{Caller, Effects, Input, LockCheck, Now, Patience, Push, Stamps};
 pub use writes::keyspace_dropped;
 

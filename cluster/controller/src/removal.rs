@@ -3,11 +3,11 @@
 //! A removed node is never let in again under its number, so what only it has is gone. That is ruled out for a partition
 //! whose leader hears from a majority of the replicas without it: they have everything that was acknowledged.
 
-use crate::error::Error;
-use crate::health::Leader;
-use crate::ids::{NodeId, PartitionId};
-use crate::system::SystemState;
 use std::collections::BTreeSet;
+use trandb_cluster::error::Error;
+use trandb_cluster::health::Leader;
+use trandb_cluster::ids::{NodeId, PartitionId};
+use trandb_cluster::system::SystemState;
 
 /// What the system group's leader knows of a partition's group.
 #[derive(Debug, Clone, Default)]
@@ -59,16 +59,16 @@ pub fn check(
     }
     Err(Error::condition_failed(format!(
         "{node} may hold the only copy of data in {}, where no majority can be reached without it: start it again",
-        crate::health::names(&needing)
+        trandb_cluster::health::names(&needing)
     )))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::InstanceId;
-    use crate::partition_map::Territory;
-    use crate::system::{NodeAddresses, NodeInfo, PartitionInfo};
+    use trandb_cluster::ids::InstanceId;
+    use trandb_cluster::partition_map::Territory;
+    use trandb_cluster::system::{NodeAddresses, NodeInfo, PartitionInfo};
 
     const LEADER: Leader = Leader { has_majority: true, takes_writes: true, is_stalled: false };
 

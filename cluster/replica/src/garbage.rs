@@ -15,9 +15,9 @@ const SNAPSHOT_PART: i64 = 16;
 /// Passing a tombstone costs a scan about as much as so many bytes cost a merge.
 const TOMBSTONE_BYTES: u64 = 64;
 
-/// See the [module](self).
+/// A partition's requests for compaction, from `VACUUM`, from scans and from a disk that is short.
 #[derive(Debug, Default)]
-pub(super) struct Garbage {
+pub struct Garbage {
     /// A request that waits for a checkpoint of this log index.
     requested: Option<u64>,
     /// A merge is due at each of these GC floors: the earliest one that was asked for, and the latest.
@@ -27,17 +27,20 @@ pub(super) struct Garbage {
     baseline: i64,
     /// The GC floor of such a merge, until the baseline is taken.
     merged_at: Option<Timestamp>,
-    pub(super) is_merging: bool,
+    /// Such a merge is running.
+    pub is_merging: bool,
     /// Older snapshots do not hold the GC floor.
-    pub(super) oldest_snapshot_kept: Timestamp,
+    pub oldest_snapshot_kept: Timestamp,
 }
 
 impl Garbage {
-    pub(super) fn request(&mut self, applied: u64) {
+    /// Asks for a merge of what the log has up to this index.
+    pub fn request(&mut self, applied: u64) {
         self.requested = Some(applied);
     }
 
-    pub(super) fn passed_tombstones(&mut self, count: usize) {
+    /// Counts the tombstones that a scan has passed.
+    pub fn passed_tombstones(&mut self, count: usize) {
         self.tombstones += count as u64;
     }
 
@@ -55,7 +58,7 @@ impl Garbage {
     }
 
     /// Looks at the runs of a checkpoint, which reaches to a log index and has this GC floor.
-    pub(super) fn review(&mut self, runs: &[RunInfo], index: u64, floor: Timestamp, is_disk_short: bool) {
+    pub fn review(&mut self, runs: &[RunInfo], index: u64, floor: Timestamp, is_disk_short: bool) {
         let Some(newest) = runs.last().map(|run| run.until) else { return };
         if let Some(merged_at) = self.merged_at.take_if(|_| !self.is_merging) {
             self.baseline += self.estimate(runs, merged_at).0;
@@ -84,12 +87,12 @@ impl Garbage {
     }
 
     /// The next GC floor above this one at which a merge is due.
-    pub(super) fn next_floor(&self, floor: Timestamp) -> Option<Timestamp> {
+    pub fn next_floor(&self, floor: Timestamp) -> Option<Timestamp> {
         self.floors.iter().copied().chain([self.oldest_snapshot_kept]).filter(|at| *at > floor).min()
     }
 
     /// Whether a merge is due at this GC floor. Requests that would free nothing are dropped.
-    pub(super) fn is_due(&mut self, runs: &[RunInfo], floor: Timestamp) -> bool {
+    pub fn is_due(&mut self, runs: &[RunInfo], floor: Timestamp) -> bool {
         if self.merged_at.is_some() || self.floors.iter().all(|at| *at > floor) {
             return false;
         }
@@ -98,13 +101,14 @@ impl Garbage {
         is_worth_it
     }
 
-    pub(super) fn began_merge(&mut self, floor: Timestamp) {
+    /// Records the start of a merge that was due at this GC floor.
+    pub fn began_merge(&mut self, floor: Timestamp) {
         self.floors.retain(|at| *at > floor);
         (self.merged_at, self.is_merging) = (Some(floor), true);
     }
 
     /// The garbage is still there, so the request stands.
-    pub(super) fn merge_failed(&mut self) {
+    pub fn merge_failed(&mut self) {
         self.floors.extend(self.merged_at.take());
     }
 }
