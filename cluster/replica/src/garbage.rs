@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn a_little_garbage_is_merged_once_when_asked_for_or_when_the_disk_is_short() {
         let (runs, merged) = ([run(100, 100, 10), run(1, 90, 20)], [run(95, 90, 20)]);
-        let causes: [(fn(&mut Garbage), bool); 3] = [
+        type Cause = fn(&mut Garbage);
+        let causes: [(Cause, bool); 3] = [
             (|garbage| garbage.request(1), false),
             (|garbage| garbage.passed_tombstones(2 << 20), false),
             (|_| (), true),

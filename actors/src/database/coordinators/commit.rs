@@ -243,6 +243,9 @@ fn at_removed_partition(step: &TxnStep) -> TxnApplied {
     }
 }
 
+/// The number of a call, its partition, and its result.
+type Answered = (u32, PartitionId, Result<TxnApplied, Error>);
+
 /// A commit under way.
 struct Run {
     database: Database,
@@ -250,7 +253,7 @@ struct Run {
     commit: Commit,
     began: Instant,
     trace: Option<TraceContext>,
-    calls: FuturesUnordered<BoxFuture<'static, (u32, PartitionId, Result<TxnApplied, Error>)>>,
+    calls: FuturesUnordered<BoxFuture<'static, Answered>>,
     /// The partitions that have prepared a part, and whether one has refused a part because of a split or merge.
     prepared: Vec<PartitionId>,
     has_met_reshape: bool,
