@@ -26,7 +26,7 @@ fn check(name: &str) {
         // Its estimates need the predicates at the scans.
         "extended_statistics" => ALL_BUT_JOINS,
         // These would scan a table once for each of many rows.
-        "gin" | "routines" => ALL_BUT_INDEXES,
+        "gin" | "routines" | "suspended_cursors" => ALL_BUT_INDEXES,
         _ => "all",
     };
     for disabled in ["", optional] {
