@@ -113,7 +113,10 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
     assert!(matches!(results[1], Ok(KeyResult::Write(_))), "{:?}", results[1]);
     assert!(matches!(results[2], Ok(KeyResult::Value(Some(_)))), "{:?}", results[2]);
     let readiness = node.database().health();
-    assert!(readiness.ready && readiness.details[0].contains("rejects puts"), "{readiness:?}");
+    assert!(
+        readiness.ready && readiness.details.iter().any(|detail| detail.contains("rejects puts")),
+        "{readiness:?}"
+    );
 
     // A transaction puts nothing more, may delete, and what it had put before is committed.
     let refused = ask(TxnRequest::Op { txn, op: put("four", Some(b"v")) }).await.unwrap_err();
@@ -126,7 +129,8 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
 
     meter.full(false);
     until_refused(&node, "after", false).await;
-    assert!(node.database().health().details.is_empty());
+    // It stays unfit for its probation.
+    assert!(node.database().health().details.iter().all(|detail| !detail.contains("rejects puts")));
     node.shutdown().await;
 }
 
@@ -170,7 +174,7 @@ async fn one_of_three(at: usize, peers: &[String], meter: Arc<Told>) -> RunningN
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nothing_is_put_where_another_node_keeps_it_without_memory() {
+async fn puts_go_on_without_one_node_that_is_out_of_memory_but_not_without_two() {
     let peers: Vec<String> = {
         // Ports that the system gives to nobody else in the meantime.
         let first = 10_000 + std::process::id() as u16 % 10_000;
@@ -188,28 +192,26 @@ async fn nothing_is_put_where_another_node_keeps_it_without_memory() {
         testing::wait_ready(node).await;
     }
     // All three keep every partition, and each leads some of them.
-    for (full, meter) in meters.iter().enumerate() {
-        meter.full(true);
-        for (asked, node) in nodes.iter().enumerate() {
-            for key in 0..8 {
-                until_refused(node, &format!("{key}"), true).await;
-            }
-            execute(node, delete("0")).await.unwrap();
-            // Who leads may have refused before the node that was asked heard of it.
-            eventually("a detail of the node that is full", || async {
-                let details = node.database().health().details;
-                let told = format!("n{} asked, n{} full: {details:?}", asked + 1, full + 1);
-                if details.len() == 1 { Ok(()) } else { Err(told) }
-            })
-            .await;
+    let until_all = async |nodes: &[RunningNode], refused| {
+        for (node, key) in nodes.iter().flat_map(|node| (0..8).map(move |key| (node, key))) {
+            until_refused(node, &format!("{key}"), refused).await;
         }
-        meter.full(false);
-        for node in &nodes {
-            for key in 0..8 {
-                until_refused(node, &format!("{key}"), false).await;
-            }
-        }
-    }
+    };
+    meters[2].full(true);
+    eventually("the others name the node", || async {
+        let details = nodes[0].database().health().details;
+        let is_named = details.iter().any(|detail| detail.contains("is unfit to lead: it is out of memory"));
+        if is_named { Ok(()) } else { Err(format!("{details:?}")) }
+    })
+    .await;
+    until_all(&nodes[..2], false).await;
+
+    meters[1].full(true);
+    until_all(&nodes, true).await;
+    execute(&nodes[0], delete("0")).await.unwrap();
+
+    meters.iter().for_each(|meter| meter.full(false));
+    until_all(&nodes, false).await;
     for node in nodes {
         node.shutdown().await;
     }
