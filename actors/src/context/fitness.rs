@@ -1,4 +1,4 @@
-//! What follows for a group from the [verdicts](trandb_controller::Fitness) of its voters on their own fitness.
+//! Decides who leads a Raft group and which replicas lag, from the [fitness](trandb_controller::Fitness) of its voters.
 //!
 //! | the unfit node | if the other voters have a fit and reachable majority | otherwise |
 //! |---|---|---|
@@ -76,7 +76,7 @@ impl NodeContext {
             && is_majority(routes.voters(partition).unwrap_or_default(), takes_puts)
     }
 
-    /// Why a partition rejects puts for the sake of a replica on another node. One that is full but still fit is evicting, and writers wait for it.
+    /// The error for puts while another replica lacks memory or disk space. Writers wait for a full node that is still fit, because it is evicting.
     pub(super) fn rejection_at(&self, partition: PartitionId) -> Option<Error> {
         let routes =
             Some(self.routes.borrow()).filter(|it| !it.full.is_empty() || !it.impaired.is_empty())?.clone();

@@ -34,7 +34,7 @@ impl Database {
         Ok(CheckpointReport { complete: replicas.iter().all(|(_, _, reached)| reached.is_ok()), replicas })
     }
 
-    /// Has the replicas of these keyspaces merge away their garbage. One that cannot be reached is left to the ordinary rules.
+    /// Starts a compaction on each reachable replica of these keyspaces.
     pub(super) async fn compact_keyspaces(
         &self,
         names: &[String],

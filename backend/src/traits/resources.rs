@@ -84,7 +84,7 @@ pub trait Resources {
         Account::default()
     }
 
-    /// What the clients of this node hold. The caller checks who may see it.
+    /// The memory of this node's clients, by owner. The caller checks privileges.
     fn memory_owners(&self) -> Vec<Owner> {
         Vec::new()
     }

@@ -25,7 +25,7 @@ const WAITING_MAX: usize = 8192;
 /// Keys of one read that are compared with the writes in flight. A read of more keys waits for all of these writes.
 const COMPARED_KEYS_MAX: usize = 16;
 
-/// The transactions that a read met when it first had to wait, in order. One that prepares later commits above the read's snapshot. So
+/// The sorted IDs of the transactions that first blocked a read. A transaction that prepares later commits above the read's snapshot, so
 /// a steady stream of commits cannot starve the read.
 type Met = Option<Vec<TxnId>>;
 

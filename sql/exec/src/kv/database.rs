@@ -306,7 +306,7 @@ pub trait Resources: Send + Sync {
     fn memory_account(&self) -> Account {
         Account::default()
     }
-    /// What the clients of this node hold, whoever their user is.
+    /// The memory of this node's clients, by owner, for all users.
     fn memory_owners(&self) -> Vec<Owner> {
         Vec::new()
     }
