@@ -40,8 +40,10 @@ pub struct Addresses {
 
 impl fmt::Display for Addresses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "native {}, peer {}, http {}", self.native, self.peer, self.http)?;
-        self.postgres.iter().try_for_each(|addr| write!(f, ", postgres {addr}"))
+        write!(f, "native {}, peer {}, ", self.native, self.peer)?;
+        self.postgres.iter().try_for_each(|addr| write!(f, "postgres {addr}, "))?;
+        // Scripts take the rest of the line for the URL, so it stays last.
+        write!(f, "http {}", self.http)
     }
 }
 
@@ -238,7 +240,7 @@ mod tests {
     async fn a_signal_drains_and_exits_with_zero() {
         let (code, announced) = run(Fake { ends_ms: NEVER_MS, drain_ms: 5, ..Fake::default() }, &[5]).await;
         assert_eq!(code, 0);
-        assert_eq!(announced.as_deref(), Some("native a:1, peer a:2, http http://a:3, postgres a:5"));
+        assert_eq!(announced.as_deref(), Some("native a:1, peer a:2, postgres a:5, http http://a:3"));
     }
 
     #[tokio::test]
