@@ -6,12 +6,12 @@ use crate::cipher::Cipher;
 use crate::disk::space;
 use crate::pool::Pool;
 use crate::random::Random;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The threads that read and write all files.
 const THREADS_MAX: usize = 4;
@@ -34,6 +34,9 @@ pub enum ScratchError {
     /// As many files are open as may be.
     #[error("the node has {FILES_MAX} temporary files, which is the limit")]
     TooMany,
+    /// The user would leave too little for the others.
+    #[error("the user's temporary files have reached their share of the node")]
+    Share,
     /// The disk says no.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -45,10 +48,21 @@ pub struct Scratch {
     bytes_max: u64,
     /// What stays free on the disk, for the log.
     free_min: u64,
-    used: AtomicU64,
-    files: AtomicU64,
+    /// By user. None stands for everybody while the cluster has no users.
+    usage: Mutex<BTreeMap<Option<u64>, Usage>>,
     random: Random,
     threads: Pool,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq)]
+struct Usage {
+    bytes: u64,
+    files: u64,
+}
+
+/// Whether a user may hold so much when that leaves so much unused. As with memory, a sixteenth of their sum is kept for other users.
+fn is_within_share(own: u64, unused: u64) -> bool {
+    own / 15 <= unused
 }
 
 impl std::fmt::Debug for Scratch {
@@ -67,6 +81,7 @@ pub struct Place {
 /// A file, which is deleted when this is dropped.
 pub struct ScratchFile {
     scratch: Arc<Scratch>,
+    user: Option<u64>,
     sealed: Arc<Mutex<Sealed>>,
     used: u64,
 }
@@ -74,32 +89,52 @@ pub struct ScratchFile {
 impl Scratch {
     /// Files in that directory, with so many bytes together at the most, and so many that stay free on the disk.
     pub fn new(directory: PathBuf, bytes_max: u64, free_min: u64, random: Random) -> Arc<Self> {
-        let ((used, files), threads) =
-            (Default::default(), Pool::threads("trandb-scratch", THREADS_MAX, true));
-        Arc::new(Self { directory, bytes_max, free_min, used, files, random, threads })
+        let threads = Pool::threads("trandb-scratch", THREADS_MAX, true);
+        Arc::new(Self { directory, bytes_max, free_min, usage: Mutex::default(), random, threads })
     }
 
-    /// A new file, which is created when something is written.
-    pub fn file(self: &Arc<Self>) -> ScratchFile {
+    /// A new file of a user, which is created when something is written.
+    pub fn file(self: &Arc<Self>, user: Option<u64>) -> ScratchFile {
         let sealed = Sealed { cipher: Cipher::temporary(&self.random), file: None, end: 0 };
-        ScratchFile { scratch: self.clone(), sealed: Arc::new(Mutex::new(sealed)), used: 0 }
+        ScratchFile { scratch: self.clone(), user, sealed: Arc::new(Mutex::new(sealed)), used: 0 }
     }
 
-    /// Counts bytes that are about to be written, and the file if they are its first.
-    fn take(&self, bytes: u64, is_first: bool) -> Result<(), ScratchError> {
-        if let Some(space) = space(&self.directory).filter(|space| space.total > 0) {
-            let free_min = self.free_min.min(space.total / FREE_PART);
-            if space.free < free_min + bytes {
-                return Err(ScratchError::NoRoom(free_min));
-            }
+    fn usage(&self) -> MutexGuard<'_, BTreeMap<Option<u64>, Usage>> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The bytes of the disk that may still be used after these.
+    fn room_after(&self, bytes: u64) -> Result<u64, ScratchError> {
+        let Some(space) = space(&self.directory).filter(|space| space.total > 0) else { return Ok(u64::MAX) };
+        let free_min = self.free_min.min(space.total / FREE_PART);
+        space.free.checked_sub(free_min + bytes).ok_or(ScratchError::NoRoom(free_min))
+    }
+
+    /// Counts what is about to be written.
+    fn take(&self, user: Option<u64>, more: Usage) -> Result<(), ScratchError> {
+        let room = self.room_after(more.bytes)?;
+        let mut usage = self.usage();
+        let (bytes, files) = usage.values().fold((0, 0), |sum, one| (sum.0 + one.bytes, sum.1 + one.files));
+        let files_left = FILES_MAX.checked_sub(files + more.files).ok_or(ScratchError::TooMany)?;
+        let bytes_left = self.bytes_max.checked_sub(bytes + more.bytes).ok_or(ScratchError::Full(bytes))?;
+
+        let own = usage.get(&user).copied().unwrap_or_default();
+        let own = Usage { bytes: own.bytes + more.bytes, files: own.files + more.files };
+        let is_fair = is_within_share(own.bytes, bytes_left.min(room))
+            && (more.files == 0 || is_within_share(own.files, files_left));
+        if user.is_some() && !is_fair {
+            return Err(ScratchError::Share);
         }
-        if is_first && self.files.load(Ordering::Relaxed) >= FILES_MAX {
-            return Err(ScratchError::TooMany);
-        }
-        let more = |used: u64| Some(used + bytes).filter(|used| *used <= self.bytes_max);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).map_err(ScratchError::Full)?;
-        self.files.fetch_add(is_first.into(), Ordering::Relaxed);
+        usage.insert(user, own);
         Ok(())
+    }
+
+    fn release_file(&self, user: Option<u64>, bytes: u64) {
+        let mut usage = self.usage();
+        match usage.get_mut(&user) {
+            Some(own) if own.files > 1 => *own = Usage { bytes: own.bytes - bytes, files: own.files - 1 },
+            _ => _ = usage.remove(&user),
+        }
     }
 }
 
@@ -110,7 +145,7 @@ impl ScratchFile {
     /// See [`ScratchError`].
     pub async fn write(&mut self, bytes: Vec<u8>) -> Result<Place, ScratchError> {
         let count = (bytes.len() as u64).max(1);
-        self.scratch.take(count, self.used == 0)?;
+        self.scratch.take(self.user, Usage { bytes: count, files: (self.used == 0).into() })?;
         self.used += count;
         let scratch = self.scratch.clone();
         self.run(move |sealed| sealed.write(&scratch, &bytes)).await
@@ -140,8 +175,7 @@ impl ScratchFile {
 impl Drop for ScratchFile {
     fn drop(&mut self) {
         if self.used > 0 {
-            self.scratch.used.fetch_sub(self.used, Ordering::Relaxed);
-            self.scratch.files.fetch_sub(1, Ordering::Relaxed);
+            self.scratch.release_file(self.user, self.used);
             // Closing a large file takes long.
             let sealed = self.sealed.clone();
             self.scratch

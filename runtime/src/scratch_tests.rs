@@ -4,17 +4,31 @@ use super::*;
 async fn what_is_written_comes_back_and_is_found_nowhere() {
     let home = tempfile::tempdir().unwrap();
     let scratch = Scratch::new(home.path().to_owned(), 1000, 0, Random::seeded(1));
-    let mut file = scratch.file();
+    let mut file = scratch.file(None);
     let first = file.write(b"first".to_vec()).await.unwrap();
     let second = file.write(vec![7; 900]).await.unwrap();
     assert_eq!(file.read(second).await.unwrap(), [7; 900]);
     assert_eq!(file.read(first).await.unwrap(), b"first");
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "it has no name");
 
-    let mut other = scratch.file();
+    let mut other = scratch.file(None);
     assert!(matches!(other.write(vec![0; 96]).await, Err(ScratchError::Full(905))));
     drop(file);
     other.write(vec![0; 96]).await.unwrap();
     // The other one's room is free again, and nothing else was counted.
-    assert_eq!(scratch.used.load(Ordering::Relaxed), 96);
+    assert_eq!(scratch.usage()[&None], Usage { bytes: 96, files: 1 });
+}
+
+#[test]
+fn a_user_leaves_bytes_and_files_for_the_others() {
+    let home = tempfile::tempdir().unwrap();
+    for (step, taken) in [(Usage { bytes: 100, files: 0 }, 150), (Usage { bytes: 1, files: 1 }, 3840)] {
+        let scratch = Scratch::new(home.path().to_owned(), 16_000, 0, Random::seeded(1));
+        let take_all = |user| std::iter::from_fn(|| scratch.take(user, step).ok()).count();
+        assert_eq!(take_all(Some(1)), taken);
+        assert!(matches!(scratch.take(Some(1), step), Err(ScratchError::Share)));
+        assert_eq!(take_all(Some(2)), taken / 16);
+        assert!(take_all(None) > 0);
+        assert!(matches!(scratch.take(None, step), Err(ScratchError::Full(_) | ScratchError::TooMany)));
+    }
 }

@@ -530,7 +530,8 @@ impl Resources for Source {
     }
 
     fn scratch(&self) -> Option<Box<dyn Scratch>> {
-        Some(Box::new(OnDisk::new(self.options.scratch.as_ref()?.file())))
+        let user = self.user.signed.map(|signed| signed.user.0.into());
+        Some(Box::new(OnDisk::new(self.options.scratch.as_ref()?.file(user))))
     }
 }
 
