@@ -200,8 +200,14 @@ fn finish(
     is_distinct: bool,
 ) -> Result<Query> {
     let Selected { input, outputs, fields, .. } = selected;
-    if !is_distinct && on.is_empty() && !keys.is_empty() && !outputs.iter().all(Expr::is_movable) {
-        return Ok(Query { plan: project_after_sort(input, outputs, keys), fields });
+    let is_postponed =
+        |output: &Expr| if on.is_empty() { !output.is_movable() } else { output.is_volatile() };
+    if !is_distinct && !keys.is_empty() && outputs.iter().any(is_postponed) {
+        let (mut outputs, mut keys, mut on) = (outputs, keys, on);
+        let input =
+            compute_keys(input, &mut outputs, keys.iter_mut().map(|key| &mut key.expr).chain(&mut on));
+        let sorted = if on.is_empty() { input.sort(keys) } else { distinct_on(binder, input, keys, on)? };
+        return Ok(Query { plan: sorted.project(outputs), fields });
     }
     let width = outputs.len();
     let mut exprs = outputs;
@@ -254,16 +260,28 @@ fn finish(
     Ok(Query { plan, fields })
 }
 
-/// Sorts first, so that volatile functions and subqueries run in the order of the result, and only for the rows within a `LIMIT`. Those
-/// that are sort keys run once, before the sort.
-fn project_after_sort(input: Plan, mut outputs: Vec<Expr>, mut keys: Vec<SortKey>) -> Plan {
+/// Computes the keys that may run only once, before the sort. The other volatile functions and subqueries of `outputs` run after it: in the
+/// order of the result, and only for the rows that are read.
+fn compute_keys<'a>(input: Plan, outputs: &mut [Expr], keys: impl Iterator<Item = &'a mut Expr>) -> Plan {
     let mut before = pass_through(0..input.width());
-    for key in keys.iter_mut().map(|key| key.expr.uncollated_mut()).filter(|key| !key.is_movable()) {
-        let column = Expr::column(before.len(), key.ty, key.modifier);
+    for key in keys.map(Expr::uncollated_mut).filter(|key| !key.is_movable()) {
+        let at = before.iter().position(|other| other == key).unwrap_or(before.len());
+        let column = Expr::column(at, key.ty, key.modifier);
         outputs.iter_mut().filter(|output| **output == *key).for_each(|output| *output = column.clone());
-        before.push(std::mem::replace(key, column));
+        let key = std::mem::replace(key, column);
+        if at == before.len() {
+            before.push(key);
+        }
     }
-    input.project(before).sort(keys).project(outputs)
+    input.project(before)
+}
+
+/// Sorts whole rows, and applies `DISTINCT ON` to them.
+fn distinct_on(binder: &Binder<'_>, input: Plan, keys: Vec<SortKey>, on: Vec<Expr>) -> Result<Plan> {
+    let width = input.width();
+    let (outputs, fields) =
+        (pass_through(0..width), vec![Field::new("", Type::Unknown, Modifier::NONE); width]);
+    Ok(finish(binder, Selected { input, scope_fields: Vec::new(), outputs, fields }, keys, on, false)?.plan)
 }
 
 /// Gives set-returning functions a projection below the rest: one for each level of nesting, the innermost first.
@@ -294,15 +312,12 @@ fn has_set(expr: &Expr) -> bool {
 /// With `ORDER BY`, set-returning functions that are no keys run after `DISTINCT ON`.
 fn expand_after_distinct(
     binder: &Binder<'_>,
-    mut selected: Selected,
+    Selected { input, mut outputs, fields, .. }: Selected,
     keys: Vec<SortKey>,
     on: Vec<Expr>,
 ) -> Result<Query> {
-    let width = selected.input.width();
-    let mut outputs = std::mem::replace(&mut selected.outputs, pass_through(0..width));
-    let fields =
-        std::mem::replace(&mut selected.fields, vec![Field::new("", Type::Unknown, Modifier::NONE); width]);
-    let mut plan = finish(binder, selected, keys, on, false)?.plan;
+    let width = input.width();
+    let mut plan = distinct_on(binder, input, keys, on)?;
     lift_rows(&mut plan, &mut Vec::from_iter(&mut outputs), width);
     Ok(Query { plan: plan.project(outputs), fields })
 }
