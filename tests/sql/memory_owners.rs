@@ -80,3 +80,22 @@ fn cursors_and_portals_keep_their_snapshot_and_compute_only_what_is_fetched() {
     assert!(rest.iter().map(|row| (row.get(0), row.get(1))).eq((7004..=20000).map(|id: i32| (id, "old"))));
     assert_eq!(transaction.query_one("FETCH c", &[]).expect("fetches").get::<_, i64>(0), 20000);
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_portal_survives_a_rollback_to_a_later_savepoint() {
+    let (_cluster, mut a, _) = start();
+    run(&mut a, "INSERT INTO t SELECT g, 'old' FROM generate_series(1, 3000) g");
+    let mut transaction = a.transaction().expect("begins");
+    let earlier = transaction.bind("SELECT id FROM t ORDER BY id", &[]).expect("binds");
+    transaction.batch_execute("SAVEPOINT s").expect("establishes");
+    let later = transaction.bind("SELECT id FROM t ORDER BY id", &[]).expect("binds");
+    for portal in [&earlier, &later] {
+        assert_eq!(transaction.query_portal(portal, 1).expect("fetches").len(), 1);
+    }
+
+    transaction.batch_execute("DELETE FROM t; ROLLBACK TO s").expect("rolls back");
+    assert_eq!(transaction.query_portal(&earlier, 0).expect("fetches").len(), 2999);
+    let error = transaction.query_portal(&later, 0).expect_err("is closed");
+    assert_eq!(error.code().map(|state| state.code()), Some("34000"));
+}

@@ -42,6 +42,11 @@ impl Session {
         })
     }
 
+    /// Whether a savepoint was established after the cursor with this number.
+    pub(super) fn has_savepoint_after(&self, cursor: u64) -> bool {
+        self.open.iter().flat_map(|open| open.savepoints.last()).any(|last| last.cursors_opened > cursor)
+    }
+
     pub(super) async fn savepoint(&mut self, name: &str) -> Result<Answer> {
         self.statement_catalog().await?;
         self.explicit("SAVEPOINT")?;

@@ -80,6 +80,7 @@ struct Portal {
     prepared: Arc<Prepared>,
     params: Vec<Value>,
     format_codes: Vec<i16>,
+    number: u64,
     /// Its statement has started. It never runs twice.
     has_run: bool,
     /// Set once its statement has returned rows.
@@ -117,7 +118,7 @@ impl Portal {
         let streaming = rows_max.is_none().then_some(streaming);
         let mut answer = runner.execute(client, &self.prepared, &self.params, is_last, streaming).await;
         let cursor = match rows_max {
-            Some(count) => runner.session.split_result(answer.as_mut().ok(), count).await?,
+            Some(count) => runner.session.split_result(answer.as_mut().ok(), count, self.number).await?,
             None => None,
         };
 
@@ -303,7 +304,8 @@ impl Portals {
         }
         let bytes = || name.len() + prepared.bytes() + params.iter().map(Value::weight).sum::<usize>();
         let _charge = if name.is_empty() { None } else { Some(session.charge(Kind::Cursor, bytes())?) };
-        let portal = Portal { prepared, params, format_codes, has_run: false, result: None, _charge };
+        let number = session.number_portal();
+        let portal = Portal { prepared, params, format_codes, number, has_run: false, result: None, _charge };
         if let Some(replaced) = self.portals.insert(name, portal) {
             replaced.close(session);
         }

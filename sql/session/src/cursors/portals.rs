@@ -7,6 +7,12 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{FetchDirection, Ident, Statement};
 
 impl Session {
+    /// The number of a new portal, which tells the savepoints that it precedes.
+    pub fn number_portal(&mut self) -> u64 {
+        self.cursors_opened += 1;
+        self.cursors_opened - 1
+    }
+
     /// Lets the next execution of a query stop after so many rows. `is_last` promises that the client's message ends with it.
     /// [`Self::split_result`] must follow.
     pub fn limit_rows(&mut self, prepared: &Prepared, rows: usize, is_last: bool) {
@@ -25,6 +31,7 @@ impl Session {
         &mut self,
         answer: Option<&mut Answer>,
         count: usize,
+        portal: u64,
     ) -> Result<Option<String>> {
         self.nesting.demand = Demand::All;
         let query = self.routines.suspended.take();
@@ -33,7 +40,14 @@ impl Session {
         if rest.is_empty() && query.is_none() {
             return Ok(None);
         }
-        Box::pin(self.add_hidden_cursor(fields.clone(), rest, query, names.clone())).await.map(Some)
+        let name = Box::pin(self.add_hidden_cursor(fields.clone(), rest, query, names.clone())).await?;
+
+        // The portal survives a rollback to a later savepoint, which a query that began after that savepoint cannot.
+        if self.has_savepoint_after(portal) {
+            Box::pin(self.materialize(&name)).await.inspect_err(|_| self.close_cursor(&name))?;
+        }
+        self.cursor(&name)?.number = portal;
+        Ok(Some(name))
     }
 
     /// Closes a cursor, if it still exists.
