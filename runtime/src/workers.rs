@@ -1,8 +1,17 @@
-//! The door to tokio's worker threads, for a task that computes for long and cannot yield.
+//! Keeps long computations off tokio's worker threads, which answer heartbeats and short requests.
+//!
+//! Tokio gives each ready task one poll in turn. Behind thirty tasks whose polls take milliseconds, each hop of a short request would wait for
+//! all of them. [`CpuUsage`] therefore moves such polls to a few other threads, which the operating system preempts.
 
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 /// How long another thread gets to take over. If it is late, this one stays a worker.
 const HAND_OVER: Duration = Duration::from_millis(1);
@@ -10,15 +19,127 @@ const HAND_OVER: Duration = Duration::from_millis(1);
 /// Computations that [`compute`] runs at once. The others wait in the order of their arrival.
 const COMPUTE_THREADS: usize = 2;
 
+/// A poll adds its time beyond this to its owner's excess, and a shorter one subtracts the difference.
+const POLL_ALLOWANCE: Duration = Duration::from_micros(250);
+
+/// The excess from which polls leave the workers.
+const EXCESS_HEAVY: Duration = Duration::from_millis(4);
+
+/// Owners with this excess have a queue of their own, so that an occasional heavy poll does not wait for theirs.
+const EXCESS_SUSTAINED: Duration = Duration::from_millis(25);
+
+const EXCESS_MAX: Duration = Duration::from_millis(50);
+
+/// An idle owner's excess falls by its idle time, divided by this.
+const IDLE_DIVISOR: u32 = 20;
+
+/// Reading a thread's processor time is a system call, so a reading is reused for this long.
+const READING_AGE_MAX: Duration = Duration::from_millis(1);
+
+thread_local! {
+    /// The permit of the heavy poll that this thread runs. It is empty once the poll has stepped aside.
+    static HEAVY_POLL: RefCell<Option<Option<SemaphorePermit<'static>>>> = const { RefCell::new(None) };
+    static CPU_READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
+}
+
+/// The recent processor time of one owner of work, such as a session.
+#[derive(Default)]
+pub struct CpuUsage(Mutex<Excess>);
+
+/// The time by which polls have exceeded their allowance, and when the last one ended. None if there is no excess.
+type Excess = Option<(Duration, Instant)>;
+
+impl CpuUsage {
+    /// Runs the owner's work: on a worker while its polls are short, and otherwise on another thread, in turn with other heavy work.
+    pub fn run<F: Future + Unpin>(&self, mut work: F) -> impl Future<Output = F::Output> + Unpin {
+        let (mut queued, mut excess) = (None, Duration::ZERO);
+        poll_fn(move |context| {
+            if queued.is_none() {
+                excess = self.excess();
+                queued = queue(excess).map(|queue| Box::pin(queue.acquire()));
+            }
+            let Some(permit) = &mut queued else { return self.poll(excess, &mut work, context) };
+            let permit = ready!(permit.as_mut().poll(context)).ok();
+            queued = None;
+            off_the_workers(permit, || self.poll(excess, &mut work, context))
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Excess> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn excess(&self) -> Duration {
+        self.lock().map_or(Duration::ZERO, |(excess, at)| excess.saturating_sub(at.elapsed() / IDLE_DIVISOR))
+    }
+
+    fn poll<F: Future + Unpin>(
+        &self,
+        excess: Duration,
+        work: &mut F,
+        context: &mut Context<'_>,
+    ) -> Poll<F::Output> {
+        let began = Instant::now();
+        let cpu_before = thread_cpu_time_at_most(began);
+        let result = Pin::new(work).poll(context);
+        let ended = Instant::now();
+        // The elapsed time includes preemptions.
+        let used = match ended - began {
+            elapsed if elapsed <= POLL_ALLOWANCE => elapsed,
+            _ => thread_cpu_time().saturating_sub(cpu_before),
+        };
+
+        let excess = (excess + used).saturating_sub(POLL_ALLOWANCE).min(EXCESS_MAX);
+        *self.lock() = (!excess.is_zero()).then_some((excess, ended));
+        result
+    }
+}
+
+fn thread_cpu_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+fn thread_cpu_time_at_most(now: Instant) -> Duration {
+    let recent = CPU_READING.get().filter(|(at, _)| *at <= now && now - *at < READING_AGE_MAX);
+    let (at, time) = recent.unwrap_or_else(|| (now, thread_cpu_time()));
+    CPU_READING.set(Some((at, time)));
+    time + (now - at)
+}
+
+/// None for an owner that may stay on the workers. Each queue runs as many polls at once as there are workers.
+fn queue(excess: Duration) -> Option<&'static Semaphore> {
+    static QUEUES: [OnceLock<Semaphore>; 2] = [const { OnceLock::new() }; 2];
+    let new = || Semaphore::new(Handle::current().metrics().num_workers());
+    (excess >= EXCESS_HEAVY && has_threads())
+        .then(|| QUEUES[usize::from(excess >= EXCESS_SUSTAINED)].get_or_init(new))
+}
+
+#[allow(clippy::disallowed_methods, reason = "the simulation's single thread has no heavy polls")]
+fn off_the_workers<T>(permit: Option<SemaphorePermit<'static>>, poll: impl FnOnce() -> T) -> T {
+    /// Releases the permit, also after a panic.
+    struct Release;
+    impl Drop for Release {
+        fn drop(&mut self) {
+            HEAVY_POLL.take();
+        }
+    }
+
+    HEAVY_POLL.set(Some(permit));
+    tokio::task::block_in_place(|| {
+        let _release = Release;
+        poll()
+    })
+}
+
 /// Hands the other tasks of this worker to another thread. The caller keeps this thread to itself until it next yields.
 ///
-/// One busy worker can stop a whole node, because the idle workers do not look at sockets and timers until they are woken.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "this is the door; it does nothing on the simulation's single thread"
-)]
+/// One busy worker can stop a whole node, because the idle workers do not look at sockets and timers until they are woken. A heavy poll is
+/// on no worker, and gives up its permit instead.
+#[allow(clippy::disallowed_methods, reason = "it does nothing on the simulation's single thread")]
 pub fn step_aside() {
-    if has_threads() {
+    let is_heavy_poll = HEAVY_POLL.with_borrow_mut(|poll| poll.as_mut().map(Option::take).is_some());
+    if !is_heavy_poll && has_threads() {
         tokio::task::block_in_place(|| std::thread::sleep(HAND_OVER));
     }
 }
@@ -46,4 +167,69 @@ pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send +
 
 fn has_threads() -> bool {
     Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    const HEAVY_TASKS: usize = 16;
+
+    fn compute_for(time: Duration) {
+        let end = thread_cpu_time() + time;
+        while thread_cpu_time() < end {}
+    }
+
+    /// Counts the polls of heavy tasks, not the time, which depends on the machine.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn short_polls_do_not_wait_for_heavy_ones() {
+        let polls = Arc::new(AtomicUsize::new(0));
+        let mut heavy = tokio::task::JoinSet::<()>::new();
+        for _ in 0..HEAVY_TASKS {
+            let polls = polls.clone();
+            let work = poll_fn(move |context| {
+                compute_for(Duration::from_millis(5));
+                polls.fetch_add(1, Relaxed);
+                context.waker().wake_by_ref();
+                Poll::Pending
+            });
+            heavy.spawn(async move { CpuUsage::default().run(work).await });
+        }
+        while polls.load(Relaxed) < 4 * HEAVY_TASKS {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+
+        let hops = async move {
+            let mut waited_for = Vec::new();
+            for _ in 0..21 {
+                let before = polls.load(Relaxed);
+                tokio::task::yield_now().await;
+                waited_for.push(polls.load(Relaxed) - before);
+            }
+            waited_for
+        };
+        let mut waited_for = tokio::spawn(hops).await.unwrap();
+        waited_for.sort_unstable();
+        assert!(waited_for[10] <= 1, "{waited_for:?}");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn an_owner_leaves_the_workers_only_while_its_polls_are_long() {
+        let usage = CpuUsage::default();
+        let poll = |time| {
+            usage.run(poll_fn(move |_| {
+                compute_for(time);
+                step_aside();
+                Poll::Ready(HEAVY_POLL.with_borrow(|poll| poll.as_ref().map(Option::is_some)))
+            }))
+        };
+        assert_eq!(poll(EXCESS_MAX).await, None);
+        assert_eq!(poll(Duration::ZERO).await, Some(false));
+        for _ in 0..1000 {
+            usage.run(std::future::ready(())).await;
+        }
+        assert_eq!(poll(Duration::ZERO).await, None);
+    }
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use trandb_backend::{Backend, Origin};
 use trandb_cluster::Error;
+use trandb_runtime::workers::CpuUsage;
 use trandb_sql::session::forwarding::{Report, ResultKeeper};
 use trandb_sql::session::{Session, Shared};
 use trandb_sql::{Result, SqlError};
@@ -27,6 +28,7 @@ struct Worker {
     identity: Bytes,
     source: Source,
     session: Session,
+    cpu: CpuUsage,
 }
 
 /// The workers of a node.
@@ -88,7 +90,12 @@ impl Workers {
             Source::new(self.backend.clone(), User { signed, from }, self.options.clone()).for_worker();
         let bytes_max = statement_bytes_max.min(self.options.statement_bytes_max());
         let shared = Shared::new(Arc::new(source.clone()), self.sessions.of_node.clone(), bytes_max);
-        Ok(Box::new(Worker { identity, source, session: Session::for_caller(Arc::new(shared), caller) }))
+        Ok(Box::new(Worker {
+            identity,
+            source,
+            session: Session::for_caller(Arc::new(shared), caller),
+            cpu: CpuUsage::default(),
+        }))
     }
 
     fn put_back(&self, worker: Box<Worker>) {
@@ -115,8 +122,8 @@ impl Workers {
             Limits { backend: self.backend.clone(), is_cancelled: Some(is_cancelled.clone()), until };
         let mut report = {
             let zone = worker.session.zone.clone();
-            let mut statement =
-                limits.run(zone.within(worker.session.run_forwarded(request, self.backend.node().0, keeper)));
+            let statement = worker.session.run_forwarded(request, self.backend.node().0, keeper);
+            let mut statement = worker.cpu.run(limits.run(zone.within(statement)));
             let in_time = match until {
                 Some(until) => timeout_at(until, &mut statement).await.ok(),
                 None => Some((&mut statement).await),

@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use std::sync::Arc;
 use trandb_backend::Place;
+use trandb_runtime::workers::CpuUsage;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
 use trandb_sql::session::{Endpoints, Prepared, Settings, Status};
@@ -29,7 +30,7 @@ use trandb_sql::{Result, SqlError, state};
 pub struct ClientSession {
     portals: Portals,
     runner: Runner,
-    scope: Scope,
+    scope: Arc<Scope>,
     is_skipping: bool,
     is_replication: bool,
     cancel_key: (i32, i32),
@@ -37,16 +38,17 @@ pub struct ClientSession {
     _place: Place,
 }
 
-/// The thread-local context of SQL: the session's time zone and styles, and the node's memory limit.
-#[derive(Clone)]
+/// The context in which SQL runs: the session's time zone and styles, its processor time, and the node's memory limit.
 struct Scope {
     zone: OwnZone,
+    cpu: CpuUsage,
     watch: Arc<dyn Watch>,
 }
 
 impl Scope {
-    fn run<'a, T>(self, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
-        Box::pin(watched(self.watch, self.zone.within(work)))
+    fn run<'a, T>(self: Arc<Self>, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+        let work = watched(self.watch.clone(), self.zone.within(work));
+        Box::pin(async move { self.cpu.run(work).await })
     }
 }
 
@@ -70,7 +72,11 @@ impl ClientSession {
             Ok(Self {
                 is_replication: options.is_replication()?,
                 portals: Portals::default(),
-                scope: Scope { zone: session.zone.clone(), watch: Arc::new(Limits::of(&backend)) },
+                scope: Arc::new(Scope {
+                    zone: session.zone.clone(),
+                    cpu: CpuUsage::default(),
+                    watch: Arc::new(Limits::of(&backend)),
+                }),
                 runner: Runner::new(session, registered, backend, user, options.profile, options.trace),
                 is_skipping: false,
                 cancel_key: (pid, secret),
