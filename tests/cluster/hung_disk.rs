@@ -1,9 +1,11 @@
 //! A node whose syncs do not return, by the library that the endurance run preloads.
 
 use crate::harness::{Cluster, Node, eventually, request_within};
+use crate::sql::row_locks::{ask, run};
+use crate::sql::statements::connect;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use trandb_cluster::health::Health;
 
 /// So many that each partition has some.
@@ -54,6 +56,10 @@ fn healthy_nodes_serve_and_name_a_leader_whose_disk_hangs() {
     let place = cluster.nodes.iter().position(|node| node.view().answered_by == leader).expect("a member");
     let [sick, writer, reader] = [0, 1, 2].map(|next| &cluster.nodes[(place + next) % 3]);
 
+    let mut stranded = connect(&sick.ports.postgres);
+    run(&mut stranded, "CREATE TABLE t (id int PRIMARY KEY)");
+    run(&mut stranded, "BEGIN; TABLE t; SET LOCAL statement_timeout = '1s'");
+
     let hung = faults.path().join(format!("{}.hung", sick.process_id()));
     std::fs::write(&hung, "").expect("is writable");
     for key in 0..KEYS {
@@ -75,7 +81,17 @@ fn healthy_nodes_serve_and_name_a_leader_whose_disk_hangs() {
         if has_moved { Ok(()) } else { Err(format!("{view:?}")) }
     });
 
+    // A new table changes the partition map, which the sick node cannot follow. A request waits for it for 30 s.
+    run(&mut connect(&writer.ports.postgres), "CREATE TABLE u (id int)");
+    eventually("a refusal", || match sick.http_once("GET", "/keys/k0", &[], b"").status {
+        503 => Ok(()),
+        status => Err(status),
+    });
+    let began = Instant::now();
+    assert_eq!(ask(&mut stranded, "TABLE t"), "57014");
+    assert!(began.elapsed() < Duration::from_secs(25), "{:?}", began.elapsed());
+
     std::fs::remove_file(&hung).expect("was written");
     cluster.nodes[place].wait_ready();
-    assert_eq!(cluster.wait_identical(3), KEYS as u64);
+    assert!(cluster.wait_identical(3) >= KEYS as u64);
 }

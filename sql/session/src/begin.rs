@@ -34,6 +34,7 @@ impl Session {
             at,
             once,
             is_lock_holder: false,
+            is_failed: false,
         };
         self.open_transaction(begin, None, is_implicit).await
     }

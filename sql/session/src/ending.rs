@@ -6,7 +6,7 @@ use super::table_locks::Wait;
 use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::counters::Event;
-use trandb_sql_catalog::store::{Amendment, is_temporary, table_of_keyspace};
+use trandb_sql_catalog::store::{Amendment, Begin, is_temporary, table_of_keyspace};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_types::error::{Result, state};
@@ -188,7 +188,7 @@ impl Session {
             // If this fails, `ROLLBACK TO` tells the client.
             drop(open.store.amend(Amendment::RollBack).await);
             self.roll_back_table_locks().await;
-        } else if let Ok(empty) = self.shared.database.begin(open.begin).await
+        } else if let Ok(empty) = self.shared.database.begin(Begin { is_failed: true, ..open.begin }).await
             && let (empty, Some(open)) = (self.recorded(empty), &mut self.open)
         {
             let (staged, tables) =

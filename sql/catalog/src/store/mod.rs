@@ -214,6 +214,8 @@ pub struct Begin {
     pub at: Option<ReadAt>,
     /// See [`Self::lock_holder`].
     pub is_lock_holder: bool,
+    /// It stands in for a failed transaction until the rollback, so it must begin without waiting for the cluster.
+    pub is_failed: bool,
 }
 
 impl Begin {

@@ -251,7 +251,9 @@ impl Transactions for Source {
     fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
         let source = self.clone();
         Box::pin(async move {
-            source.catalog().await?;
+            if !begin.is_failed {
+                source.catalog().await?;
+            }
             Ok(match begin.once {
                 Some(once) => Box::new(Autocommit::new(source, once, begin.at.map(timestamp_of)))
                     as Box<dyn KvTransaction>,
