@@ -27,11 +27,16 @@ pub enum LossReason {
     Limit,
     /// It needed a partition of a dropped keyspace whose replicas are lost or leaving.
     Replicas,
+    /// It is a slot's, and the cluster has become a standby, which merges transactions. Needs cluster version 12.
+    Standby,
+    /// It is a slot's, and the cluster was recovered from a minority, which may lack transactions. Needs cluster version 12.
+    Recovery,
 }
 
 impl LossReason {
     /// All reasons.
-    pub const ALL: [Self; 5] = [Self::Expired, Self::Disk, Self::Memory, Self::Limit, Self::Replicas];
+    pub const ALL: [Self; 7] =
+        [Self::Expired, Self::Disk, Self::Memory, Self::Limit, Self::Replicas, Self::Standby, Self::Recovery];
 
     /// The label in metrics.
     pub fn name(self) -> &'static str {
@@ -41,6 +46,8 @@ impl LossReason {
             Self::Memory => "memory",
             Self::Limit => "limit",
             Self::Replicas => "replicas",
+            Self::Standby => "standby",
+            Self::Recovery => "recovery",
         }
     }
 
@@ -52,6 +59,8 @@ impl LossReason {
             Self::Memory => "was released because its history filled a node's memory",
             Self::Limit => "was released because it covered too many changes of keyspaces and users",
             Self::Replicas => "was released because a dropped keyspace has lost its replicas",
+            Self::Standby => "was released because the cluster became a standby",
+            Self::Recovery => "was released because the cluster was recovered from a minority",
         }
     }
 }

@@ -143,6 +143,17 @@ impl Jobs {
     pub fn is_slot_held(&self, name: &str) -> bool {
         self.holds.contains_key(&slot_hold(name))
     }
+
+    /// The names of the slots that have their holds.
+    pub fn held_slots(&self) -> Vec<String> {
+        self.slots.by_name.keys().filter(|name| self.is_slot_held(name)).cloned().collect()
+    }
+
+    /// The names of the slots that were lost for a reason.
+    pub fn slots_lost_for(&self, reason: LossReason) -> Vec<String> {
+        let lost = self.slots.by_name.iter().filter(|(_, slot)| slot.loss == Some(reason));
+        lost.map(|(name, _)| name.clone()).collect()
+    }
 }
 
 pub(crate) fn slot_hold(slot: &str) -> String {

@@ -138,4 +138,7 @@ pub struct SwitchoverReply {
     pub is_pending: bool,
     /// The other nodes that are up. Any of them may have to run the standby's job.
     pub others: Vec<NodeId>,
+    /// The replication slots that it has lost by becoming a standby.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_slots: Vec<String>,
 }

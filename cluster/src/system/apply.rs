@@ -331,6 +331,7 @@ impl SystemState {
         for (&node, info) in &mut self.nodes {
             info.removed |= node != survivor;
         }
+        self.lose_slots(crate::jobs::LossReason::Recovery);
         self.lose_history_of(lost);
         for (id, info) in &mut self.partitions {
             info.replicas = vec![survivor];

@@ -101,6 +101,9 @@ impl SystemState {
                 ));
             }
         }
+        if matches!(spec, JobSpec::Standby(_)) {
+            self.lose_slots(crate::jobs::LossReason::Standby);
+        }
         let job = Job {
             token,
             spec,

@@ -9,6 +9,7 @@ use crate::jobs::{
     slot_hold, slot_of_hold,
 };
 use crate::settings::SLOT_TIMEOUT;
+use crate::version::ClusterVersion;
 
 /// How long a temporary slot outlasts a session whose node has failed.
 const TEMPORARY_HOLD_MS: u64 = 60_000;
@@ -139,6 +140,15 @@ impl SystemState {
         self.jobs.slots.by_name.remove(name);
         self.jobs.holds.remove(&slot_hold(name));
         self.jobs.lost_holds.remove(&slot_hold(name));
+    }
+
+    /// Invalidates all slots, because the cluster's history no longer has each transaction as it was committed.
+    pub(super) fn lose_slots(&mut self, reason: LossReason) {
+        if self.version() >= ClusterVersion::V12 {
+            for name in self.jobs.held_slots() {
+                self.lose_hold(slot_hold(&name), reason);
+            }
+        }
     }
 
     /// Records the loss of a hold in its slot, if it has one. An abandoned temporary slot is dropped.

@@ -47,7 +47,7 @@ impl Standby<'_> {
     ) -> Result<String, String> {
         let (mut switchover, began) = (Switchover::new(promotion), Instant::now());
         let mut last_error = Error::unavailable("it took too long");
-        let mut fenced = (Duration::ZERO, began);
+        let (mut fenced, mut lost_slots) = ((Duration::ZERO, began), String::new());
         loop {
             let step = switchover.step().clone();
             let (description, point) = describe(&step);
@@ -64,7 +64,10 @@ impl Standby<'_> {
                 Err(_) => Err(Error::unavailable(last_error.message.clone())),
             };
             match &result {
-                Ok(Some(reply)) => fenced = (Duration::from_millis(reply.fenced_ms), Instant::now()),
+                Ok(Some(reply)) => {
+                    fenced = (Duration::from_millis(reply.fenced_ms), Instant::now());
+                    lost_slots = reply.lost_slots.join(", ");
+                }
                 Ok(None) => {}
                 Err(error) => {
                     last_error = error.clone();
@@ -82,8 +85,12 @@ impl Standby<'_> {
             self.report_doubt(&error);
         }
         linger("switchover-final").await;
+        if !lost_slots.is_empty() {
+            lost_slots
+                .insert_str(0, "; these replication slots are lost, so their consumers must copy again: ");
+        }
         Ok(format!(
-            "switched over without loss: this cluster is the primary, and {} follows it; writes paused for {} ms",
+            "switched over without loss: this cluster is the primary, and {} follows it; writes paused for {} ms{lost_slots}",
             forward.addresses,
             (fenced.0 + fenced.1.elapsed()).as_millis()
         ))
@@ -128,8 +135,8 @@ impl Standby<'_> {
         };
         match self.call(token, call, None).await {
             Err(_) if *step == Step::Demote && is_planted(Planted::SwitchoverAssumesDemotion) => {
-                let state = FenceState::Demoted;
-                Ok(Some(SwitchoverReply { state, fenced_ms: 0, is_pending: false, others: Vec::new() }))
+                let (state, (others, lost_slots)) = (FenceState::Demoted, Default::default());
+                Ok(Some(SwitchoverReply { state, fenced_ms: 0, is_pending: false, others, lost_slots }))
             }
             reply => reply.map(Some),
         }
