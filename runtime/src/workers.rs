@@ -19,14 +19,17 @@ const HAND_OVER: Duration = Duration::from_millis(1);
 /// Computations that [`compute`] runs at once. The others wait in the order of their arrival.
 const COMPUTE_THREADS: usize = 2;
 
-/// A poll adds its time beyond this to its owner's excess, and a shorter one subtracts the difference.
-const POLL_ALLOWANCE: Duration = Duration::from_micros(250);
+/// A poll adds its time beyond this to its owner's excess.
+const POLL_ALLOWANCE: Duration = Duration::from_millis(1);
+
+/// A shorter poll subtracts this. It is small, because heavy work has many short polls between its long ones.
+const SHORT_POLL_CREDIT: Duration = Duration::from_micros(100);
 
 /// The excess from which polls leave the workers.
-const EXCESS_HEAVY: Duration = Duration::from_millis(4);
+const EXCESS_HEAVY: Duration = Duration::from_millis(3);
 
-/// Owners with this excess have a queue of their own, so that an occasional heavy poll does not wait for theirs.
-const EXCESS_SUSTAINED: Duration = Duration::from_millis(25);
+/// The excess from which they also wait for their turn. An occasional long poll must not wait for those of others.
+const EXCESS_SUSTAINED: Duration = Duration::from_millis(15);
 
 const EXCESS_MAX: Duration = Duration::from_millis(50);
 
@@ -37,7 +40,7 @@ const IDLE_DIVISOR: u32 = 20;
 const READING_AGE_MAX: Duration = Duration::from_millis(1);
 
 thread_local! {
-    /// The permit of the heavy poll that this thread runs. It is empty once the poll has stepped aside.
+    /// The permit of the heavy poll that this thread runs. It is empty if the poll needs none, or has stepped aside.
     static HEAVY_POLL: RefCell<Option<Option<SemaphorePermit<'static>>>> = const { RefCell::new(None) };
     static CPU_READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
 }
@@ -56,10 +59,15 @@ impl CpuUsage {
         poll_fn(move |context| {
             if queued.is_none() {
                 excess = self.excess();
-                queued = queue(excess).map(|queue| Box::pin(queue.acquire()));
+                if excess < EXCESS_HEAVY || !has_threads() {
+                    return self.poll(excess, &mut work, context);
+                }
+                queued = (excess >= EXCESS_SUSTAINED).then(|| Box::pin(turns().acquire()));
             }
-            let Some(permit) = &mut queued else { return self.poll(excess, &mut work, context) };
-            let permit = ready!(permit.as_mut().poll(context)).ok();
+            let permit = match &mut queued {
+                Some(permit) => ready!(permit.as_mut().poll(context)).ok(),
+                None => None,
+            };
             queued = None;
             off_the_workers(permit, || self.poll(excess, &mut work, context))
         })
@@ -89,7 +97,10 @@ impl CpuUsage {
             _ => thread_cpu_time().saturating_sub(cpu_before),
         };
 
-        let excess = (excess + used).saturating_sub(POLL_ALLOWANCE).min(EXCESS_MAX);
+        let excess = match used.checked_sub(POLL_ALLOWANCE) {
+            Some(more) => (excess + more).min(EXCESS_MAX),
+            None => excess.saturating_sub(SHORT_POLL_CREDIT),
+        };
         *self.lock() = (!excess.is_zero()).then_some((excess, ended));
         result
     }
@@ -107,12 +118,10 @@ fn thread_cpu_time_at_most(now: Instant) -> Duration {
     time + (now - at)
 }
 
-/// None for an owner that may stay on the workers. Each queue runs as many polls at once as there are workers.
-fn queue(excess: Duration) -> Option<&'static Semaphore> {
-    static QUEUES: [OnceLock<Semaphore>; 2] = [const { OnceLock::new() }; 2];
-    let new = || Semaphore::new(Handle::current().metrics().num_workers());
-    (excess >= EXCESS_HEAVY && has_threads())
-        .then(|| QUEUES[usize::from(excess >= EXCESS_SUSTAINED)].get_or_init(new))
+/// As many polls of sustained work run at once as there are workers.
+fn turns() -> &'static Semaphore {
+    static PERMITS: OnceLock<Semaphore> = OnceLock::new();
+    PERMITS.get_or_init(|| Semaphore::new(Handle::current().metrics().num_workers()))
 }
 
 #[allow(clippy::disallowed_methods, reason = "the simulation's single thread has no heavy polls")]
@@ -197,7 +206,7 @@ mod tests {
             });
             heavy.spawn(async move { CpuUsage::default().run(work).await });
         }
-        while polls.load(Relaxed) < 4 * HEAVY_TASKS {
+        while polls.load(Relaxed) < 16 * HEAVY_TASKS {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
 
