@@ -30,6 +30,14 @@ tests:
       - { eval_time: 2m, alertname: TranDBHistoryHoldReleased, exp_alerts: [{ exp_labels: { reason: disk } }] }
       - { eval_time: 10m, alertname: TranDBHistoryHoldReleased }
 
+  - name: a subscription alerts while it keeps failing, and not for a short outage of its publisher
+    interval: 1m
+    input_series:
+      - { series: 'trandb_sql_job_runs_total{instance="a", kind="subscription", outcome="failed"}', values: 0 5x9 15+10x9 }
+    alert_rule_test:
+      - { eval_time: 7m, alertname: TranDBSubscriptionFailing }
+      - { eval_time: 18m, alertname: TranDBSubscriptionFailing, exp_alerts: [{ exp_labels: { kind: subscription, outcome: failed } }] }
+
   - name: a stopped standby alerts until it follows again
     interval: 1m
     input_series:

@@ -22,6 +22,7 @@ groups:
       - { alert: TranDBHistoryHoldReleased, expr: 'trandb_history_holds_lost{reason!="expired"} > 0' }
       - { alert: TranDBStandbyStopped, expr: trandb_standby_stopped == 1, for: 1m }
       - { alert: TranDBStandbyBehind, expr: trandb_standby_lag_seconds > 60, for: 5m }
+      - { alert: TranDBSubscriptionFailing, expr: 'sum without (instance, pod) (rate(trandb_sql_job_runs_total{kind="subscription", outcome="failed"}[3m])) > 0', for: 5m }
       - { alert: TranDBCertificateExpiring, expr: trandb_certificate_expiry_timestamp_seconds - time() < 14 * 86400 }
 
       # Forecasts from the trend of the last six hours. A series is absent while usage does not grow.

@@ -331,6 +331,23 @@ def unused_slot_expires(lab):
     cluster.kill()
 
 
+def a_switchover_loses_slots_and_names_them(lab):
+    first, second = lab.new_cluster(1), lab.new_cluster(1)
+    first.admin.sql("CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION p FOR TABLE t", create_slot("outbox"))
+    credentials = ["--primary-user", "admin", "--primary-password-file", first.folder / "password"]
+    second.trandb("standby", "start", f"127.0.0.1:{first.native[0]}", "--plaintext", *credentials)
+    done = subprocess.run(second.command("standby", "switchover", "--yes"), capture_output=True, text=True, check=True)
+    assert "must copy again: outbox" in done.stdout + done.stderr, done
+    first.trandb("standby", "switchover", "--yes")
+    assert first.admin.value("SELECT wal_status FROM pg_replication_slots") == "lost"
+    assert "became a standby" in str(first.admin.fails("55000", changes("outbox")))
+
+    first.admin.sql("SELECT pg_drop_replication_slot('outbox')", create_slot("outbox"), "INSERT INTO t VALUES (1)")
+    assert kinds(first.admin.sql(changes("outbox"))) == "BRIC"
+    first.kill()
+    second.kill()
+
+
 def dump_and_restored_database_keep_publications(lab):
     source = lab.cluster.create_database("original")
     source.sql(
@@ -367,6 +384,7 @@ if __name__ == "__main__":
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,
             unused_slot_expires,
+            a_switchover_loses_slots_and_names_them,
             kills_on_both_sides,
         ]
     )

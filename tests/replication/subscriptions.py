@@ -4,6 +4,7 @@
 import base64
 import contextlib
 import random
+import re
 import shutil
 import subprocess
 
@@ -312,6 +313,129 @@ def a_promoted_standby_continues_once_enabled(lab):
     standby.kill()
 
 
+def wait_until_stopped(pair, reason):
+    pair.wait_for_error(reason)
+    pair.target.wait_for("SELECT state FROM trandb_subscriptions", [("stopped",)])
+
+
+def a_slot_that_advances_before_its_first_use_is_a_gap(lab):
+    pair = Pair(lab, ITEMS)
+    with pair.subscribed("enabled = false, copy_data = false"):
+        pair.source.sql("INSERT INTO items VALUES (1)", f"SELECT pg_replication_slot_advance('{pair.name}', pg_current_wal_flush_lsn())")
+        pair.source.sql("INSERT INTO items VALUES (2)")
+        pair.alter("ENABLE")
+        wait_until_stopped(pair, "may be missing")
+        pair.alter("DISABLE", "ENABLE")
+        assert pair.status("state") == ("stopped",)
+        pair.alter(f"SET (slot_name = {pair.name})")
+        pair.target.wait_for("SELECT id FROM items", [(2,)])
+
+
+def another_server_stops_it_until_the_connection_is_corrected(lab):
+    pair, other = Pair(lab, ITEMS), lab.new_postgres()
+    other.admin.sql(f"SELECT pg_create_logical_replication_slot('{pair.name}', 'pgoutput')")
+    with pair.subscribed():
+        pair.alter(f"CONNECTION '{other.admin.url}'")
+        wait_until_stopped(pair, "system identifier")
+        pair.source.sql("INSERT INTO items VALUES (1)")
+        pair.alter(f"CONNECTION '{pair.source.url}'")
+        pair.agree("items", may_fail=True)
+    other.kill()
+
+
+def a_publisher_that_returns_to_a_copy_stops_it(lab):
+    """The subscription reconnects only when the log has grown past its position again."""
+    for is_promoted, loses_rows, reason in (False, True, "differ from those"), (True, True, "timeline 2"), (True, False, None):
+        postgres = lab.new_postgres()
+        pair, copy = Pair(lab, ITEMS, "CREATE TABLE filler (n int)", postgres=postgres), postgres.folder / "copy"
+        pair.target.sql(pair.create("copy_data = false"))
+        pair.source.sql("INSERT INTO items VALUES (1)")
+        pair.agree("items")
+        if not loses_rows:
+            pair.alter("DISABLE")
+        postgres.kill()
+        subprocess.run(["cp", "-a", postgres.data, copy], check=True)
+
+        if loses_rows:
+            postgres.start()
+            pair.source.sql("INSERT INTO items VALUES (2)")
+            pair.agree("items", may_fail=True)
+            pair.alter("DISABLE")
+            postgres.kill()
+        shutil.rmtree(postgres.data)
+        copy.rename(postgres.data)
+        if is_promoted:
+            (postgres.data / "standby.signal").touch()
+        postgres.start()
+        if is_promoted:
+            postgres.admin.sql("SELECT pg_promote()")
+
+        pair.source.sql("INSERT INTO items VALUES (3)", "INSERT INTO filler SELECT generate_series(1, 3000)")
+        pair.alter("ENABLE")
+        if reason:
+            wait_until_stopped(pair, reason)
+            assert pair.target.sql("SELECT id FROM items ORDER BY 1") == [(1,), (2,)]
+            pair.target.sql(f"DROP SUBSCRIPTION {pair.name}", "TRUNCATE items", pair.create())
+        pair.agree("items", "filler", may_fail=True)
+        pair.target.sql(f"DROP SUBSCRIPTION {pair.name}")
+        postgres.kill()
+
+
+def disables_itself_at_a_position(lab):
+    pair = Pair(lab, ITEMS)
+    with pair.subscribed("enabled = false, copy_data = false"):
+        pair.source.sql("INSERT INTO items VALUES (1)")
+        position = pair.source.value("SELECT pg_current_wal_flush_lsn()::text")
+        pair.source.sql("INSERT INTO items VALUES (2)")
+        pair.alter(f"SET (disable_at_lsn = '{position}')", "ENABLE")
+        pair.target.wait_for("SELECT state, applied_lsn::text FROM trandb_subscriptions", [("disabled", position)])
+        assert pair.target.sql("SELECT id FROM items") == [(1,)]
+        pair.alter("ENABLE")
+        pair.agree("items")
+        pair.target.fails("22023", f"ALTER SUBSCRIPTION {pair.name} SET (disable_at_lsn = '{position}')")
+
+
+def no_change_returns_to_its_source(lab):
+    pair = Pair(lab, ITEMS, "CREATE TABLE outbox (id int PRIMARY KEY)")
+    pair.target.sql("CREATE PUBLICATION back FOR TABLE items", "SELECT pg_create_logical_replication_slot('reader', 'pgoutput')")
+    pair.source.sql(f"CREATE SUBSCRIPTION back CONNECTION '{pair.target.url}' PUBLICATION back WITH (copy_data = false)")
+
+    def kinds(options=""):
+        changes = f"pg_logical_slot_peek_binary_changes('reader', NULL, NULL, 'proto_version', '1', 'publication_names', 'back'{options})"
+        return pair.target.value(f"SELECT string_agg(chr(get_byte(data, 0)), '') FROM {changes}")
+
+    with pair.subscribed("copy_data = false"):
+        pair.source.sql("INSERT INTO outbox VALUES (1)")
+        pair.agree("outbox")
+        pair.target.sql("INSERT INTO items VALUES (1, 'local')")
+        pair.wait_for_error("has received from this database")
+        pair.alter("SET (origin = none)")
+        pair.agree("items", may_fail=True)
+
+        pair.source.sql("UPDATE items SET name = 'first'", "UPDATE items SET name = 'second'")
+        pair.agree("items", may_fail=True)
+        eventually("the refusal", lambda: "would return to their publisher" in lab.postgres.logs())
+        pair.source.sql("TRUNCATE items")
+        pair.agree("items", may_fail=True)
+        assert re.fullmatch("BRIC(BOR?U+C)+BOR?TC", kinds()), kinds()
+        assert kinds(", 'origin', 'none'") == "BRIC"
+    pair.source.sql("DROP SUBSCRIPTION back")
+    pair.target.sql("SELECT pg_drop_replication_slot('reader')")
+
+
+def two_databases_exchange_changes_with_origin_none(lab):
+    first, second = (lab.cluster.create_database(name) for name in ("east", "west"))
+    for database in first, second:
+        database.sql(ITEMS, "CREATE PUBLICATION p FOR TABLE items")
+    for database, other in (first, second), (second, first):
+        database.sql(f"CREATE SUBSCRIPTION {database.name} CONNECTION '{other.url}' PUBLICATION p WITH (origin = none, copy_data = false)")
+    for number, (writer, reader) in enumerate([(first, second), (second, first)] * 2, 1):
+        writer.sql(f"INSERT INTO items VALUES ({number})")
+        reader.wait_for("SELECT count(*), max(last_error) FROM items, trandb_subscriptions", [(number, None)])
+    for database in first, second:
+        database.sql(f"DROP SUBSCRIPTION {database.name}")
+
+
 def a_transaction_that_spills_is_atomic(lab):
     cluster = lab.new_cluster(1, TRANDB_TXN__SPILL_BYTES=str(1 << 20))
     pair = Pair(lab, ITEMS, cluster=cluster)
@@ -381,6 +505,12 @@ if __name__ == "__main__":
             only_superusers_see_the_password,
             copies_of_the_cluster_leave_the_slot_alone,
             a_promoted_standby_continues_once_enabled,
+            a_slot_that_advances_before_its_first_use_is_a_gap,
+            another_server_stops_it_until_the_connection_is_corrected,
+            a_publisher_that_returns_to_a_copy_stops_it,
+            disables_itself_at_a_position,
+            no_change_returns_to_its_source,
+            two_databases_exchange_changes_with_origin_none,
             a_transaction_that_spills_is_atomic,
             transactions_apply_once_across_kills,
         ]

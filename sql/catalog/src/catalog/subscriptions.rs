@@ -5,12 +5,38 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The OID of `pg_subscription`.
 pub const PG_SUBSCRIPTION: ObjectId = 6100;
 
 /// The subscribed tables, each with whether it needs an initial copy. A dropped table stays until the next refresh.
 pub type SubscribedTables = BTreeMap<ObjectId, bool>;
+
+/// The option `origin`: which transactions of a publisher are wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OriginFilter {
+    Any,
+    /// Only those that it has not itself received through replication.
+    None,
+}
+
+impl OriginFilter {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Any => "any",
+            Self::None => "none",
+        }
+    }
+
+    pub fn parse(value: &str) -> Result<Self> {
+        let found =
+            [Self::Any, Self::None].into_iter().find(|filter| filter.name().eq_ignore_ascii_case(value));
+        found.ok_or_else(|| {
+            SqlError::new(state::INVALID_PARAMETER_VALUE, format!("unrecognized origin value: \"{value}\""))
+        })
+    }
+}
 
 #[derive(Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Subscription {
@@ -34,6 +60,9 @@ pub struct Subscription {
     pub comment: Option<String>,
     /// The number of its changes.
     pub revision: u32,
+    /// None refuses the changes that come from this database. Any other value needs cluster version 12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<OriginFilter>,
 }
 
 impl fmt::Debug for Subscription {

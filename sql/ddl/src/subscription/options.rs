@@ -2,7 +2,7 @@
 
 use crate::NAME_BYTES_MAX;
 use crate::errors::fail;
-use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_catalog::catalog::subscriptions::{OriginFilter, Subscription};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{NamedOption, SubscriptionAction, SubscriptionStatement};
 use trandb_sql_types::value::Scalar;
@@ -20,10 +20,10 @@ impl<'a> Options<'a> {
     pub(super) fn of(statement: &'a SubscriptionStatement) -> Result<Self> {
         let known = match statement.action {
             SubscriptionAction::Create { .. } => {
-                "connect enabled create_slot copy_data two_phase slot_name synchronous_commit binary streaming disable_on_error"
+                "connect enabled create_slot copy_data two_phase slot_name synchronous_commit binary streaming disable_on_error origin"
             }
             SubscriptionAction::SetOptions => {
-                "slot_name synchronous_commit binary streaming disable_on_error"
+                "slot_name synchronous_commit binary streaming disable_on_error origin disable_at_lsn"
             }
             SubscriptionAction::Refresh => "copy_data",
             SubscriptionAction::Skip => "lsn",
@@ -64,6 +64,9 @@ impl<'a> Options<'a> {
         subscription.is_binary = self.flag("binary", subscription.is_binary)?;
         subscription.disables_on_error = self.flag("disable_on_error", subscription.disables_on_error)?;
 
+        if let Some(origin) = self.text("origin")? {
+            subscription.origin = Some(OriginFilter::parse(origin)?);
+        }
         if let Some(slot) = self.text("slot_name")? {
             check_slot_name(slot)?;
             subscription.slot = (slot != "none").then(|| slot.to_owned());
@@ -75,20 +78,20 @@ impl<'a> Options<'a> {
             }
             level.clone_into(&mut subscription.synchronous_commit);
         }
-        match self.text("lsn")? {
-            None => {}
-            Some("none") => subscription.skip_lsn = 0,
+        subscription.skip_lsn = self.lsn("lsn")?.unwrap_or(subscription.skip_lsn);
+        Ok(())
+    }
+
+    /// Zero for `NONE`.
+    pub(super) fn lsn(&self, name: &str) -> Result<Option<u64>> {
+        match self.text(name)? {
+            None => Ok(None),
+            Some("none") => Ok(Some(0)),
             Some(text) => match Lsn::parse(text)? {
-                Lsn(0) => {
-                    return fail(
-                        state::INVALID_PARAMETER_VALUE,
-                        format!("invalid WAL location (LSN): {text}"),
-                    );
-                }
-                Lsn(lsn) => subscription.skip_lsn = lsn,
+                Lsn(0) => fail(state::INVALID_PARAMETER_VALUE, format!("invalid WAL location (LSN): {text}")),
+                Lsn(lsn) => Ok(Some(lsn)),
             },
         }
-        Ok(())
     }
 }
 

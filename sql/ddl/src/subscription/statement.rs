@@ -23,6 +23,8 @@ pub struct SubscriptionChange {
     pub creates_slot: bool,
     /// It continues from the slot's position, even if that is ahead of its own.
     pub adopts_slot: bool,
+    /// The new value of the option, with zero for `NONE`.
+    pub disable_at_lsn: Option<u64>,
 }
 
 impl SubscriptionChange {
@@ -41,6 +43,14 @@ impl SubscriptionChange {
         let (name, options) = (&statement.name.name, Options::of(statement)?);
         if !database.has_version_11() {
             let error = SqlError::new(state::FEATURE_NOT_SUPPORTED, "subscriptions need cluster version 11");
+            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
+        }
+        let is_given = |option: &&str| options.find(option).is_some();
+        if let Some(option) =
+            ["origin", "disable_at_lsn"].into_iter().find(is_given).filter(|_| !database.has_version_12())
+        {
+            let error =
+                SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("{option} needs cluster version 12"));
             return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
         }
 
@@ -134,6 +144,7 @@ impl SubscriptionChange {
         Ok(Self {
             owner,
             refresh,
+            disable_at_lsn: options.lsn("disable_at_lsn")?,
             adopts_slot: options.find("slot_name").is_some(),
             ..Self::between(old, Some(new))
         })

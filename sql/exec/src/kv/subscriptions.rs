@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode};
@@ -20,6 +21,19 @@ const FORMAT: u8 = 1;
 
 const KEYS_AT_ONCE: usize = 1024;
 
+/// The range with the keys of all subscriptions.
+pub const PROGRESS_KEYS: Range<Bytes> =
+    Bytes::from_static(b"subscription/")..Bytes::from_static(b"subscription0");
+
+/// Asks another server for the OIDs and slots of its database's subscriptions.
+pub const SUBSCRIBED_SLOTS: &str = "SELECT s.oid, subslotname FROM pg_catalog.pg_subscription s \
+    JOIN pg_catalog.pg_database d ON d.oid = subdbid WHERE datname = pg_catalog.current_database()";
+
+/// The origin of the transactions that the subscription with this OID applies.
+pub fn origin_name(subscription: impl std::fmt::Display) -> String {
+    format!("pg_{subscription}")
+}
+
 pub fn progress_key(subscription: ObjectId) -> Bytes {
     format!("subscription/{subscription}").into()
 }
@@ -27,6 +41,21 @@ pub fn progress_key(subscription: ObjectId) -> Bytes {
 /// The key of the LSN at which a table was copied. Its value is big-endian.
 pub fn copy_key(subscription: ObjectId, table: ObjectId) -> Bytes {
     format!("subscription/{subscription}/{table}").into()
+}
+
+/// The log of a publisher, within which LSNs can be compared.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Timeline {
+    /// The publisher's system identifier.
+    pub system: String,
+    pub number: u32,
+}
+
+/// A transaction of the publisher, by its commit LSN and time. The default precedes all.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppliedCommit {
+    pub lsn: u64,
+    pub time: i64,
 }
 
 /// The position and the statistics of a subscription.
@@ -49,10 +78,27 @@ pub struct Progress {
     pub apply_errors: i64,
     pub sync_errors: i64,
     pub last_error: Option<String>,
+    /// The log that `lsn` belongs to. Releases before cluster version 12 drop this field and the following ones.
+    #[serde(default)]
+    pub timeline: Option<Timeline>,
+    /// The slot has sent no other transaction between this one and `lsn`. None if that is unknown.
+    #[serde(default)]
+    pub last_commit: Option<AppliedCommit>,
+    /// It has found a gap, and waits for an operator.
+    #[serde(default)]
+    pub is_stopped: bool,
+    /// The position at which it disables itself.
+    #[serde(default)]
+    pub disable_at_lsn: Option<u64>,
 }
 
 impl Progress {
-    fn decode(value: &[u8]) -> Result<Self> {
+    /// Whether it has reached [`Self::disable_at_lsn`].
+    pub fn is_due_to_disable(&self) -> bool {
+        self.disable_at_lsn.is_some_and(|lsn| lsn <= self.lsn)
+    }
+
+    pub fn decode(value: &[u8]) -> Result<Self> {
         match value {
             [FORMAT, record @ ..] => rmp_serde::from_slice(record).map_err(corrupt),
             _ => Err(corrupt("the progress of a subscription has an unknown format")),

@@ -5,7 +5,7 @@ use super::pg::{TEXTS, none, table};
 use super::{Definition, id, optional, text};
 use crate::kv::Database;
 use crate::kv::jobs::{read_states, state_key};
-use crate::kv::subscriptions::{JOB_KIND, Progress, start_positions};
+use crate::kv::subscriptions::{JOB_KIND, Progress, origin_name, start_positions};
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, SystemTable};
 use trandb_sql_expr::functions::Environment;
@@ -45,7 +45,7 @@ pub(super) const TABLES: &[Definition] = &[
         6000 PG_CATALOG.pg_replication_origin(_, catalog)
         for (_, subscription) in catalog.all_subscriptions();
         roident: Oid = subscription.id,
-        roname: Text = origin_name(subscription),
+        roname: Text = origin_name(subscription.id),
     },
     table(
         RELATIONS_ID,
@@ -104,10 +104,6 @@ pub(super) const TABLES: &[Definition] = &[
 
 fn is_superuser(environment: &Environment) -> bool {
     environment.authority.rights(&environment.catalog).is_superuser()
-}
-
-fn origin_name(subscription: &Subscription) -> String {
-    format!("pg_{}", subscription.id)
 }
 
 /// NULL for zero.
@@ -200,7 +196,7 @@ impl<'a> Status<'a> {
     fn origin_row(&self) -> Row {
         vec![
             id(self.subscription.id),
-            text(origin_name(self.subscription)),
+            text(origin_name(self.subscription.id)),
             Lsn(self.progress.lsn).into(),
             Value::Null,
         ]
@@ -220,6 +216,7 @@ impl<'a> Status<'a> {
         let (state, error) = match progress.last_error.as_deref() {
             error if !self.subscription.is_enabled => ("disabled", error),
             _ if !self.is_scheduled => ("suspended", Some(SUSPENDED)),
+            error if progress.is_stopped => ("stopped", error),
             Some(error) => ("retrying", Some(error)),
             None if !self.is_running => ("starting", None),
             None if progress.copying.is_some() => ("copying", None),

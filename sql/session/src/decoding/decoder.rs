@@ -4,6 +4,7 @@ use super::command::PluginOption;
 use super::history::{Scan, Writes, read_catalog};
 use super::options::Options;
 use super::order::{Changes, TransientKeys};
+use super::origins::{Origin, Origins};
 use super::output::{Described, Output, Sink};
 use super::published::{PublishedTable, PublishedTables};
 use super::records::Logs;
@@ -13,6 +14,7 @@ use crate::Session;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_sql_catalog::catalog::subscriptions::OriginFilter;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, PUBLIC};
 use trandb_sql_exec::kv::replication::Replication;
 use trandb_sql_types::budget::yield_now;
@@ -27,14 +29,21 @@ pub struct Decoder {
     catalog: Arc<Catalog>,
     tables: PublishedTables,
     described: Described,
+    origins: Origins,
 }
 
 impl Decoder {
-    pub(super) async fn open(session: &Session, position: u64, options: &[PluginOption]) -> Result<Self> {
+    pub(super) async fn open(
+        session: &Session,
+        slot: &str,
+        position: u64,
+        options: &[PluginOption],
+    ) -> Result<Self> {
         let (options, catalog) = (Options::parse(options)?, session.committed_catalog(false).await?);
         let past = read_catalog(catalog.emptied(0), position, true, session.replication()?).await?;
         let database = catalog.find_database(catalog.database_name())?;
         let mut decoder = Self {
+            origins: Origins::new(slot, options.origin.is_none()),
             options,
             database,
             position,
@@ -71,8 +80,8 @@ impl Decoder {
             if self.position < upto {
                 match history.next_schema_change(self.position, upto).await? {
                     Some(at) if at == self.position + 1 => self.send_schema_change(at, session, sink).await?,
-                    Some(at) => self.send_page(at - 1, history, sink).await?,
-                    None => self.send_page(upto, history, sink).await?,
+                    Some(at) => self.send_page(at - 1, session, sink).await?,
+                    None => self.send_page(upto, session, sink).await?,
                 }
             }
             yield_now().await;
@@ -130,22 +139,38 @@ impl Decoder {
         }
 
         let tables = self.adopt(after, at, session).await?;
+        let origin = self.origins.find(at, (&self.catalog, &self.tables), session).await?;
+        if self.omits(origin.as_ref()) {
+            self.position = at;
+            return Ok(());
+        }
         let transaction =
             Transaction::of_schema_change([&before, &self.catalog], [&tables, &self.tables], at, history)
                 .await?;
-        self.send_scanned(transaction, at, history, sink).await
+        self.send_scanned((transaction, origin), at, history, sink).await
+    }
+
+    fn omits(&self, origin: Option<&Origin>) -> bool {
+        origin.is_some() && self.options.origin == Some(OriginFilter::None)
     }
 
     /// Sends the first transactions up to a position, before which the catalog does not change.
-    async fn send_page(&mut self, upto: u64, history: &dyn Replication, sink: &mut dyn Sink) -> Result<()> {
+    async fn send_page(&mut self, upto: u64, session: &Session, sink: &mut dyn Sink) -> Result<()> {
+        let history = session.replication()?;
         let keyspaces: Vec<u32> = self.tables.keys().copied().collect();
         let (versions, end) = history.row_versions(&keyspaces, self.position, upto).await?;
         let mut writes = Writes::new(versions.into());
         while let Some(at) = writes.peek().map(|next| next.at) {
+            let origin = self.origins.find(at, (&self.catalog, &self.tables), session).await?;
+            if self.omits(origin.as_ref()) {
+                writes.skip_transaction(at);
+                self.position = at;
+                continue;
+            }
             let changes =
                 if end.is_some() { self.take_transaction(&mut writes, at, history).await? } else { None };
             if let Some((changes, logs)) = changes {
-                let mut output = Output::new(sink, &mut self.described, at, history.time_of(at));
+                let mut output = Output::new(sink, &mut self.described, at, history.time_of(at), origin);
                 send_ordered(changes, &mut output).await?;
                 logs.send(history, &mut output).await?;
                 output.commit().await?;
@@ -153,7 +178,7 @@ impl Decoder {
             } else {
                 writes.skip_transaction(at);
                 let transaction = Transaction::of_writes(&self.tables, at, history).await?;
-                self.send_scanned(transaction, at, history, sink).await?;
+                self.send_scanned((transaction, origin), at, history, sink).await?;
             }
             if sink.is_full() {
                 return Ok(());
@@ -193,12 +218,12 @@ impl Decoder {
     /// Sends a transaction of any size.
     async fn send_scanned(
         &mut self,
-        transaction: Transaction,
+        (transaction, origin): (Transaction, Option<Origin>),
         at: u64,
         history: &dyn Replication,
         sink: &mut dyn Sink,
     ) -> Result<()> {
-        let mut output = Output::new(sink, &mut self.described, at, history.time_of(at));
+        let mut output = Output::new(sink, &mut self.described, at, history.time_of(at), origin);
         output.truncate(&transaction.truncated).await?;
         match collect(&transaction, at, history).await? {
             Some(changes) => send_ordered(changes, &mut output).await?,

@@ -268,7 +268,7 @@ async fn read_changes(
     consumes: bool,
     sink: &mut Rows,
 ) -> Result<()> {
-    let mut decoder = Decoder::open(session, sink.progress.confirmed, options).await?;
+    let mut decoder = Decoder::open(session, &owned.slot().name, sink.progress.confirmed, options).await?;
     while !sink.is_full() && !decoder.advance(session, Some(upto), sink).await? {
         session.check_cancelled()?;
     }

@@ -34,9 +34,12 @@ impl Scan {
         Self { keyspace, rest, at, is_snapshot, page: VecDeque::new() }
     }
 
+    pub(super) fn of_range(keyspace: u32, keys: Range<Bytes>, at: u64) -> Self {
+        Self { rest: Some(keys), ..Self::of_rows(keyspace, at, false) }
+    }
+
     pub(super) fn of_records(keyspace: u32, at: u64) -> Self {
-        let rest = Some(Bytes::from_static(RECORDS)..Bytes::from_static(RECORDS_END));
-        Self { rest, ..Self::of_rows(keyspace, at, false) }
+        Self::of_range(keyspace, Bytes::from_static(RECORDS)..Bytes::from_static(RECORDS_END), at)
     }
 
     /// Versions that have been read already.

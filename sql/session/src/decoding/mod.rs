@@ -12,6 +12,7 @@ mod functions;
 mod history;
 mod options;
 mod order;
+mod origins;
 mod output;
 mod published;
 mod records;

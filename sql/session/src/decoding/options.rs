@@ -2,12 +2,14 @@
 
 use super::command::{PluginOption, identifiers, is_on, two_phase};
 use std::collections::BTreeSet;
+use trandb_sql_catalog::catalog::subscriptions::OriginFilter;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 #[derive(Default)]
 pub(super) struct Options {
     pub(super) publications: Vec<String>,
     pub(super) is_binary: bool,
+    pub(super) origin: Option<OriginFilter>,
 }
 
 fn invalid(message: impl Into<String>) -> SqlError {
@@ -31,6 +33,7 @@ impl Options {
                         identifiers(names).map_err(|_| invalid("invalid publication_names syntax"))?
                 }
                 ("binary", _) => options.is_binary = is_on(option)?,
+                ("origin", value) => options.origin = Some(OriginFilter::parse(value)?),
                 ("two_phase", _) if is_on(option)? => return Err(two_phase()),
                 // They permit kinds of messages that never occur.
                 ("two_phase" | "messages" | "streaming", _) => _ = is_on(option)?,

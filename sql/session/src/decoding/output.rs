@@ -1,6 +1,7 @@
 //! Turns changes into messages, with their LSNs. A transaction without a published change sends nothing.
 
 use super::order::Change;
+use super::origins::Origin;
 use super::published::{Image, PublishedTable};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -56,6 +57,7 @@ pub(super) struct Output<'a> {
     described: &'a mut Described,
     at: u64,
     time: i64,
+    origin: Option<Origin>,
     count: u64,
     /// The latest change. Its LSN depends on whether another one follows.
     pending: Option<Message>,
@@ -85,8 +87,14 @@ fn replaced_tuple(old: Image, new: &Image) -> Result<Option<OldTuple>> {
 }
 
 impl<'a> Output<'a> {
-    pub(super) fn new(sink: &'a mut dyn Sink, described: &'a mut Described, at: u64, time: i64) -> Self {
-        Self { sink, described, at, time, count: 0, pending: None, is_transient: false }
+    pub(super) fn new(
+        sink: &'a mut dyn Sink,
+        described: &'a mut Described,
+        at: u64,
+        time: i64,
+        origin: Option<Origin>,
+    ) -> Self {
+        Self { sink, described, at, time, origin, count: 0, pending: None, is_transient: false }
     }
 
     async fn send(&mut self, lsn: Option<u64>, message: Message) -> Result<()> {
@@ -112,7 +120,16 @@ impl<'a> Output<'a> {
                 (lsn::change(at, self.count, is_removal), message)
             }
         };
-        self.send(Some(position), message).await
+        self.send(Some(position), message).await?;
+        if let Some(origin) = self.origin.as_ref().filter(|_| self.count == 1) {
+            let message = Message::Origin { commit_lsn: origin.lsn, name: origin.name.clone() };
+            self.send(Some(position), message).await?;
+        }
+        Ok(())
+    }
+
+    fn check_origin(&self, published: &PublishedTable) -> Result<()> {
+        self.origin.as_ref().map_or(Ok(()), |origin| origin.check(published.table.id))
     }
 
     async fn describe(&mut self, table: &PublishedTable, relation: &Arc<Relation>) -> Result<()> {
@@ -130,6 +147,7 @@ impl<'a> Output<'a> {
         if tables.is_empty() {
             return Ok(());
         }
+        tables.iter().try_for_each(|table| self.check_origin(table))?;
         self.begin_change().await?;
         for table in tables {
             self.describe(table, &table.relation).await?;
@@ -146,6 +164,7 @@ impl<'a> Output<'a> {
         let Some(table) = new.as_ref().or(old.as_ref()).map(|image| image.table.clone()) else {
             return Ok(());
         };
+        self.check_origin(&table)?;
         self.begin_change().await?;
         self.describe(&table, if old.is_some() { &table.keyed_relation } else { &table.relation }).await?;
 

@@ -284,7 +284,7 @@ impl Session {
             if start > confirmed {
                 self.replication()?.check_position(start).await?;
             }
-            Decoder::open(self, start.max(confirmed), options).await
+            Decoder::open(self, name, start.max(confirmed), options).await
         };
         match opened.await {
             Ok(decoder) => Ok(Reply::Stream(owned, Box::new(decoder))),

@@ -32,6 +32,11 @@ impl CatalogSnapshot {
             Some(AccessData::Database(database)) if database.has_strict_sequences => {
                 Some("the option sequence_order".to_owned())
             }
+            Some(AccessData::Database(database))
+                if database.subscriptions.iter().any(|own| own.origin.is_some()) =>
+            {
+                Some("the subscription option origin".to_owned())
+            }
             _ if object.as_table().is_some_and(|table| table.hidden.is_some()) => {
                 Some("an online schema change".to_owned())
             }

@@ -3,6 +3,7 @@
 //! Foreign keys are not checked in a replica session, so only a trigger can observe the order of changes to different tables.
 
 use super::batch::{self, RowChange, Step};
+use super::loops::check_returned_change;
 use super::target::{Identity, Target, local_table, quoted_name};
 use crate::catalog_changes::concurrent_change;
 use crate::{Answer, Session};
@@ -45,6 +46,8 @@ impl Pending {
 /// Applies the messages of one stream. Both maps are by the publisher's OIDs.
 #[derive(Default)]
 pub(super) struct Applier {
+    /// The publisher has received the current transaction from this database.
+    pub(super) has_local_origin: bool,
     start_positions: StartPositions,
     relations: BTreeMap<u32, Relation>,
     pending: BTreeMap<u32, Pending>,
@@ -87,7 +90,11 @@ impl Applier {
             entry.insert(Pending::new(relation, &catalog)?);
         }
         let start = self.start_positions.get(&self.pending[&oid].table.id).copied().flatten();
-        Ok(self.pending.get_mut(&oid).filter(|_| start.is_some_and(|start| start <= commit_lsn)))
+        let pending = self.pending.get_mut(&oid).filter(|_| start.is_some_and(|start| start <= commit_lsn));
+        if let Some(pending) = pending.as_ref().filter(|_| self.has_local_origin) {
+            check_returned_change(&pending.table, &session.cached_catalog())?;
+        }
+        Ok(pending)
     }
 
     /// Takes a change of the transaction that commits at `commit_lsn`.

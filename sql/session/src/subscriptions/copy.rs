@@ -15,7 +15,7 @@ impl Worker<'_> {
     /// Returns the commit LSN from which on the stream applies to the table.
     pub(super) async fn copy_table(&mut self, table: &Table, catalog: &Catalog) -> Result<u64> {
         self.commit(&|progress| progress.copying = Some(table.id)).await?;
-        let mut publisher = Publisher::connect(self.subscription, self.session).await?;
+        let (mut publisher, _) = Box::pin(self.connect()).await?;
         let lsn = publisher.begin_snapshot(self.session).await?;
         let columns =
             publisher.start_copy(&catalog.schema_name(table.schema), &table.name, self.session).await?;

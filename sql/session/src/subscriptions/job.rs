@@ -8,12 +8,21 @@ use crate::{Session, Shared};
 use futures_util::future::{Either, select};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
-use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, PUBLIC_ROLE};
 use trandb_sql_ddl::SubscriptionChange;
 use trandb_sql_exec::kv::subscriptions::{Progress, StartPositions, start_positions};
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
+
+const STYLES: [&str; 6] = [
+    "TimeZone",
+    "DateStyle",
+    "IntervalStyle",
+    "extra_float_digits",
+    "bytea_output",
+    "default_text_search_config",
+];
 
 /// Returns once the subscription has changed. While the catalog cannot be read, the job loses its lease.
 async fn changed(shared: &Shared, database: Option<&String>, subscription: &Subscription) {
@@ -28,6 +37,18 @@ async fn changed(shared: &Shared, database: Option<&String>, subscription: &Subs
 }
 
 impl Session {
+    /// Checks, indexes and triggers then compute what they would for the database's clients.
+    fn take_styles_of_database(&mut self, catalog: &Catalog) -> Result<()> {
+        let database = catalog.database_access(catalog.find_database(catalog.database_name())?);
+        for (name, value) in database.settings.get(&PUBLIC_ROLE).into_iter().flatten() {
+            if STYLES.iter().any(|style| style.eq_ignore_ascii_case(name)) {
+                self.settings.set(name, Some(value))?;
+            }
+        }
+        self.follow_zone();
+        Ok(())
+    }
+
     pub(crate) async fn run_subscription(&mut self, id: ObjectId) -> Result<()> {
         let (catalog, shared) = (self.cached_catalog(), self.shared.clone());
         let cluster = shared.database.cluster_identity();
@@ -36,6 +57,7 @@ impl Session {
         else {
             return Ok(());
         };
+        self.take_styles_of_database(&catalog)?;
         self.settings.set("session_replication_role", Some("replica"))?;
         self.acting = Some(self.authority().as_role(subscription.owner, &catalog));
 
@@ -56,14 +78,26 @@ impl Session {
 
 impl Worker<'_> {
     async fn run(&mut self) -> Result<()> {
-        let mut stream = Stream::new(Box::pin(self.copy_tables()).await?);
-        if let Err(error) = Box::pin(stream.run(self)).await {
-            return Box::pin(self.stream_failed(error, &stream.position)).await;
+        if self.progress.is_stopped {
+            let reason = self.progress.last_error.clone().unwrap_or_default();
+            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, reason));
         }
-        if self.has_skipped() {
-            let cleared = Subscription { skip_lsn: 0, ..self.subscription.clone() };
+        if !self.progress.is_due_to_disable() {
+            let mut stream = Stream::new(Box::pin(self.copy_tables()).await?);
+            if let Err(error) = Box::pin(stream.run(self)).await {
+                return Box::pin(self.stream_failed(error, &stream.position)).await;
+            }
+        }
+
+        let skip_lsn = if self.has_skipped() { 0 } else { self.subscription.skip_lsn };
+        let next = Subscription {
+            skip_lsn,
+            is_enabled: !self.progress.is_due_to_disable(),
+            ..self.subscription.clone()
+        };
+        if next != *self.subscription {
             self.session
-                .commit_subscription(&SubscriptionChange::between(self.subscription, Some(cleared)))
+                .commit_subscription(&SubscriptionChange::between(self.subscription, Some(next)))
                 .await?;
         }
         Ok(())
@@ -82,7 +116,8 @@ impl Worker<'_> {
                     let error = error
                         .in_function(&format!("the initial copy of table {}", quoted_name(table, &catalog)));
                     self.record(&error, &|progress| progress.sync_errors += 1).await?;
-                    if is_transient(&error) || self.subscription.disables_on_error {
+                    if is_transient(&error) || self.subscription.disables_on_error || self.progress.is_stopped
+                    {
                         return Err(error);
                     }
                 }

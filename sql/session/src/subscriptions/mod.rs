@@ -6,11 +6,13 @@
 //! |---|---|
 //! | `batch.rs` | reduces the changes of a table to their net effect |
 //! | `position.rs` | decides when to commit, and which position to confirm |
+//! | `lineage.rs` | decides whether the publisher's log continues the applied transactions |
 //! | `target.rs` | matches a publisher's table and columns with local ones |
 //! | `publisher.rs` | the commands that are sent to the publisher |
-//! | `apply.rs` | buffers and executes changes |
 //! | `statements.rs` | `CREATE`, `ALTER` and `DROP SUBSCRIPTION` |
 //! | `worker.rs` | commits rows together with the progress |
+//! | `loops.rs` | recognizes changes that come from this database |
+//! | `apply.rs` | buffers and executes changes |
 //! | `copy.rs`, `stream.rs` | the initial copy of a table, and the stream of changes |
 //! | `job.rs` | one run of the job, and its failure |
 
@@ -18,6 +20,8 @@ mod apply;
 mod batch;
 mod copy;
 mod job;
+mod lineage;
+mod loops;
 mod position;
 mod publisher;
 mod statements;

@@ -28,13 +28,20 @@ pub(super) struct Position {
     /// The transactions in the group, including an incomplete one.
     pub(super) transactions: usize,
     is_in_transaction: bool,
+    /// No transaction that commits here or later is applied.
+    limit: Option<u64>,
     /// Since when there is something to commit.
     pending_since: Option<i64>,
 }
 
 impl Position {
-    pub(super) fn at(lsn: u64) -> Self {
-        Self { lsn, ..Self::default() }
+    pub(super) fn at(lsn: u64, limit: Option<u64>) -> Self {
+        Self { lsn, limit, ..Self::default() }
+    }
+
+    /// The stream must then commit and end.
+    pub(super) fn is_at_limit(&self) -> bool {
+        self.limit.is_some_and(|limit| limit <= self.lsn)
     }
 
     fn expect(&self, is_in_transaction: bool) -> Result<()> {
@@ -46,11 +53,16 @@ impl Position {
         }
     }
 
-    pub(super) fn begin(&mut self, commit_lsn: u64) -> Result<()> {
+    /// Returns whether the transaction is to be applied.
+    pub(super) fn begin(&mut self, commit_lsn: u64, now: i64) -> Result<bool> {
         self.expect(false)?;
+        if self.limit.is_some_and(|limit| limit <= commit_lsn) {
+            self.keepalive(commit_lsn, now, true);
+            return Ok(false);
+        }
         (self.commit_lsn, self.is_in_transaction) = (commit_lsn, true);
         self.transactions += 1;
-        Ok(())
+        Ok(commit_lsn >= self.lsn)
     }
 
     /// The commit LSN of the transaction that a change belongs to. None if that has been applied before.
@@ -68,7 +80,7 @@ impl Position {
     /// `has_news`: the progress is to be committed even if the position stays.
     pub(super) fn keepalive(&mut self, end_lsn: u64, now: i64, has_news: bool) {
         if !self.is_in_transaction && (end_lsn > self.lsn || has_news) {
-            self.lsn = self.lsn.max(end_lsn);
+            self.lsn = self.lsn.max(end_lsn.min(self.limit.unwrap_or(end_lsn)));
             self.pending_since.get_or_insert(now);
         }
     }
@@ -89,7 +101,8 @@ impl Position {
     /// `is_idle`: no message has arrived within [`Self::wait_micros`]. Transactions up to `failed_lsn` are committed one by one.
     pub(super) fn should_commit(&self, now: i64, is_idle: bool, failed_lsn: u64) -> bool {
         let is_suspect = self.transactions > 0 && self.commit_lsn <= failed_lsn;
-        self.age(now).is_some_and(|age| is_idle || is_suspect || age >= GROUP_MICROS_MAX)
+        self.age(now)
+            .is_some_and(|age| is_idle || is_suspect || self.is_at_limit() || age >= GROUP_MICROS_MAX)
     }
 
     pub(super) fn committed(&mut self) {

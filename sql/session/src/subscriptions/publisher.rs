@@ -1,9 +1,11 @@
 //! The commands that a subscriber sends to its publisher.
 
+use super::lineage::{Log, branch_lsn};
 use super::position::WAIT_MICROS_MAX;
 use crate::Session;
 use futures_util::future::{BoxFuture, Either, select};
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_exec::kv::subscriptions::{SUBSCRIBED_SLOTS, Timeline, origin_name};
 use trandb_sql_exec::kv::{PublisherConnection, TextRow};
 use trandb_sql_expr::functions::text::quote_text;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -109,34 +111,76 @@ impl Publisher {
         }
     }
 
-    /// The position from which the slot can still stream, and the end of the publisher's log.
-    pub(super) async fn available_range(&mut self, session: &mut Session) -> Result<(u64, u64)> {
+    /// Describes its log to a subscription that has followed a timeline. None if it lacks the slot.
+    pub(super) async fn log(
+        &mut self,
+        followed: Option<&Timeline>,
+        session: &mut Session,
+    ) -> Result<Option<Log>> {
         let query = format!(
-            "SELECT confirmed_flush_lsn FROM pg_catalog.pg_replication_slots WHERE slot_name = {} AND plugin = 'pgoutput'",
+            "SELECT confirmed_flush_lsn FROM pg_catalog.pg_replication_slots \
+             WHERE slot_name = {} AND plugin = 'pgoutput' AND confirmed_flush_lsn IS NOT NULL",
             quote_text(&self.slot)
         );
         let slots = self.query(&query, session).await?;
         if slots.is_empty() {
-            let message =
-                format!("the publisher has no replication slot \"{}\" with the plugin pgoutput", self.slot);
-            return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
+            return Ok(None);
         }
-        let system = self.query("IDENTIFY_SYSTEM", session).await?;
-        Ok((first_lsn(&slots, 0)?, first_lsn(&system, 2)?))
+
+        let rows = self.query("IDENTIFY_SYSTEM", session).await?;
+        let row = rows.first().ok_or_else(unexpected)?;
+        let number = field(row, 1)?.parse().map_err(|_| unexpected())?;
+        let timeline = Timeline { system: optional(row, 0).unwrap_or_default().to_owned(), number };
+        let branch_lsn = match followed.filter(|old| old.system == timeline.system && old.number < number) {
+            Some(old) => {
+                let files = self.query(&format!("TIMELINE_HISTORY {number}"), session).await?;
+                branch_lsn(&field(files.first().ok_or_else(unexpected)?, 1)?, old.number)
+            }
+            None => None,
+        };
+        Ok(Some(Log { timeline, slot_lsn: first_lsn(&slots, 0)?, end_lsn: first_lsn(&rows, 2)?, branch_lsn }))
+    }
+
+    /// The slot of the publisher's own subscription that has this origin.
+    pub(super) async fn slot_of_origin(
+        &mut self,
+        origin: &str,
+        session: &mut Session,
+    ) -> Result<Option<String>> {
+        let rows = self.query(SUBSCRIBED_SLOTS, session).await?;
+        let row = rows.iter().find(|row| optional(row, 0).is_some_and(|oid| origin_name(oid) == origin));
+        Ok(row.and_then(|row| optional(row, 1)).map(str::to_owned))
+    }
+
+    async fn knows_origin_option(&mut self, session: &mut Session) -> Result<bool> {
+        let query = "SELECT pg_catalog.current_setting('server_version_num')::int >= 160000 OR pg_catalog.version() LIKE '%TranDB%'";
+        Ok(self.query(query, session).await?.iter().any(|row| optional(row, 0) == Some("t")))
+    }
+
+    pub(super) fn missing_slot(&self) -> SqlError {
+        let message =
+            format!("the publisher has no replication slot \"{}\" with the plugin pgoutput", self.slot);
+        SqlError::new(state::UNDEFINED_OBJECT, message)
     }
 
     pub(super) async fn start_streaming(
         &mut self,
         lsn: u64,
-        is_binary: bool,
+        subscription: &Subscription,
         session: &mut Session,
     ) -> Result<()> {
+        let origin = match subscription.origin {
+            Some(origin) if self.knows_origin_option(session).await? => {
+                format!(", origin '{}'", origin.name())
+            }
+            _ => String::new(),
+        };
         let command = format!(
-            "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names '{}'{})",
+            "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names '{}'{}{origin})",
             identifier(&self.slot),
             Lsn(lsn),
             list(&self.publications, identifier).replace('\'', "''"),
-            if is_binary { ", binary 'true'" } else { "" },
+            if subscription.is_binary { ", binary 'true'" } else { "" },
         );
         self.query(&command, session).await.map(drop)
     }

@@ -1,5 +1,6 @@
 //! Runs `CREATE`, `ALTER` and `DROP SUBSCRIPTION`. No catalog lock is held while a statement waits for the publisher.
 
+use super::lineage::Log;
 use super::publisher::Publisher;
 use super::target::local_table;
 use crate::catalog_changes::concurrent_change;
@@ -58,7 +59,7 @@ impl Session {
                 let warning = "no tables are subscribed until ALTER SUBSCRIPTION ... REFRESH PUBLICATION";
                 self.notices.push(("WARNING", warning.to_owned()));
             }
-            return self.store_subscription(&change).await;
+            return self.store_subscription(&change, None).await;
         };
         if change.creates_slot {
             self.require_top_level("CREATE SUBSCRIPTION ... WITH (create_slot = true)")?;
@@ -69,11 +70,15 @@ impl Session {
         let mut publisher = Publisher::connect(new, self).await?;
         new.tables = Arc::new(self.published_tables(&mut publisher, &new.tables, copies).await?);
         let Some(slot) = new.slot.clone().filter(|_| change.creates_slot) else {
-            return self.store_subscription(&change).await;
+            let log = if change.old.is_none() { publisher.log(None, self).await? } else { None };
+            return self.store_subscription(&change, log).await;
         };
 
         publisher.create_slot(self).await?;
-        let stored = self.commit_subscription(&change).await;
+        let stored = match publisher.log(None, self).await {
+            Ok(log) => self.commit_subscription_with(&change, log).await,
+            Err(error) => Err(error),
+        };
         match &stored {
             Ok(()) => {
                 self.notices.push(("NOTICE", format!("created replication slot \"{slot}\" on publisher")))
@@ -113,7 +118,7 @@ impl Session {
         let is_copy = old.cluster != self.shared.database.cluster_identity();
         let Some(slot) = old.slot.clone().filter(|_| !is_copy) else {
             old.slot.iter().for_each(|slot| self.warn_of_slot(slot));
-            return self.store_subscription(&SubscriptionChange::between(&old, None)).await;
+            return self.store_subscription(&SubscriptionChange::between(&old, None), None).await;
         };
         self.require_top_level("DROP SUBSCRIPTION")?;
         let hint = "To drop it without its slot, first run ALTER SUBSCRIPTION ... DISABLE and ALTER SUBSCRIPTION ... SET (slot_name = NONE).";
@@ -141,15 +146,23 @@ impl Session {
 
     /// Stores a change in a new transaction. An open one must not have written anything.
     pub(super) async fn commit_subscription(&mut self, change: &SubscriptionChange) -> Result<()> {
+        self.commit_subscription_with(change, None).await
+    }
+
+    async fn commit_subscription_with(
+        &mut self,
+        change: &SubscriptionChange,
+        log: Option<Log>,
+    ) -> Result<()> {
         self.roll_back().await;
         self.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
         self.begin_statement().await?;
-        self.store_subscription(change).await?;
+        self.store_subscription(change, log).await?;
         Box::pin(self.commit()).await
     }
 
-    /// Changes the definition, and ends the epoch of the running worker in the same transaction.
-    async fn store_subscription(&mut self, change: &SubscriptionChange) -> Result<()> {
+    /// Changes the definition, and ends the epoch of the running worker in the same transaction. A new subscription starts in `log`.
+    async fn store_subscription(&mut self, change: &SubscriptionChange, log: Option<Log>) -> Result<()> {
         Box::pin(self.define(Definition::Subscription(change))).await?;
         let (catalog, keyspace) = (self.open_catalog()?, Arc::<str>::from(CATALOG));
         let (old, new) =
@@ -166,16 +179,35 @@ impl Session {
         }
         let Some(new) = new else { return store.write(&keyspace, progress_key(id), None).await };
 
-        if (1..progress.lsn).contains(&new.skip_lsn) && old.is_some_and(|old| old.skip_lsn != new.skip_lsn) {
-            let message = format!(
-                "cannot skip LSN {}: the subscription has reached {}",
-                Lsn(new.skip_lsn),
-                Lsn(progress.lsn)
-            );
-            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+        if old.is_some_and(|old| old.skip_lsn != new.skip_lsn) {
+            require_not_passed("skip", new.skip_lsn, &progress)?;
         }
+        if let Some(lsn) = change.disable_at_lsn {
+            require_not_passed("disable at", lsn, &progress)?;
+            progress.disable_at_lsn = Some(lsn).filter(|lsn| *lsn != 0);
+        } else if !new.is_enabled && progress.is_due_to_disable() {
+            progress.disable_at_lsn = None;
+        }
+
+        if change.adopts_slot {
+            (progress.has_used_slot, progress.timeline) = (false, None);
+        }
+        if change.adopts_slot || old.is_some_and(|old| old.publications != new.publications) {
+            progress.last_commit = None;
+        }
+        progress.is_stopped &= !change.adopts_slot && old.is_some_and(|old| old.connection == new.connection);
+        log.iter().for_each(|log| log.adopt(&mut progress));
         (progress.epoch, progress.pid) = (progress.epoch + 1, 0);
-        progress.has_used_slot &= !change.adopts_slot;
         progress.write(store, id).await
     }
+}
+
+/// Zero is no position.
+fn require_not_passed(action: &str, lsn: u64, progress: &Progress) -> Result<()> {
+    if (1..progress.lsn).contains(&lsn) {
+        let message =
+            format!("cannot {action} LSN {}: the subscription has reached {}", Lsn(lsn), Lsn(progress.lsn));
+        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+    }
+    Ok(())
 }

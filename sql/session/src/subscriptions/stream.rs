@@ -1,14 +1,15 @@
 //! Receives the publisher's transactions, commits them in groups, and confirms each durable position.
 
 use super::apply::Applier;
+use super::lineage::Replay;
+use super::loops::Origins;
 use super::position::Position;
-use super::publisher::Publisher;
 use super::worker::Worker;
+use trandb_sql_catalog::catalog::subscriptions::OriginFilter;
 use trandb_sql_exec::kv::CopyOutput;
-use trandb_sql_exec::kv::subscriptions::{Progress, StartPositions};
+use trandb_sql_exec::kv::subscriptions::{AppliedCommit, Progress, StartPositions};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::pgoutput::{Frame, Message};
-use trandb_sql_types::value::scalars::Lsn;
 
 /// How often an idle subscription stores the time of its last message.
 const REPORT_MICROS: u64 = 10_000_000;
@@ -16,32 +17,17 @@ const REPORT_MICROS: u64 = 10_000_000;
 /// How long the other tables are streamed before a failed copy is tried again.
 const COPY_RETRY_MICROS: u64 = 5_000_000;
 
-/// A publisher would silently start at the slot's position, or wait until its log reaches the requested one.
-fn start_lsn(progress: &Progress, (first, last): (u64, u64)) -> Result<u64> {
-    let own = Lsn(progress.lsn);
-    let (message, hint) = if progress.has_used_slot && first > progress.lsn {
-        (
-            format!(
-                "the replication slot has advanced to {}, so transactions since {own} may be missing",
-                Lsn(first)
-            ),
-            "Copy the data again, or accept the gap with ALTER SUBSCRIPTION ... SET (slot_name = ...).",
-        )
-    } else if last < progress.lsn {
-        (
-            format!("the publisher's log ends at {}, but the subscription has reached {own}", Lsn(last)),
-            "If the publisher was replaced or restored, create the subscription again.",
-        )
-    } else {
-        return Ok(first.max(progress.lsn));
-    };
-    Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint))
-}
-
 #[derive(Default)]
 pub(super) struct Stream {
     pub(super) position: Position,
     applier: Applier,
+    /// Set while the slot sends transactions that have been applied.
+    replay: Option<Replay>,
+    /// The last transaction that has begun, in this run or an earlier one.
+    last_commit: Option<AppliedCommit>,
+    origins: Origins,
+    /// The current transaction is left out for its origin.
+    is_omitted: bool,
     has_failed_copy: bool,
     message_times: Option<(i64, i64)>,
     committed_at: i64,
@@ -56,13 +42,15 @@ impl Stream {
         }
     }
 
-    /// Returns when a failed copy is due again, or when it has passed the transaction of `SKIP`.
+    /// Returns when a failed copy is due again, when it has passed the transaction of `SKIP`, or at `disable_at_lsn`.
     pub(super) async fn run(&mut self, worker: &mut Worker<'_>) -> Result<()> {
         let (database, subscription) = (worker.session.shared.database.clone(), worker.subscription);
-        let mut publisher = Publisher::connect(subscription, worker.session).await?;
-        let lsn = start_lsn(&worker.progress, publisher.available_range(worker.session).await?)?;
-        publisher.start_streaming(lsn, subscription.is_binary, worker.session).await?;
-        self.position = Position::at(lsn);
+        let (mut publisher, slot_lsn) = Box::pin(worker.connect()).await?;
+        let progress = &worker.progress;
+        (self.replay, self.last_commit) = (Replay::of(progress, slot_lsn), progress.last_commit);
+        self.position = Position::at(progress.lsn, progress.disable_at_lsn);
+        let start = if self.replay.is_some() { slot_lsn } else { progress.lsn };
+        publisher.start_streaming(start, subscription, worker.session).await?;
 
         let began = database.now();
         loop {
@@ -83,7 +71,8 @@ impl Stream {
             if self.position.should_commit(now, is_idle, worker.progress.failed_lsn) {
                 Box::pin(self.commit(worker, now)).await?;
                 publisher.connection.confirm(worker.progress.lsn);
-                if worker.has_skipped() || self.has_failed_copy && now.abs_diff(began) >= COPY_RETRY_MICROS {
+                let is_copy_due = self.has_failed_copy && now.abs_diff(began) >= COPY_RETRY_MICROS;
+                if worker.has_skipped() || is_copy_due || self.position.is_at_limit() {
                     return Ok(());
                 }
             } else if self.applier.is_full() {
@@ -96,11 +85,22 @@ impl Stream {
         match frame {
             Frame::XLogData { time, data, .. } => {
                 self.message_times = Some((time, now));
-                self.applier.count(data.len());
-                self.take_message(Message::decode(data)?, now, worker).await
+                let (bytes, message) = (data.len(), Message::decode(data)?);
+                if let Message::Begin { commit_lsn, time, .. } = message {
+                    self.follow_replay(commit_lsn, Some(time), worker).await?;
+                }
+                if self.replay.is_some() && !matches!(message, Message::Relation(_)) {
+                    return Ok(());
+                }
+                self.applier.count(bytes);
+                self.take_message(message, now, worker).await
             }
             Frame::Keepalive { end_lsn, time, .. } => {
                 self.message_times = Some((time, now));
+                self.follow_replay(end_lsn, None, worker).await?;
+                if self.replay.is_some() {
+                    return Ok(());
+                }
                 self.position.keepalive(
                     end_lsn,
                     now,
@@ -114,14 +114,37 @@ impl Stream {
         }
     }
 
+    /// Nothing is confirmed during a replay, so an interrupted one starts again.
+    async fn follow_replay(&mut self, lsn: u64, time: Option<i64>, worker: &mut Worker<'_>) -> Result<()> {
+        match self.replay.as_mut().map(|replay| replay.take(lsn, time)) {
+            Some(Ok(true)) => self.replay = None,
+            Some(Err(gap)) => return Box::pin(worker.stop(gap)).await,
+            Some(Ok(false)) | None => {}
+        }
+        Ok(())
+    }
+
     async fn take_message(&mut self, message: Message, now: i64, worker: &mut Worker<'_>) -> Result<()> {
         match message {
-            Message::Begin { commit_lsn, .. } => self.position.begin(commit_lsn),
+            Message::Begin { commit_lsn, time, .. } => {
+                (self.is_omitted, self.applier.has_local_origin) = (false, false);
+                if self.position.begin(commit_lsn, now)? {
+                    self.last_commit = Some(AppliedCommit { lsn: commit_lsn, time });
+                }
+                Ok(())
+            }
             Message::Commit { end_lsn, .. } => self.position.end(end_lsn, now),
             Message::Relation(relation) => self.applier.define(relation, worker.session).await,
-            Message::Origin { .. } | Message::Type { .. } => Ok(()),
+            Message::Origin { name, .. } => {
+                let filter = worker.subscription.origin;
+                self.is_omitted = filter == Some(OriginFilter::None);
+                self.applier.has_local_origin =
+                    filter.is_none() && Box::pin(self.origins.is_local(&name, worker)).await?;
+                Ok(())
+            }
+            Message::Type { .. } => Ok(()),
             change => match self.position.of_change()? {
-                Some(lsn) if lsn != worker.subscription.skip_lsn => {
+                Some(lsn) if lsn != worker.subscription.skip_lsn && !self.is_omitted => {
                     self.applier.add(change, lsn, worker.session).await
                 }
                 _ => Ok(()),
@@ -132,8 +155,8 @@ impl Stream {
     async fn commit(&mut self, worker: &mut Worker<'_>, now: i64) -> Result<()> {
         self.applier.flush(worker.session).await?;
         let advance = |progress: &mut Progress| {
-            (progress.lsn, progress.has_used_slot, progress.message_times) =
-                (self.position.lsn, true, self.message_times);
+            (progress.lsn, progress.last_commit, progress.message_times) =
+                (self.position.lsn, self.last_commit, self.message_times);
             if progress.lsn > progress.failed_lsn && !self.has_failed_copy {
                 (progress.failed_lsn, progress.last_error) = (0, None);
             }

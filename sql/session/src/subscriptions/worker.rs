@@ -2,6 +2,7 @@
 //!
 //! A job's lease does not keep two workers from overlapping. The epoch does: every commit locks the progress and checks it.
 
+use super::publisher::Publisher;
 use crate::Session;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_exec::kv::Fault;
@@ -67,6 +68,29 @@ impl<'a> Worker<'a> {
     pub(super) async fn require_current(&self) -> Result<()> {
         let catalog = self.session.catalog(true).await?;
         catalog.subscriptions().contains(self.subscription).then_some(()).ok_or_else(superseded)
+    }
+
+    /// Connects to the publisher, and checks that its log continues the applied transactions. Returns the position of the slot too.
+    pub(super) async fn connect(&mut self) -> Result<(Publisher, u64)> {
+        let mut publisher = Publisher::connect(self.subscription, self.session).await?;
+        let log = publisher.log(self.progress.timeline.as_ref(), self.session).await?;
+        let log = log.ok_or_else(|| publisher.missing_slot())?;
+        if let Some(gap) = log.gap(&self.progress) {
+            return self.stop(gap).await;
+        }
+        if !log.is_adopted(&self.progress) {
+            self.commit(&|progress| log.adopt(progress)).await?;
+        }
+        Ok((publisher, log.slot_lsn))
+    }
+
+    /// Stores a gap and fails with it. The publisher's log may grow over the gap, so a later check might miss it.
+    pub(super) async fn stop<T>(&mut self, gap: SqlError) -> Result<T> {
+        let stop = |progress: &mut Progress| {
+            (progress.is_stopped, progress.last_error) = (true, Some(description(&gap)))
+        };
+        self.commit(&stop).await?;
+        Err(gap)
     }
 
     /// Commits the open transaction together with a change of the progress.
