@@ -90,6 +90,33 @@ def follows_until_a_cutover(lab):
     assert_clean(lab, source)
 
 
+def reverts_to_postgres_without_loss(lab):
+    source, target = lab.postgres.create_database("trial"), Database(lab.cluster, "trial")
+    source.sql(SHOP)
+    run(lab, "import", source, "--follow", "--detach")
+    run(lab, "revert", source, fails="needs a cutover with --way-back")
+    run(lab, "cutover", source, "--way-back", lab.cluster.admin.url, fails="does not lead to the database trial")
+    source.sql("UPDATE items SET price = 1 WHERE id = 1")
+    run(lab, "cutover", source, "--way-back", target.url)
+
+    target.sql("INSERT INTO items (name) VALUES ('moved'); DELETE FROM sales WHERE item = 1; SELECT lo_put(4001, 0, 'changed')")
+    target.sql("CREATE TABLE later (n int); INSERT INTO later VALUES (1)")
+    run(lab, "revert", source, fails="create public.later in PostgreSQL\ntrandb: nothing was reverted")
+    source.fails("25006", "DELETE FROM cache")
+    target.sql("INSERT INTO items (name) VALUES ('last')")
+    source.sql("CREATE TABLE later (n int)")
+    run(lab, "revert", source)
+
+    target.fails("25006", "DELETE FROM later")
+    for query in "SELECT * FROM items ORDER BY id", "SELECT * FROM cache ORDER BY n", "TABLE sales", "TABLE later", "SELECT lo_get(4001)":
+        assert source.sql(query) == target.sql(query), query
+    assert source.value("TABLE totals") == 100
+    assert source.value("INSERT INTO items (name) VALUES ('back') RETURNING id") > target.value("SELECT max(id) FROM items")
+    assert not source.sql("TABLE pg_subscription") and not target.sql("TABLE pg_publication")
+    assert_clean(lab, source)
+    assert_clean(lab, target)
+
+
 def keeps_the_settings_of_the_server(lab):
     settings = {
         "timezone": "Europe/Berlin", "datestyle": "ISO, DMY", "search_path": '"a B", public',
@@ -120,14 +147,37 @@ def keeps_amounts_of_money_or_refuses_them(lab):
     assert Database(lab.cluster, "prices").sql("INSERT INTO t DEFAULT VALUES", "SELECT price::numeric FROM t") == [(1500,), (1500,)]
 
 
-def a_cutover_copies_a_recreated_table_and_remembers_a_difference(lab):
+def a_cutover_names_differing_rows_and_copies_a_recreated_table(lab):
     source, target = owned_database(lab, "mistakes"), Database(lab.cluster, "mistakes")
-    source.sql(*(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)" for table in "ab"))
+    source.sql(*(f"CREATE TABLE {table} (id int PRIMARY KEY, n int); INSERT INTO {table} VALUES (1), (2)" for table in "ab"))
     run(lab, "import", source, "--follow", "--detach")
-    target.sql("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY)", "DELETE FROM b")
-    run(lab, "cutover", source, fails="checksums differ")
-    assert target.sql("TABLE a") == [(1,)]
-    run(lab, "cutover", source, fails="found different checksums")
+    target.sql("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY, n int)", "UPDATE b SET n = 0", "UPDATE b SET id = 3 WHERE id = 1")
+    report = run(lab, "cutover", source, fails="checksums differ\ntrandb: no cutover took place").stderr
+    assert "stopping writes" not in report, report
+    for finding in "(id)=(1) is missing in TranDB", "(id)=(2) differs", "(id)=(3) is only in TranDB":
+        assert f"public.b: {finding}" in report, report
+
+    target.sql("DELETE FROM b", "INSERT INTO b VALUES (1), (2)", f"ALTER SUBSCRIPTION {target.value('SELECT subname FROM trandb_subscriptions')} DISABLE")
+    assert "warning" not in run(lab, "cutover", source).stderr
+    assert target.sql("SELECT id FROM a ORDER BY 1") == [(1,), (2,)]
+
+
+def keeps_literals_grantors_floats_and_results_in_the_time_zone(lab):
+    source, target = lab.postgres.create_database("legacy"), Database(lab.cluster, "legacy")
+    source.sql("ALTER DATABASE legacy SET timezone = 'Asia/Tokyo'", "CREATE ROLE manager; CREATE ROLE contractor")
+    source.sql(
+        "CREATE FUNCTION day_of(timestamptz) RETURNS date IMMUTABLE LANGUAGE sql AS 'SELECT $1::date'; CREATE DOMAIN amounts AS real[]",
+        r"""CREATE TABLE events (id real PRIMARY KEY, more amounts DEFAULT '{225735.625}', folder text DEFAULT 'C:\data',
+            at timestamptz DEFAULT '2024-01-02 03:00', day date GENERATED ALWAYS AS (public.day_of(at)) STORED CHECK (day = '2024-01-02'))""",
+        "CREATE UNLOGGED TABLE cache (LIKE events INCLUDING ALL); INSERT INTO events VALUES (225735.625); INSERT INTO cache VALUES (1)",
+        "GRANT SELECT ON events TO manager WITH GRANT OPTION; SET ROLE manager; GRANT SELECT ON events TO contractor; RESET ROLE",
+        "ALTER DATABASE legacy SET standard_conforming_strings = off",
+    )
+    run(lab, "import", source, "--follow", "--detach", "--skip-unsupported")
+    source.sql("INSERT INTO events VALUES (2)")
+    run(lab, "cutover", source)
+    assert target.value("INSERT INTO events VALUES (3) RETURNING folder") == "C:\\data"
+    assert not target.sql("REVOKE SELECT ON events FROM manager CASCADE", "SELECT 1 WHERE has_table_privilege('contractor', 'events', 'SELECT')")
 
 
 def a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb(lab):
@@ -137,7 +187,7 @@ def a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb(lab):
     source.sql("VACUUM FULL t")
     with source.connect() as writer, writer.transaction(force_rollback=True):
         writer.execute("SELECT lo_create(0)")
-        cutover = subprocess.Popen(command(lab.cluster, "cutover", source), stderr=subprocess.PIPE, text=True)
+        cutover = subprocess.Popen(command(lab.cluster, "cutover", source, "--verify-first"), stderr=subprocess.PIPE, text=True)
         source.wait_for("SELECT count(*) > 0 FROM pg_trigger")
         lab.cluster.kill()
     report = cutover.communicate(timeout=120)[1]
@@ -221,8 +271,10 @@ def a_failed_cutover_leaves_postgres_writable(lab):
     run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", fails="differ\ntrandb: no cutover took place")
     with source.connect() as writer, writer.transaction():
         writer.execute("INSERT INTO b VALUES (2)")
-        run(lab, "cutover", source, "--allow-schema-changes", "--wait", "15s", fails="writers of public.b")
-    run(lab, "cutover", source, "--allow-schema-changes", fails="checksums differ")
+        run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", "--wait", "15s", fails="writers of public.b")
+    run(lab, "cutover", source, "--allow-schema-changes", fails="public.a: (n)=(2) is only in TranDB")
+    target.sql("DELETE FROM a WHERE n = 2")
+    run(lab, "cutover", source, "--allow-schema-changes")
     assert target.value("TABLE c") == 3
 
     source.fails("25006", "TRUNCATE a")
@@ -290,7 +342,9 @@ def moves_in_and_out_under_load_and_kills(lab):
             server.start(*nodes)
         eventually("the end of the copy", lambda: reports("following"), 900)
         survive_kills(lab, target)
-        print(re.search("writes were paused.*", run(lab, "cutover", source, "--wait", "3m").stderr)[0])
+        report = run(lab, "cutover", source, "--wait", "3m").stderr
+        assert "will be compared while writes are paused" not in report, report
+        print(re.search("writes were paused.*", report)[0])
         assert importer.wait(60) == 0, log.read_text()
 
     back = lab.postgres.create_database("back", ICU)
@@ -312,6 +366,7 @@ def moves_in_and_out_under_load_and_kills(lab):
 
 if __name__ == "__main__":
     main([follows_until_a_cutover, lists_problems_before_it_changes_anything, a_failed_cutover_leaves_postgres_writable,
-          keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_copies_a_recreated_table_and_remembers_a_difference,
+          keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_names_differing_rows_and_copies_a_recreated_table,
+          keeps_literals_grantors_floats_and_results_in_the_time_zone, reverts_to_postgres_without_loss,
           a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb, refuses_a_privileged_namesake_and_a_generated_key,
           refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

@@ -13,6 +13,16 @@ const SETTINGS: &str = "SET search_path = ''; SET standard_conforming_strings = 
     SET trandb.staleness = 0;
     SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
+/// The settings on which the results of checks, indexes and views can depend, although they are declared immutable.
+pub(super) const STYLES: [&str; 6] = [
+    "TimeZone",
+    "DateStyle",
+    "IntervalStyle",
+    "extra_float_digits",
+    "bytea_output",
+    "default_text_search_config",
+];
+
 /// A step fails after this many attempts, whose pauses add up to 45 s.
 const ATTEMPTS_MAX: u64 = 10;
 
@@ -54,6 +64,13 @@ impl Connection {
 
     pub(super) fn execute(&mut self, sql: &str) -> Result {
         self.client.batch_execute(sql).map_err(|error| self.server.failure(&error))
+    }
+
+    /// Runs work that computes stored values, under the [`STYLES`] that the session began with. After an error the session keeps them.
+    pub(super) fn with_own_styles(&mut self, work: impl FnOnce(&mut Self) -> Result) -> Result {
+        self.execute(&STYLES.map(|name| format!("RESET {name};")).concat())?;
+        work(self)?;
+        self.execute(SETTINGS)
     }
 
     pub(super) fn begin_snapshot(&mut self) -> Result {

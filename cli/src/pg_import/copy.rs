@@ -24,8 +24,20 @@ pub(super) fn load(table: &Table, source: &mut Connection, target: &mut Connecti
     })?
 }
 
+/// Replaces the rows of the target's table, without its triggers and foreign keys.
+pub(super) fn replace(table: &Table, source: &mut Connection, target: &mut Connection) -> Result {
+    target.with_own_styles(|target| {
+        target.execute(&format!(
+            "BEGIN; SET LOCAL session_replication_role = replica; DELETE FROM ONLY {}",
+            table.name
+        ))?;
+        rows(table, source, target)?;
+        target.execute("COMMIT")
+    })
+}
+
 /// Appends the source's rows to the target's table.
-pub(super) fn rows(table: &Table, source: &mut Connection, target: &mut Connection) -> Result {
+fn rows(table: &Table, source: &mut Connection, target: &mut Connection) -> Result {
     let Table { name, label, stored_columns: columns, .. } = table;
     let list = if columns.is_empty() { String::new() } else { format!("({columns})") };
     let (server, statement) = (target.server, format!("COPY {name} {list} FROM STDIN"));

@@ -1,15 +1,14 @@
 //! `trandb postgres cutover` and `abort`.
 //!
-//! Dropping the subscription is the cutover's commit point. A failure before it lets PostgreSQL accept writes again. After it,
+//! The rows are compared before the pause, at a position that both servers share. Dropping the subscription is the cutover's commit point. A failure before it lets PostgreSQL accept writes again. After it,
 //! applications may write to TranDB, so no command changes the target, and only `abort` lifts the fence.
 
 use super::checksums::Comparison;
 use super::connection::{Connection, Result, literal, retry};
 use super::dump::Dump;
 use super::migration::{Endpoints, Migration};
-use super::settings::RESET_STYLES;
 use super::tables::{self, Table};
-use super::{copy, fence, fingerprint, follow, import, large_objects, late_writes};
+use super::{copy, fence, fingerprint, follow, import, large_objects, late_writes, way_back};
 use crate::args::Global;
 use crate::confirm::Confirm;
 use crate::failure::{FAILED, Failure};
@@ -32,9 +31,12 @@ pub(crate) struct Args {
     /// After schema changes, continue although TranDB lacks some tables or sequences.
     #[arg(long, requires = "allow_schema_changes")]
     skip_missing: bool,
-    /// Compare the checksums while writes are paused, and cut over only if they agree.
+    /// Compare all rows while writes are paused, instead of just before.
     #[arg(long)]
     verify_first: bool,
+    /// Keep PostgreSQL up to date for `trandb postgres revert`. It connects to the TranDB database with this URL, as a superuser.
+    #[arg(long, env = "TRANDB_WAY_BACK", hide_env_values = true, value_name = "URL")]
+    way_back: Option<String>,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -51,7 +53,7 @@ struct Cutover<'a> {
     /// The fingerprint of the sequences, from just before they were copied.
     sequence_values: String,
     wait: Duration,
-    /// The result of `--verify-first`.
+    /// The comparison of all rows, if it was made within the pause.
     verified: Option<Comparison>,
 }
 
@@ -59,14 +61,21 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     let migration = Migration::open(&args.endpoints, global)?;
     args.confirm.ask("Stop all writes to the PostgreSQL database?")?;
     let mut cutover = Cutover::prepare(args, &migration)?;
-    cutover.catch_up()?;
+    let is_verified = cutover.get_ready(args, &migration).map_err(|failure| {
+        explain(failure, "no cutover took place: PostgreSQL accepts writes; if TranDB does not follow it, repeat the cutover")
+    })?;
 
     eprintln!(
         "trandb: stopping writes in PostgreSQL; if this command is interrupted, repeat it or run `trandb postgres abort`"
     );
     let paused = Instant::now();
     let drained =
-        cutover.drain().and_then(|()| if args.verify_first { cutover.verify(global) } else { Ok(()) });
+        cutover.drain().and_then(|()| cutover.verify_in_pause(is_verified, global)).and_then(|()| match args
+            .way_back
+        {
+            Some(_) => way_back::create_slot(&migration, &mut migration.target()?),
+            None => Ok(()),
+        });
     if let Err(failure) = drained {
         // This needs no answer from TranDB. Only if the lock's session was lost can another cutover have committed.
         let lifted = cutover
@@ -96,7 +105,8 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
         paused.elapsed().as_secs_f64()
     );
 
-    cutover.finish(&migration).map_err(|failure| {
+    let enable = |_| retry(|| way_back::enable(&migration, &mut migration.source.connect()?));
+    args.way_back.iter().try_for_each(enable).and_then(|()| cutover.finish(&migration)).map_err(|failure| {
         explain(
             failure,
             "the cutover took place; `trandb postgres abort` would let PostgreSQL accept writes again",
@@ -184,6 +194,41 @@ impl<'a> Cutover<'a> {
         })
     }
 
+    /// Catches up, and returns whether the replicated tables have been compared.
+    fn get_ready(&mut self, args: &Args, migration: &Migration<'_>) -> Result<bool> {
+        // An interrupted cutover may have left the subscription disabled, or a part of the way back.
+        follow::resume(migration)?;
+        way_back::remove(migration, &mut self.source)?;
+        if let Some(url) = &args.way_back {
+            way_back::prepare(migration, url, &self.tables, &mut self.source)?;
+        }
+        self.catch_up()?;
+        if args.verify_first {
+            return Ok(false);
+        }
+
+        eprintln!("trandb: comparing the rows, after the open transactions in PostgreSQL have ended");
+        let replicated: Vec<Table> =
+            self.tables.iter().filter(|table| table.is_replicated).cloned().collect();
+        let Self { source, target, .. } = self;
+        let begun = follow::begin_common_snapshot(migration, self.wait, source, target);
+        retry(|| follow::resume(migration))?;
+        let comparison = match begun.and_then(|()| tables::lock(&replicated, source)) {
+            Ok(()) => Some(Comparison::of(&replicated, source, target)?),
+            Err(failure) => {
+                eprintln!(
+                    "trandb: warning: the rows will be compared while writes are paused: {}",
+                    failure.message
+                );
+                None
+            }
+        };
+        source.execute("ROLLBACK")?;
+        target.execute("ROLLBACK")?;
+        comparison.iter().try_for_each(|comparison| comparison.require_agreement(migration.global.output))?;
+        self.catch_up().map(|()| comparison.is_some())
+    }
+
     fn catch_up(&mut self) -> Result {
         let deadline = Instant::now() + self.wait;
         loop {
@@ -198,7 +243,7 @@ impl<'a> Cutover<'a> {
     /// Stops the source's writers, makes the target equal, and begins a snapshot on both.
     fn drain(&mut self) -> Result {
         let Self { source, target, .. } = self;
-        let end = fence::raise(self.name, source)?;
+        let end = fence::raise(self.name, fence::MOVED_TO_TRANDB, source)?;
         fence::wait_for_other_writers(Instant::now() + self.wait, source)?;
         follow::wait_for(self.name, &end, Instant::now() + self.wait, source, target)?;
 
@@ -207,12 +252,7 @@ impl<'a> Cutover<'a> {
             return Err(Failure::new(FAILED, "a table or sequence was created or dropped in PostgreSQL"));
         }
         for table in self.tables.iter().filter(|table| !table.is_replicated) {
-            target.execute(&format!(
-                "BEGIN; SET LOCAL session_replication_role = replica; DELETE FROM ONLY {}",
-                table.name
-            ))?;
-            copy::rows(table, source, target)?;
-            target.execute("COMMIT")?;
+            copy::replace(table, source, target)?;
         }
         large_objects::copy(source, target, self.dump.has_owners)?;
         self.sequence_values = late_writes::sequences(source)?;
@@ -222,15 +262,16 @@ impl<'a> Cutover<'a> {
     }
 
     fn compare(&mut self) -> Result<Comparison> {
-        Comparison::of(&self.tables, &mut self.source, &mut self.target)
+        Comparison::of_all(&self.tables, &mut self.source, &mut self.target)
     }
 
-    fn verify(&mut self, global: &Global) -> Result {
-        let comparison = self.compare()?;
-        if !comparison.agrees() {
-            return comparison.report(global.output);
-        }
-        self.verified = Some(comparison);
+    /// Compares what has not been compared before the pause.
+    fn verify_in_pause(&mut self, are_replicated_verified: bool, global: &Global) -> Result {
+        let is_due = |table: &&Table| !(are_replicated_verified && table.is_replicated);
+        let tables: Vec<Table> = self.tables.iter().filter(is_due).cloned().collect();
+        let comparison = Comparison::of_all(&tables, &mut self.source, &mut self.target)?;
+        comparison.require_agreement(global.output)?;
+        self.verified = Some(comparison).filter(|_| tables.len() == self.tables.len());
         Ok(())
     }
 
@@ -247,9 +288,8 @@ impl<'a> Cutover<'a> {
             .filter_map(|statement| statement.strip_prefix("REFRESH MATERIALIZED VIEW "))
         {
             if self.target.exists(&format!("pg_class WHERE oid = to_regclass({})", literal(view)))? {
-                retry(|| {
-                    migration.target()?.execute(&format!("{RESET_STYLES}; REFRESH MATERIALIZED VIEW {view}"))
-                })?;
+                let refresh = format!("REFRESH MATERIALIZED VIEW {view}");
+                retry(|| migration.target()?.with_own_styles(|target| target.execute(&refresh)))?;
             }
         }
         // Without this record, a repeated command reports the cutover as unverified.
@@ -265,6 +305,7 @@ pub(super) fn abort(migration: &Migration<'_>) -> Result {
     let (name, mut source) = (&migration.name, migration.lock()?);
     let is_known = fence::exists(name, &mut source)?
         || source.exists(&format!("pg_publication WHERE pubname = '{name}'"))?
+        || source.exists(&format!("pg_subscription WHERE starts_with(subname, '{name}')"))?
         || migration.has_database(name)?
         || follow::subscriber(name, &mut migration.cluster()?)?.is_some();
     if !is_known {
@@ -277,6 +318,7 @@ pub(super) fn abort(migration: &Migration<'_>) -> Result {
     fence::lift(name, &mut source)?;
     fence::remove(name, &mut source)
         .map_err(|failure| explain(failure, "PostgreSQL accepts writes; repeat the command"))?;
+    way_back::remove(migration, &mut source)?;
     import::discard(migration, &mut source)?;
     eprintln!("trandb: aborted; PostgreSQL accepts writes");
     if migration.has_database(&migration.database)? {

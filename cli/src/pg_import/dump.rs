@@ -10,6 +10,24 @@ use crate::sql::script::Script;
 
 const WITHOUT_OWNERS: &str = " without owners";
 
+/// The dump's statements that the import's sessions need not run, because they have the same settings or harmless others.
+const SETTINGS_IN_FORCE: [&str; 14] = [
+    "SET statement_timeout = 0",
+    "SET lock_timeout = 0",
+    "SET idle_in_transaction_session_timeout = 0",
+    "SET transaction_timeout = 0",
+    "SET client_encoding = 'UTF8'",
+    "SET client_min_messages = warning",
+    "SET standard_conforming_strings = on",
+    "SELECT pg_catalog.set_config('search_path', '', false)",
+    "SET check_function_bodies = false",
+    "SET xmloption = content",
+    "SET row_security = off",
+    "SET default_tablespace = ''",
+    "SET default_table_access_method = heap",
+    "SET default_with_oids = false",
+];
+
 #[derive(Default)]
 pub(super) struct Dump {
     /// Whether it sets owners and privileges.
@@ -18,7 +36,7 @@ pub(super) struct Dump {
     /// Includes the primary keys, because adding one later rewrites its table.
     pub(super) before_rows: Vec<String>,
     pub(super) after_rows: Vec<String>,
-    /// The database's owner, privileges and settings. These follow the rows, so that they do not affect the import's sessions.
+    /// The database's owner, privileges and settings. Except for its styles, these follow the rows, so that they do not affect the import's sessions.
     pub(super) properties: Vec<String>,
     /// The materialized views, in the order of their dependencies. They are refreshed under the database's settings.
     pub(super) refreshes: Vec<String>,
@@ -40,13 +58,7 @@ impl Dump {
             "--lock-wait-timeout=60000",
         ];
 
-        let prints_dollars = settings::holds_for_currency("(-1000)::money::text = '-$1,000.00'", source)?;
-        let server = if prints_dollars {
-            migration.source.clone()
-        } else {
-            migration.source.with_setting("lc_monetary=C")
-        };
-
+        let server = settings::for_dump(&migration.source, source)?;
         let properties = settings::of_server(&migration.source, &migration.name)?;
         let column_versions = source.rows(&format!(
             "SELECT 'columns of ' || c.oid::regclass,
@@ -59,17 +71,30 @@ impl Dump {
         {
             let text =
                 finish(server.spawn("pg_dump", "", &[&common[..], section, options].concat())?, source)?;
-            let mut script = Script::new(&text[..]);
+            let (mut script, mut grantor) = (Script::new(&text[..]), None::<String>);
             while let Some(statement) = script.next()? {
                 let (words, text) = (statement.words.join(" "), statement.text);
-                // The session has its own settings. Comments and function bodies are the user's text, whatever they mention.
+                if let Some(role) = text.strip_prefix("SET SESSION AUTHORIZATION ") {
+                    grantor = Some(role.to_owned());
+                    continue;
+                } else if text == "RESET SESSION AUTHORIZATION" {
+                    grantor = None;
+                    continue;
+                }
+                // Comments and function bodies are the user's text, whatever they mention.
                 let head = text.split(['\'', '\n']).next().unwrap_or_default();
-                if ["\\", "SET ", "SELECT pg_catalog.set_config("].iter().any(|start| text.starts_with(start))
+                if text.starts_with('\\')
+                    || SETTINGS_IN_FORCE.contains(&text.as_str())
                     || names_import_object(head)
                     || enables_fence(&text)
                 {
                     continue;
                 }
+                // They are one step, so that the role does not outlast a grant that is skipped.
+                let text = match &grantor {
+                    Some(role) => format!("SET ROLE {role}; {text}; RESET ROLE"),
+                    None => text,
+                };
 
                 let is_on_database = ["ALTER DATABASE ", " ON DATABASE ", " IN DATABASE "]
                     .iter()

@@ -1,4 +1,4 @@
-//! Makes the tables of the source refuse writes, with a statement trigger on each.
+//! Makes the tables of a database refuse writes, with a statement trigger on each.
 //!
 //! Creating a trigger waits for the table's writers, also for prepared transactions. Unlike a read-only default, the trigger applies to
 //! open sessions, and no session can override it. Reads continue, and so does a subscription that replicates back from TranDB.
@@ -25,14 +25,29 @@ pub(super) fn is_raised(name: &str, source: &mut Connection) -> Result<bool> {
         .exists(&format!("pg_proc WHERE pronamespace = to_regnamespace('{name}') AND prosrc LIKE '%RAISE%'"))
 }
 
+/// A subscription fires statement triggers only for TRUNCATE.
+const IS_SUBSCRIPTION: &str = "(SELECT backend_type FROM pg_catalog.pg_stat_activity WHERE pid = pg_catalog.pg_backend_pid()) ~ '^logical replication'";
+
+pub(super) const MOVED_TO_TRANDB: &str = "this database has moved to TranDB";
+
+fn refuse_unless(name: &str, condition: &str, message: &str) -> String {
+    let refusal = format!("RAISE read_only_sql_transaction USING MESSAGE = '{message}';");
+    define(name, &format!("IF {condition} THEN RETURN NULL; END IF; {refusal}"))
+}
+
+/// Lets this session write through the fence in PostgreSQL, too.
+pub(super) fn admit_session(name: &str, source: &mut Connection) -> Result {
+    let condition =
+        format!("{IS_SUBSCRIPTION} OR pg_catalog.current_setting('{name}.admitted', true) = 'on'");
+    source
+        .execute(&format!("SET {name}.admitted = 'on'; {}", refuse_unless(name, &condition, MOVED_TO_TRANDB)))
+}
+
 /// Returns a WAL position that follows every write to the tables.
-pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
-    // A subscription fires statement triggers only for TRUNCATE.
-    let refusal = "IF (SELECT backend_type FROM pg_catalog.pg_stat_activity WHERE pid = pg_catalog.pg_backend_pid()) ~ '^logical replication'
-        THEN RETURN NULL; END IF; RAISE read_only_sql_transaction USING MESSAGE = 'this database has moved to TranDB';";
+pub(super) fn raise(name: &str, message: &str, source: &mut Connection) -> Result<String> {
     source.execute(&format!(
         "SET synchronous_commit = off; CREATE SCHEMA IF NOT EXISTS {name}; {}",
-        define(name, refusal)
+        refuse_unless(name, IS_SUBSCRIPTION, message)
     ))?;
 
     let tables = format!(
@@ -55,7 +70,7 @@ pub(super) fn raise(name: &str, source: &mut Connection) -> Result<String> {
 
     // This commit also flushes the triggers, and the application's asynchronous commits.
     source.execute(&format!(
-        "SET synchronous_commit = on; COMMENT ON SCHEMA {name} IS 'Refuses writes after a cutover to TranDB'"
+        "SET synchronous_commit = on; COMMENT ON SCHEMA {name} IS 'Refuses writes, because {message}'"
     ))?;
     source.value("SELECT pg_current_wal_flush_lsn()")
 }

@@ -4,12 +4,15 @@ use super::connection::{Connection, Result, literal, sleep};
 use super::migration::Migration;
 use super::source::finish;
 use super::tables::Table;
-use crate::failure::{FAILED, Failure};
+use crate::failure::{FAILED, Failure, UNAVAILABLE};
 use std::io::{BufRead, BufReader, Write};
 use std::time::Duration;
 use tokio::time::Instant;
 
 pub(super) const POLL: Duration = Duration::from_millis(20);
+
+/// Creating the import's slot fails if a transaction that it waits for stays open for longer.
+const SLOT_WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// Dropping a slot fails if its consumer has not disconnected after this time.
 const DISCONNECT_MAX: Duration = Duration::from_secs(30);
@@ -30,12 +33,23 @@ pub(super) fn publish(
         source.execute(&format!("ALTER PUBLICATION {name} ADD TABLE ONLY {}", table.name))?;
     }
 
-    // Only a replication connection exports a slot's snapshot, and the `postgres` crate cannot open one.
     eprintln!("trandb: creating the slot {name}, which waits for open transactions in PostgreSQL");
+    begin_at_new_slot(migration, name, SLOT_WAIT_MAX, source).map(drop)
+}
+
+/// Creates a slot, and begins a transaction in `source` that sees exactly the commits before the returned position. `slot` may end with `TEMPORARY`.
+fn begin_at_new_slot(
+    migration: &Migration<'_>,
+    slot: &str,
+    wait: Duration,
+    source: &mut Connection,
+) -> Result<String> {
+    // Only a replication connection exports a slot's snapshot, and the `postgres` crate cannot open one.
     let mut psql =
         migration.source.spawn("psql", "replication=database", &["-XqtA", "--set=ON_ERROR_STOP=1"])?;
     let command = format!(
-        "SET lock_timeout = '10min'; CREATE_REPLICATION_SLOT {name} LOGICAL pgoutput EXPORT_SNAPSHOT;\n"
+        "SET lock_timeout = {}; CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput EXPORT_SNAPSHOT;\n",
+        wait.as_millis().max(1)
     );
     let mut row = String::new();
     let exchanged = psql
@@ -44,14 +58,54 @@ pub(super) fn publish(
         .expect("is piped")
         .write_all(command.as_bytes())
         .and_then(|()| BufReader::new(psql.stdout.as_mut().expect("is piped")).read_line(&mut row));
-    let imported = match (exchanged, row.split('|').nth(2)) {
-        (Ok(_), Some(snapshot)) => source.execute(&format!(
-            "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT {}",
-            literal(snapshot)
-        )),
+    let imported = match (exchanged, &row.split('|').collect::<Vec<_>>()[..]) {
+        (Ok(_), [_, position, snapshot, ..]) => {
+            let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+            let imported =
+                source.execute(&format!("{begin}; SET TRANSACTION SNAPSHOT {}", literal(snapshot)));
+            imported.map(|()| (*position).to_owned())
+        }
         _ => Err(Failure::new(FAILED, "psql did not return the slot's snapshot")),
     };
     finish(psql, source).and(imported)
+}
+
+/// Begins a transaction on each server that sees the same commits of the source, whose writers go on. The subscription is disabled meanwhile,
+/// and [`resume`] must follow.
+pub(super) fn begin_common_snapshot(
+    migration: &Migration<'_>,
+    wait: Duration,
+    source: &mut Connection,
+    target: &mut Connection,
+) -> Result {
+    let name = &migration.name;
+    let disable_at = |lsn: &str| format!("ALTER SUBSCRIPTION {name} SET (disable_at_lsn = {lsn})");
+    target.execute(&format!("{}; ALTER SUBSCRIPTION {name} DISABLE", disable_at("NONE")))?;
+    let position = literal(&begin_at_new_slot(migration, &format!("{name}_verify TEMPORARY"), wait, source)?);
+    target.execute(&format!("{}; ALTER SUBSCRIPTION {name} ENABLE", disable_at(&position)))?;
+
+    let deadline = Instant::now() + wait;
+    let arrived = format!(
+        "trandb_subscriptions WHERE subname = '{name}' AND state = 'disabled' AND applied_lsn = {position}"
+    );
+    while !target.exists(&arrived)? {
+        if Instant::now() >= deadline {
+            let message = format!("TranDB has not reached {position}: {}", last_error(name, target)?);
+            return Err(Failure::new(FAILED, message.trim_end_matches(": ")));
+        }
+        sleep(POLL);
+    }
+    target.begin_snapshot()
+}
+
+/// Lets the subscription follow without a limit.
+pub(super) fn resume(migration: &Migration<'_>) -> Result {
+    let (name, mut target) = (&migration.name, migration.target()?);
+    match target.execute(&format!("ALTER SUBSCRIPTION {name} SET (disable_at_lsn = NONE)")) {
+        Err(failure) if failure.exit == UNAVAILABLE => Err(failure),
+        // A cluster that refuses the option has no limit.
+        _ => target.execute(&format!("ALTER SUBSCRIPTION {name} ENABLE")),
+    }
 }
 
 pub(super) fn unpublish(name: &str, source: &mut Connection) -> Result {

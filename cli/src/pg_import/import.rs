@@ -145,6 +145,11 @@ fn fill(
     (dump, fingerprint): (&Dump, &str),
     source: &mut Connection,
 ) -> Result<Comparison> {
+    for statement in
+        dump.properties.iter().filter(|statement| settings::sets_style(statement, &migration.name))
+    {
+        migration.cluster()?.execute(statement)?;
+    }
     let target = &mut migration.connect(&migration.name)?;
     apply(&dump.before_rows, "tables", target)?;
 
@@ -155,7 +160,7 @@ fn fill(
     } else {
         source.begin_snapshot()?;
     }
-    lock_tables(&tables, source)?;
+    tables::lock(&tables, source)?;
     let changes =
         fingerprint::changes(fingerprint, &Dump::read(migration, source, !args.no_owner)?.fingerprint());
     if !changes.is_empty() {
@@ -163,40 +168,21 @@ fn fill(
         return Err(Failure::new(FAILED, format!("{message}\ntrandb: import again")));
     }
 
-    for table in &tables {
-        copy::load(table, source, target)?;
-    }
-    large_objects::copy(source, target, !args.no_owner)?;
-    copy::sequences(&tables::imported('S', source, target)?, source, target)?;
-    target.execute("ANALYZE")?;
-    apply(&dump.after_rows, "indexes and constraints", target)?;
+    target.with_own_styles(|target| {
+        tables.iter().try_for_each(|table| copy::load(table, source, target))?;
+        large_objects::copy(source, target, !args.no_owner)?;
+        copy::sequences(&tables::imported('S', source, target)?, source, target)?;
+        target.execute("ANALYZE")?;
+        apply(&dump.after_rows, "indexes and constraints", target)
+    })?;
 
-    let comparison = Comparison::of(&tables, source, target)?;
+    let comparison = Comparison::of_all(&tables, source, target)?;
     target.execute(&dump.properties.join(";"))?;
     if !dump.refreshes.is_empty() {
         let target = &mut migration.connect(&migration.name)?;
-        target.execute(settings::RESET_STYLES)?;
-        apply(&dump.refreshes, "materialized views", target)?;
+        target.with_own_styles(|target| apply(&dump.refreshes, "materialized views", target))?;
     }
     Ok(comparison)
-}
-
-/// A table that is truncated or rewritten looks empty to an earlier snapshot. The locks prevent that, and the check detects it for the
-/// time before them: `pg_class` is read at the snapshot, but `pg_relation_filenode` is not.
-fn lock_tables(tables: &[tables::Table], source: &mut Connection) -> Result {
-    for table in tables {
-        source.execute(&format!("LOCK TABLE ONLY {} IN ACCESS SHARE MODE", table.name))?;
-    }
-    let replaced = format!(
-        "{} AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(c.oid)",
-        tables::RELATIONS
-    );
-    match source.exists(&replaced)? {
-        true => {
-            Err(Failure::new(crate::failure::UNAVAILABLE, "a table was truncated or rewritten in PostgreSQL"))
-        }
-        false => Ok(()),
-    }
 }
 
 fn apply(statements: &[String], objects: &str, target: &mut Connection) -> Result {

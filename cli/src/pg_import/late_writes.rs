@@ -30,10 +30,13 @@ pub(super) fn record(name: &str, sequences: &str, dump: &Dump, source: &mut Conn
     source.execute(&format!("COMMENT ON SCHEMA {name} IS {}", literal(&comment)))
 }
 
+pub(super) fn recorded(name: &str, source: &mut Connection) -> Result<String> {
+    source.value(&format!("SELECT obj_description('{name}'::regnamespace, 'pg_namespace')"))
+}
+
 /// Fails if the source has changed since the cutover. A sequence only warns, because clients often advance it for a refused insert.
 pub(super) fn check(migration: &Migration<'_>, source: &mut Connection) -> Result {
-    let recorded = source
-        .value(&format!("SELECT obj_description('{}'::regnamespace, 'pg_namespace')", migration.name))?;
+    let recorded = recorded(&migration.name, source)?;
     if fingerprint::is_empty(&recorded) {
         return Err(Failure::new(
             FAILED,

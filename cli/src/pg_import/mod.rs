@@ -17,9 +17,11 @@ mod large_objects;
 mod late_writes;
 mod migration;
 mod roles;
+mod row_hashes;
 mod settings;
 mod source;
 mod tables;
+mod way_back;
 
 use crate::args::Global;
 use crate::confirm::Confirm;
@@ -33,6 +35,8 @@ pub(crate) enum Command {
     Import(import::Args),
     /// End an import that follows: stop writes in PostgreSQL, apply the last changes, and set the sequences.
     Cutover(cutover::Args),
+    /// After a cutover with --way-back: stop writes in TranDB, apply the last changes in PostgreSQL, and let that accept writes again.
+    Revert(way_back::Args),
     /// Compare the checksums of all rows in two idle databases; exit 1 if they differ.
     Verify(Endpoints),
     /// Stop following, remove the import's objects from PostgreSQL, and let it accept writes again.
@@ -48,6 +52,7 @@ pub(crate) fn run(command: Command, global: &Global) -> Result<ExitCode, Failure
     match command {
         Command::Import(args) => import::run(&args, global)?,
         Command::Cutover(args) => cutover::run(&args, global)?,
+        Command::Revert(args) => way_back::revert(&args, global)?,
         Command::Verify(endpoints) => checksums::verify(&Migration::open(&endpoints, global)?)?,
         Command::Abort { endpoints, confirm } => {
             let migration = Migration::open(&endpoints, global)?;

@@ -1,6 +1,6 @@
 //! The settings of the PostgreSQL server that change the results of queries. `pg_dump` has only those of the database.
 
-use super::connection::{Connection, Result, identifier};
+use super::connection::{Connection, Result, STYLES, identifier};
 use super::source::Source;
 
 /// The `value` of the setting `name`, as `SET` takes it. Each element of a search path is a literal of its own.
@@ -12,10 +12,6 @@ pub(super) const QUOTED_VALUE: &str = r#"CASE WHEN name <> 'search_path' THEN qu
 const CARRIED: &str = "'TimeZone', 'DateStyle', 'IntervalStyle', 'extra_float_digits', 'bytea_output', 'search_path',
     'default_text_search_config', 'default_transaction_isolation', 'standard_conforming_strings', 'transform_null_equals',
     'array_nulls', 'timezone_abbreviations', 'xmloption', 'xmlbinary'";
-
-/// Gives a session the database's time zone and styles back, on which the rows of a materialized view can depend.
-pub(super) const RESET_STYLES: &str =
-    "RESET TimeZone; RESET DateStyle; RESET IntervalStyle; RESET extra_float_digits; RESET bytea_output";
 
 /// The statements that give a database the server's settings.
 pub(super) fn of_server(source: &Source, database: &str) -> Result<Vec<String>> {
@@ -35,6 +31,27 @@ pub(super) fn of_server(source: &Source, database: &str) -> Result<Vec<String>> 
     Ok(carried
         .map(|[name, value]| format!("ALTER DATABASE {database} SET {} TO {value}", identifier(name)))
         .collect())
+}
+
+/// Whether a statement gives the database one of the [`STYLES`].
+pub(super) fn sets_style(statement: &str, database: &str) -> bool {
+    let setting = statement.strip_prefix(&format!("ALTER DATABASE {database} SET "));
+    setting
+        .and_then(|rest| rest.split(' ').next())
+        .is_some_and(|name| STYLES.contains(&name.trim_matches('"')))
+}
+
+/// The source with the settings under which `pg_dump` writes literals as the import reads them. A pooler may refuse any, so each is set only
+/// if it differs.
+pub(super) fn for_dump(server: &Source, source: &mut Connection) -> Result<Source> {
+    let mut server = server.clone();
+    if !holds_for_currency("(-1000)::money::text = '-$1,000.00'", source)? {
+        server = server.with_setting("lc_monetary=C");
+    }
+    if source.exists("pg_settings WHERE name = 'standard_conforming_strings' AND reset_val = 'off'")? {
+        server = server.with_setting("standard_conforming_strings=on");
+    }
+    Ok(server)
 }
 
 /// Evaluates a condition under the source's own `lc_monetary`.

@@ -1,6 +1,7 @@
 //! Lists the relations of the source.
 
 use super::connection::{Connection, Result, identifier};
+use crate::failure::{Failure, UNAVAILABLE};
 use std::collections::BTreeSet;
 
 /// The user's relations `c` in their schemas `n`, without temporary ones and those of extensions.
@@ -9,6 +10,7 @@ pub(super) const RELATIONS: &str = "pg_class c JOIN pg_namespace n ON n.oid = re
     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')";
 
 /// A table or a sequence. All names are quoted.
+#[derive(Clone)]
 pub(super) struct Table {
     pub(super) name: String,
     /// The name for messages.
@@ -50,4 +52,18 @@ pub(super) fn imported(kind: char, source: &mut Connection, target: &mut Connect
         eprintln!("trandb: warning: {} is not imported", table.label);
     }
     Ok(tables)
+}
+
+/// A table that is truncated or rewritten looks empty to an earlier snapshot. The locks prevent that, and the check detects it for the
+/// time before them: `pg_class` is read at the snapshot, but `pg_relation_filenode` is not.
+pub(super) fn lock(tables: &[Table], source: &mut Connection) -> Result {
+    for table in tables {
+        source.execute(&format!("LOCK TABLE ONLY {} IN ACCESS SHARE MODE", table.name))?;
+    }
+    let replaced =
+        format!("{RELATIONS} AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(c.oid)");
+    match source.exists(&replaced)? {
+        true => Err(Failure::new(UNAVAILABLE, "a table was truncated or rewritten in PostgreSQL")),
+        false => Ok(()),
+    }
 }
