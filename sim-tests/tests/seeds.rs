@@ -154,7 +154,7 @@ fn a_few_storms_hold() {
 }
 
 #[test]
-#[ignore = "ci/scenarios"]
+#[ignore = "long/searches"]
 fn storms_include_splits_and_data_models() {
     let (ok, report) = simulate(&["--seeds", "4..11"]);
     assert!(ok, "{report}");
@@ -265,7 +265,7 @@ fn a_sweep_fails_if_a_required_counter_stays_at_zero() {
 
 /// The scenarios of bugs that the simulation found, one seed of each: `just simulate --scenario NAME --seeds 1..31` runs more.
 #[test]
-#[ignore = "ci/scenarios"]
+#[ignore = "long/searches"]
 fn named_scenarios_hold() {
     for scenario in [
         "voter_demotion",
@@ -640,7 +640,7 @@ fn find(planted: &str, first: u32) {
 
 /// Of the faults that storms seldom have many of, one each, and nothing else.
 #[test]
-#[ignore = "ci/scenarios"]
+#[ignore = "long/searches"]
 fn single_faults_hold() {
     for fault in ["amnesia", "pause", "full-disk", "io-error", "clock-drift"] {
         let (ok, report) = simulate(&["--seed", "17", "--without-weather", "--only-fault", fault]);

@@ -41,7 +41,7 @@ fn all_scripts_give_the_recorded_results() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long/components: takes minutes"]
 fn scripts_give_the_same_results_to_a_plain_owner_in_a_second_database() {
     check_scripts(|steps| {
         let cluster = Cluster::single(&["--partitions", "2"]);
@@ -61,7 +61,7 @@ fn scripts_give_the_same_results_to_a_plain_owner_in_a_second_database() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "long/components: takes minutes"]
 fn scripts_give_the_same_results_on_disk_across_restarts_splits_and_dropped_tables() {
     let evictions =
         std::env::var("SCRIPT_EVICTIONS").map_or(EVICTIONS, |count| count.parse().expect("a number"));

@@ -25,6 +25,7 @@ impl Sessions {
 }
 
 #[test]
+#[ignore = "long/components: takes a minute"]
 fn sets_of_rows_beyond_memory() {
     let mut sessions = Sessions::new();
     // 30,000 rows, of which 10,000 are there twice, and 25,000 rows, of which 5,000 are there three times.
@@ -89,6 +90,7 @@ const MANY: &str =
     "(SELECT n, n * 7919 % 40009 / 5 AS k, repeat('x', 60) AS t FROM generate_series(1, 40000) AS n) AS r";
 
 #[test]
+#[ignore = "long/components: takes a minute"]
 fn window_functions_over_a_partition_beyond_memory() {
     let mut sessions = Sessions::new();
     let windows = "WINDOW n AS (ORDER BY n), k AS (ORDER BY k), kn AS (ORDER BY k, n)";
@@ -264,6 +266,7 @@ fn semi_and_anti_joins_beyond_memory() {
 
 /// Each of these plans expects far fewer rows than there are.
 #[test]
+#[ignore = "long/components: takes a minute"]
 fn plans_adapt_to_wrong_estimates() {
     let mut sessions = Sessions::new();
     let update = |part| {
