@@ -30,16 +30,25 @@ pub enum Unfit {
     DiskReadOnly,
     /// Its memory stays full, or did so recently.
     OutOfMemory,
+    /// Its disk or memory works now, but has failed it repeatedly.
+    Probation,
 }
 
 impl Unfit {
     /// All reasons.
-    pub const ALL: [Self; 5] =
-        [Self::DiskStalled, Self::DiskSlow, Self::DiskFull, Self::DiskReadOnly, Self::OutOfMemory];
+    pub const ALL: [Self; 6] = [
+        Self::DiskStalled,
+        Self::DiskSlow,
+        Self::DiskFull,
+        Self::DiskReadOnly,
+        Self::OutOfMemory,
+        Self::Probation,
+    ];
 
     /// The label of `trandb_unfit`.
     pub fn label(self) -> &'static str {
-        ["disk_stalled", "disk_slow", "disk_full", "disk_read_only", "out_of_memory"][self as usize]
+        ["disk_stalled", "disk_slow", "disk_full", "disk_read_only", "out_of_memory", "probation"]
+            [self as usize]
     }
 
     /// Whether its disk takes no puts.
@@ -56,6 +65,7 @@ impl std::fmt::Display for Unfit {
             Self::DiskFull => "its disk is full",
             Self::DiskReadOnly => "its disk is read-only",
             Self::OutOfMemory => "it is out of memory",
+            Self::Probation => "it is on probation after repeated faults",
         })
     }
 }

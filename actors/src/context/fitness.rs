@@ -10,7 +10,7 @@ use super::{NodeContext, Routes};
 use trandb_cluster::health::{IS_UNFIT, Unfit};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId, PartitionId};
-use trandb_controller::is_majority;
+use trandb_controller::{is_majority, outranks};
 
 /// The bytes that may wait for a slow or stalled disk before followers refuse further entries.
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
@@ -37,12 +37,11 @@ impl NodeContext {
         self.is_node_up(node) && !routes.stopping.contains(&node) && self.unfit_at(routes, node).is_none()
     }
 
-    /// Whether a node would lead better than one that is unfit. A slow disk is still better than a stalled one.
+    /// Whether a node would lead better than one that is unfit.
     pub(crate) fn is_fitter(&self, routes: &Routes, node: NodeId, than: NodeId) -> bool {
-        let verdicts = (self.unfit_at(routes, node), self.unfit_at(routes, than));
         self.is_node_up(node)
             && !routes.stopping.contains(&node)
-            && matches!(verdicts, (None, _) | (Some(Unfit::DiskSlow), Some(Unfit::DiskStalled)))
+            && self.unfit_at(routes, than).is_some_and(|unfit| outranks(self.unfit_at(routes, node), unfit))
     }
 
     /// Whether a node should leave the leadership of a group to others.

@@ -46,7 +46,10 @@ async fn judge(context: &NodeContext, announce: watch::Sender<bool>) {
         if std::mem::replace(&mut was_short, context.storage.is_short()) != was_short {
             context.tell_router(RouterMessage::Publish);
         }
-        if verdict == Some(Unfit::DiskSlow) && sample.syncs == 0 && context.log.queued_bytes() == 0 {
+        if matches!(verdict, Some(Unfit::DiskSlow | Unfit::Probation))
+            && sample.syncs == 0
+            && context.log.queued_bytes() == 0
+        {
             probe(context);
         }
         sleep(INTERVAL).await;

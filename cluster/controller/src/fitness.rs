@@ -78,8 +78,11 @@ impl Fitness {
             };
             self.fault = Some((fault, now_ms));
         }
-        let on_probation = self.fault.filter(|(_, seen_at)| now_ms < seen_at + self.probation_ms);
-        is_stalled.then_some(Unfit::DiskStalled).or(sample.disk).or(on_probation.map(|(fault, _)| fault))
+        let recent = self.fault.and_then(|(fault, seen_at)| match now_ms - seen_at {
+            since_ms if since_ms < PROBATION_MS => Some(fault),
+            since_ms => (since_ms < self.probation_ms).then_some(Unfit::Probation),
+        });
+        is_stalled.then_some(Unfit::DiskStalled).or(sample.disk).or(recent)
     }
 
     /// Whether most of the recent syncs were slow, or slow ones took most of the time.
@@ -88,6 +91,16 @@ impl Fitness {
         let slow = sum(|sample| sample.slow_syncs);
         slow >= SLOW_SYNCS_MIN
             && (2 * slow >= sum(|sample| sample.syncs) || 2 * sum(|sample| sample.slow_ms) >= WINDOW_MS)
+    }
+}
+
+/// Whether a node with the first verdict leads better than an unfit one with the second.
+pub fn outranks(verdict: Option<Unfit>, unfit: Unfit) -> bool {
+    match verdict {
+        None => true,
+        Some(Unfit::Probation) => unfit != Unfit::Probation,
+        Some(Unfit::DiskSlow) => unfit == Unfit::DiskStalled,
+        Some(_) => false,
     }
 }
 
@@ -133,6 +146,20 @@ mod tests {
         let alternating = |at: u64| if at % 60_000 < 10_000 { SLOW } else { FAST };
         let verdicts = changes(3_600_000, alternating);
         assert_eq!(verdicts.iter().filter(|(_, verdict)| verdict.is_none()).count(), 2, "{verdicts:?}");
+    }
+
+    #[test]
+    fn a_long_probation_outranks_a_disk_that_is_slow_now() {
+        let twice = |at: u64| if at % 60_000 < 10_000 { SLOW } else { FAST };
+        let verdicts = Vec::from_iter(changes(119_000, twice).into_iter().map(|(_, verdict)| verdict));
+        assert_eq!(
+            verdicts,
+            [Some(Unfit::DiskSlow), None, Some(Unfit::DiskSlow), Some(Unfit::Probation), None]
+        );
+        assert!(outranks(Some(Unfit::Probation), Unfit::DiskSlow));
+        for (one, other) in Unfit::ALL.into_iter().flat_map(|one| Unfit::ALL.map(|other| (one, other))) {
+            assert!(!(outranks(Some(one), other) && outranks(Some(other), one)), "{one:?} and {other:?}");
+        }
     }
 
     #[test]

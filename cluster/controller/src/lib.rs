@@ -12,7 +12,7 @@ mod policies;
 pub mod removal;
 mod resize;
 
-pub use fitness::{Fitness, Sample, is_majority};
+pub use fitness::{Fitness, Sample, is_majority, outranks};
 pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
 pub use leaders::relieve_busiest;
 pub use planner::{NodeState, Placed, Planner, Status};

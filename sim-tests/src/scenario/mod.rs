@@ -101,6 +101,7 @@ pub const SCENARIOS: &[Scenario] = &[
     sick_disks::STALLED,
     sick_disks::SLOW,
     sick_disks::FLAPPING,
+    sick_disks::BESIDE_PROBATION,
     sick_disks::ALL_SLOW,
     leadership_transfer::SCENARIO,
     followers_restart_in_lease::SCENARIO,

@@ -39,6 +39,14 @@ pub(super) const FLAPPING: Scenario = Scenario {
     script: |cluster, plan, board| -> Script { Box::pin(flapping(cluster, plan, board)) },
 };
 
+/// A disk is slow while another node is on probation.
+pub(super) const BESIDE_PROBATION: Scenario = Scenario {
+    name: "slow_disk_beside_probation",
+    about: "the disk of the oracle's node is slow while another node is on probation: the others regain their speed",
+    plan: |seed| Plan { limit: Duration::from_secs(240), ..light_plan(seed) },
+    script: |cluster, plan, board| -> Script { Box::pin(beside_probation(cluster, plan, board)) },
+};
+
 /// All disks are slow.
 pub(super) const ALL_SLOW: Scenario = Scenario {
     name: "all_disks_slow",
@@ -66,6 +74,9 @@ const UNFIT_MAX: Duration = Duration::from_secs(25);
 
 /// Outlasts the recovery and the checks after it.
 const STALL: Duration = Duration::from_secs(9);
+
+/// Just long enough to make a node unfit.
+const SHORT_STALL: Duration = Duration::from_secs(2);
 
 const SLOW_SYNC: Duration = Duration::from_millis(250);
 
@@ -155,6 +166,29 @@ async fn flapping(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result
         flap(&cluster, sick).await;
     }
     expect_stable(&liveness, &before, LATE_MOVES_MAX, "while a disk alternates").await?;
+    liveness.ends_well().await
+}
+
+async fn beside_probation(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
+    let (liveness, recovered) = form(&cluster, &plan, &board).await?;
+    // After two relapses, probation lasts a minute.
+    for relapse in 0..=2 {
+        cluster.host(recovered).disk_delay().stall(SHORT_STALL);
+        if relapse < 2 {
+            sleep(SHORT_STALL).await;
+            await_fit(&liveness, Instant::now() + 2 * UNFIT_MAX).await?;
+        }
+    }
+    sleep(UNFIT_MAX).await;
+    expect_unfit(&cluster, &liveness, recovered, "it is on probation after repeated faults", true).await?;
+
+    let sick = cluster.leader_of(0).await.ok_or("no system leader")?;
+    let healthy = Probes::new(&cluster, &board, &others(sick), FAST_REQUEST_MAX)?;
+    cluster.host(sick).disk_delay().slow(SLOW_SYNC);
+    healthy.recover(Instant::now(), SLOW_RECOVERY_MAX, "a disk became slow").await?;
+    expect_no_leader_on(&cluster, &liveness, sick).await?;
+
+    cluster.host(sick).disk_delay().slow(Duration::ZERO);
     liveness.ends_well().await
 }
 
