@@ -8,6 +8,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
+/// A thread ends after so long without a job, which frees its stack and its cache in the allocator.
+const IDLE_MAX: Duration = Duration::from_secs(10);
+
 type Job = Box<dyn FnOnce() + Send>;
 
 /// How long a job takes in the simulation.
@@ -25,6 +28,7 @@ struct Shared {
     name: &'static str,
     threads_max: usize,
     is_background: bool,
+    idle_max: Duration,
     queue: Mutex<Queue>,
     has_jobs: Condvar,
     /// Each thread holds a receiver.
@@ -42,8 +46,25 @@ pub struct Pool(Mode);
 impl Pool {
     /// Up to `threads_max` threads, started on demand. Background threads have a lower priority.
     pub fn threads(name: &'static str, threads_max: usize, is_background: bool) -> Self {
+        Self::with_idle_max(name, threads_max, is_background, IDLE_MAX)
+    }
+
+    fn with_idle_max(
+        name: &'static str,
+        threads_max: usize,
+        is_background: bool,
+        idle_max: Duration,
+    ) -> Self {
         let (queue, has_jobs, alive) = (Mutex::default(), Condvar::new(), watch::Sender::new(()));
-        Self(Mode::Threads(Arc::new(Shared { name, threads_max, is_background, queue, has_jobs, alive })))
+        Self(Mode::Threads(Arc::new(Shared {
+            name,
+            threads_max,
+            is_background,
+            idle_max,
+            queue,
+            has_jobs,
+            alive,
+        })))
     }
 
     /// Runs jobs on the caller's runtime: for the simulation, where threads would not be reproducible.
@@ -135,8 +156,14 @@ impl Shared {
         while !queue.is_stopped {
             let Some(job) = queue.jobs.pop_front() else {
                 queue.idle += 1;
-                queue = self.has_jobs.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                let (woken, wait) =
+                    self.has_jobs.wait_timeout(queue, self.idle_max).unwrap_or_else(PoisonError::into_inner);
+                queue = woken;
                 queue.idle -= 1;
+                if wait.timed_out() && queue.jobs.is_empty() {
+                    queue.threads -= 1;
+                    return;
+                }
                 continue;
             };
             drop(queue);
@@ -160,6 +187,16 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn an_idle_thread_ends_and_the_next_job_starts_another() {
+        let pool = Pool::with_idle_max("test", 1, false, Duration::from_millis(1));
+        let Mode::Threads(shared) = &pool.0 else { unreachable!() };
+        let thread = || pool.run(|| Ok(std::thread::current().id()));
+        let first = thread().await.unwrap();
+        tokio::time::timeout(Duration::from_secs(30), shared.alive.closed()).await.unwrap();
+        assert_ne!(thread().await.unwrap(), first);
+    }
 
     #[tokio::test]
     async fn a_blocked_or_panicking_job_holds_up_no_other() {
