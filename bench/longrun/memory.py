@@ -4,6 +4,8 @@ The measure is a node's anonymous resident memory, which excludes the program's 
 
 - The mean of all nodes in the last quarter of the run, against the second quarter. This finds growth that survives a restart.
 - The second half of a process's life against the first, after its warm-up, as the median of all processes. This finds leaks that the kills would hide.
+  A process's first hoarding round raises its peak, and with that the allocator's metadata and fragmentation. So its times before and after that
+  round are judged apart. Later rounds count as growth.
 
 Both leave out the samples of a node while the hoarder uses it, and shortly afterwards. Those count only for the peak.
 
@@ -19,7 +21,7 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-from .nodes import Cluster
+from .nodes import Cluster, Fault
 
 SAMPLE_SECONDS = 2
 # The allocator returns freed memory gradually.
@@ -70,10 +72,13 @@ def growth_of_run(samples: list[Sample], start: float, end: float) -> Growth:
     return Growth(mean_between(samples, start + quarter, start + 2 * quarter), mean_between(samples, end - quarter, end))
 
 
-def growth_of_median_process(samples: list[Sample]) -> Growth | None:
+def growth_of_median_process(samples: list[Sample], hoarding: list[Fault]) -> Growth | None:
+    born: dict[int, float] = {}
     processes = defaultdict(list)
     for sample in samples:
-        processes[sample.pid].append(sample)
+        start = born.setdefault(sample.pid, sample.time)
+        was_hoarded = any(fault.node == sample.node and start < fault.end < sample.time for fault in hoarding)
+        processes[sample.pid, was_hoarded].append(sample)
 
     growths = []
     for life in processes.values():
@@ -91,7 +96,7 @@ def figures(samples: list[Sample], cluster: Cluster, start: float, end: float) -
         for sample in samples
         if not any(fault.node == sample.node and fault.start <= sample.time <= fault.end + RELEASE_SECONDS for fault in hoarding)
     ]
-    run, process = growth_of_run(calm, start, end), growth_of_median_process(calm)
+    run, process = growth_of_run(calm, start, end), growth_of_median_process(calm, hoarding)
     peak = max(sample.anonymous_mib for sample in samples)
     level = run.excess() <= 0 and (process is None or process.excess() <= 0)
     return {
