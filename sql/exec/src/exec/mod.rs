@@ -43,6 +43,7 @@ mod subplan;
 mod suspended;
 mod system_scan;
 mod traverse;
+mod volatile_cte;
 mod window;
 
 pub use fetch::key_of;
@@ -127,6 +128,7 @@ pub struct Exec<'a> {
     setting_changes: u64,
     sets: BTreeMap<usize, Arc<subplan::Found>>,
     named: BTreeMap<usize, Shared>,
+    volatile_ctes: BTreeMap<usize, volatile_cte::VolatileCte>,
     system_rows: BTreeMap<trandb_sql_catalog::catalog::ObjectId, system_scan::SystemRows>,
     /// By where their plan is.
     lookups: BTreeMap<usize, lookup::Known>,
@@ -171,6 +173,7 @@ impl<'a> Exec<'a> {
             setting_changes: 0,
             sets: BTreeMap::new(),
             named: BTreeMap::new(),
+            volatile_ctes: BTreeMap::new(),
             lookups: BTreeMap::new(),
             system_rows: BTreeMap::new(),
             measured: None,
@@ -195,6 +198,7 @@ impl<'a> Exec<'a> {
             all.add(rows.into_iter(), weight, self).await?;
         }
         let shared = all.share(self).await?;
+        self.volatile_ctes.remove(&id);
         self.named.insert(id, shared);
         Ok(())
     }

@@ -14,6 +14,7 @@ use super::sort::{Merge, Sorted, sort};
 use super::spill::{Held, Kept, Shared};
 use super::system_scan::{Breadth, SystemScan};
 use super::traverse::Traverse;
+use super::volatile_cte::{CteReader, VolatileCte};
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of_node};
 use futures_util::future::BoxFuture;
@@ -52,6 +53,7 @@ enum State<'p> {
     Transition(Arc<dyn TransitionRows>, usize),
     /// The rows of a `VALUES` list, which are evaluated one at a time.
     Values(std::slice::Iter<'p, Vec<Expr>>),
+    VolatileCte(CteReader),
     Recursive(Box<Recursive<'p>>),
     Traverse(Box<Traverse<'p>>),
     System(SystemScan<'p>),
@@ -326,6 +328,7 @@ impl<'p> Operator<'p> {
                         *next += 1;
                         rows.batch(*next - 1).await?
                     }
+                    State::VolatileCte(reader) => Box::pin(reader.next(self.is_deferred, exec)).await?,
                     State::Recursive(recursive) => Box::pin(recursive.next(exec)).await?,
                     State::Traverse(traverse) => Box::pin(traverse.next(exec)).await?,
                     State::Scan(scan) => scan.next(exec).await?,
@@ -432,8 +435,14 @@ impl<'p> Operator<'p> {
                 if rows.reaches(1) {
                     exec.forget_subqueries(input);
                 }
-                exec.name_rows_of(*id, rows, outer).await?;
+                match VolatileCte::of(rows, outer, exec) {
+                    Some(cte) => _ = exec.volatile_ctes.insert(*id, cte),
+                    None => exec.name_rows_of(*id, rows, outer).await?,
+                }
                 return Ok(self.begin_input(input).state);
+            }
+            Plan::Named { id, .. } if exec.volatile_ctes.contains_key(id) => {
+                return Ok(State::VolatileCte(CteReader::new(*id)));
             }
             Plan::Named { id, .. } => {
                 return match exec.named.get(id).cloned() {

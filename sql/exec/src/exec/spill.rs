@@ -26,10 +26,10 @@ pub(super) struct Kept {
 
 /// Rows that are read together.
 #[derive(Clone, Copy)]
-struct Part {
+pub(super) struct Part {
     /// Where they are on disk.
     number: usize,
-    rows: usize,
+    pub(super) rows: usize,
 }
 
 /// Rows on disk that are read from any place on, and as often as needed.
@@ -187,10 +187,14 @@ impl Kept {
         }
     }
 
-    /// The same rows for readers at any place.
-    pub(super) async fn into_pages(mut self, exec: &mut Exec<'_>) -> Result<Pages> {
+    pub(super) async fn into_parts(mut self, exec: &mut Exec<'_>) -> Result<Vec<Part>> {
         self.close(exec).await?;
-        let parts = Vec::from(self.parts);
+        Ok(self.parts.into())
+    }
+
+    /// The same rows for readers at any place.
+    pub(super) async fn into_pages(self, exec: &mut Exec<'_>) -> Result<Pages> {
+        let parts = self.into_parts(exec).await?;
         let (mut starts, mut count) = (Vec::with_capacity(parts.len()), 0);
         for part in &parts {
             starts.push(count);
@@ -203,7 +207,7 @@ impl Kept {
 }
 
 impl Part {
-    async fn read(&self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+    pub(super) async fn read(&self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let bytes = exec.disk()?.read(self.number).await?;
         reserve(bytes.len())?;
         let (mut rest, mut rows) = (&bytes[..], Vec::with_capacity(self.rows));

@@ -3,7 +3,7 @@
 //! The caller keeps the rest the same: the snapshot, the environment and the parameters.
 
 use super::spill::Shared;
-use super::{Exec, Operator, Outer, lookup, subplan, system_scan};
+use super::{Exec, Operator, Outer, lookup, subplan, system_scan, volatile_cte};
 use crate::kv::Scratch;
 use std::collections::BTreeMap;
 use std::mem::swap;
@@ -36,6 +36,7 @@ struct State {
     setting_changes: u64,
     sets: BTreeMap<usize, Arc<subplan::Found>>,
     named: BTreeMap<usize, Shared>,
+    volatile_ctes: BTreeMap<usize, volatile_cte::VolatileCte>,
     system_rows: BTreeMap<ObjectId, system_scan::SystemRows>,
     lookups: BTreeMap<usize, lookup::Known>,
     scratch: Option<Box<dyn Scratch>>,
@@ -51,6 +52,7 @@ impl State {
         swap(&mut self.setting_changes, &mut exec.setting_changes);
         swap(&mut self.sets, &mut exec.sets);
         swap(&mut self.named, &mut exec.named);
+        swap(&mut self.volatile_ctes, &mut exec.volatile_ctes);
         swap(&mut self.system_rows, &mut exec.system_rows);
         swap(&mut self.lookups, &mut exec.lookups);
         swap(&mut self.scratch, &mut exec.scratch);
@@ -123,6 +125,7 @@ impl SuspendedQuery {
             setting_changes: 0,
             sets: BTreeMap::new(),
             named: BTreeMap::new(),
+            volatile_ctes: BTreeMap::new(),
             system_rows: BTreeMap::new(),
             lookups: BTreeMap::new(),
             scratch: None,

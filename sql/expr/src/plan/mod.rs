@@ -146,8 +146,8 @@ pub enum Plan {
     With {
         /// By which they are known.
         id: usize,
-        /// How they are made.
-        rows: Box<Plan>,
+        /// How they are made. The executor shares it with their readers.
+        rows: Arc<Plan>,
         /// What uses them.
         input: Box<Plan>,
         /// Declared `MATERIALIZED`, so never inlined.

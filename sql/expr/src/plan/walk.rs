@@ -1,6 +1,7 @@
 //! Looking at plans, and changing them, with all expressions in them.
 
 use super::{Change, Expr, Plan, Recheck, SortKey, WindowCall};
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::ObjectId;
 
 use trandb_sql_catalog::store::Once;
@@ -123,6 +124,11 @@ impl Plan {
             Self::Recursive { start, .. } => start.inline_cte(cte, rows),
             _ => self.inputs_mut().any(|(input, depth)| depth == 0 && input.inline_cte(cte, rows)),
         }
+    }
+
+    /// Whether it reads a CTE outside of its expressions.
+    pub fn reads_cte(&self) -> bool {
+        matches!(self, Self::Named { .. }) || self.inputs().any(Self::reads_cte)
     }
 
     /// Whether it has a `FOR UPDATE` outside of its expressions.
@@ -281,9 +287,10 @@ impl Plan {
             | Self::Lock { input, .. } => [Some(&**input), None],
             Self::Aggregate(grouping) | Self::Set { counts: grouping, .. } => [Some(&grouping.input), None],
             Self::Join(join) => [Some(&join.left), Some(&join.right)],
-            Self::Append { first, second }
-            | Self::With { rows: first, input: second, .. }
-            | Self::Recursive { start: first, step: second, .. } => [Some(&**first), Some(&**second)],
+            Self::With { rows, input, .. } => [Some(&**rows), Some(&**input)],
+            Self::Append { first, second } | Self::Recursive { start: first, step: second, .. } => {
+                [Some(&**first), Some(&**second)]
+            }
         };
         inputs.into_iter().flatten().chain(tables)
     }
@@ -316,9 +323,8 @@ impl Plan {
                 [Some((&mut grouping.input, 0)), None]
             }
             Self::Join(join) => [Some((&mut join.left, 0)), Some((&mut join.right, join.is_lateral.into()))],
-            Self::Append { first, second }
-            | Self::With { rows: first, input: second, .. }
-            | Self::Recursive { start: first, step: second, .. } => {
+            Self::With { rows, input, .. } => [Some((Arc::make_mut(rows), 0)), Some((&mut **input, 0))],
+            Self::Append { first, second } | Self::Recursive { start: first, step: second, .. } => {
                 [Some((&mut **first, 0)), Some((&mut **second, 0))]
             }
         };

@@ -4,6 +4,7 @@
 //! before its first reader, unless it is moved to its only reader.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
@@ -18,7 +19,7 @@ pub(super) struct Cte {
 impl Cte {
     fn around(self, input: Plan, runs_last: bool) -> Plan {
         let Self { id, rows, is_materialized } = self;
-        Plan::With { id, rows: Box::new(rows), input: Box::new(input), is_materialized, runs_last }
+        Plan::With { id, rows: Arc::new(rows), input: Box::new(input), is_materialized, runs_last }
     }
 
     fn changes_rows(&self) -> bool {
@@ -126,8 +127,8 @@ fn driving_reference(plan: &mut Plan, cte: usize) -> Option<&mut Plan> {
         }
         Plan::Join(join) => driving_reference(&mut join.left, cte),
         Plan::Change(change) => driving_reference(change.source_mut(), cte),
-        Plan::Append { first, second } | Plan::With { rows: first, input: second, .. } => {
-            driving_reference(first, cte).or_else(|| driving_reference(second, cte))
+        Plan::Append { .. } | Plan::With { .. } => {
+            plan.inputs_mut().find_map(|(input, _)| driving_reference(input, cte))
         }
         _ => None,
     }

@@ -9,6 +9,7 @@
 
 use super::Binder;
 use super::window_plan::plan_windows;
+use std::sync::Arc;
 use trandb_sql_expr::functions::Function;
 use trandb_sql_expr::functions::time::gapfill::{GAPFILL, INTERPOLATE, LINEAR, LOCF, SERIES, misplaced};
 use trandb_sql_expr::plan::{
@@ -219,7 +220,7 @@ impl Binder<'_> {
         let filled = Plan::Distinct { input: Box::new(sorted), on: layout.key().collect() };
         Plan::With {
             id,
-            rows: Box::new(groups),
+            rows: Arc::new(groups),
             input: Box::new(filled),
             is_materialized: false,
             runs_last: false,

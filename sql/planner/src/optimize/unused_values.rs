@@ -3,6 +3,7 @@
 //! Locks and changes take whole rows, so `prune_columns` cannot remove these columns.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Join, Plan, Scan, TargetKind};
 
 /// The output columns whose values are used. None: all.
@@ -33,7 +34,7 @@ fn mark(plan: &mut Plan, used: Used) {
         Plan::Scan(scan) => return mark_scan(scan, used),
         Plan::Join(join) => return mark_join(join, used),
         Plan::With { rows, input, .. } => {
-            mark(rows, None);
+            mark(Arc::make_mut(rows), None);
             return mark(input, used);
         }
         Plan::Project { exprs, .. } => {

@@ -246,7 +246,7 @@ fn returned_rows(dml: &ast::Dml, binder: &Binder<'_>) -> Result<Query> {
     if change.returning.is_none() {
         return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
     }
-    let (id, rows) = (binder.number(), Box::new(Plan::Change(Box::new(change))));
+    let (id, rows) = (binder.number(), Arc::new(Plan::Change(Box::new(change))));
     let plan = Plan::With {
         id,
         rows,

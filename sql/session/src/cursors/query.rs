@@ -59,7 +59,7 @@ fn add_keyspaces(plan: &Plan, keyspaces: &mut BTreeSet<Arc<str>>) -> bool {
 fn stream_ctes(plan: &mut Plan) {
     let Plan::With { id, rows, input, .. } = plan else { return };
     stream_ctes(input);
-    if input.cte_references(*id) == 1 && input.inline_cte(*id, rows) {
+    if input.cte_references(*id) == 1 && input.inline_cte(*id, Arc::make_mut(rows)) {
         *plan = input.take();
     }
 }

@@ -264,6 +264,7 @@ impl<'p> JoinState<'p> {
             left.evaluate_on_demand(Expr::has_effects);
         }
         self.is_lazy = self.join.left.is_volatile()
+            || self.join.left.reads_cte()
             || self.join.is_lateral && self.join.right.is_volatile()
             || self.join.on.as_ref().is_some_and(Expr::has_effects);
     }

@@ -6,6 +6,7 @@
 use crate::optimize::Context;
 use crate::optimize::predicate::strip_casts;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use trandb_sql_expr::plan::{AggregateKind, Expr, Grouping, Join, Plan, Traversal, Walks, returns_sets};
 use trandb_sql_types::value::Value;
 
@@ -57,7 +58,7 @@ fn visit(plan: &mut Plan, demand: Option<Demand>) {
         Plan::Traverse(traversal) => visit_traversal(traversal, demand),
         Plan::Join(join) => visit_join(join, demand),
         Plan::With { rows, input, .. } => {
-            visit(rows, None);
+            visit(Arc::make_mut(rows), None);
             visit(input, demand);
         }
         _ => {

@@ -7,6 +7,7 @@ use crate::optimize::estimate::{cost, rows_read_by_limit};
 use crate::optimize::join_graph::{Goal, Graph, is_reorderable};
 use crate::optimize::predicate::{try_substitute, uses_only};
 use crate::optimize::spatial::{is_ordered_by_distance, projected_distance};
+use std::sync::Arc;
 use trandb_sql_expr::plan::{LockWait, Plan, Scan, SortKey, returns_sets};
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
@@ -44,7 +45,7 @@ fn for_each_input_with_goal(
         Plan::Filter { input, .. } => visit(input, goal.map(|rows| 3.0 * rows)),
         Plan::Sort { input, presorted: 1.., .. } => visit(input, goal.map(|rows| rows + 1.0)),
         Plan::With { rows, input, .. } => {
-            visit(rows, None);
+            visit(Arc::make_mut(rows), None);
             visit(input, goal);
         }
         Plan::Join(join)

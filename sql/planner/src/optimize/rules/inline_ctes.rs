@@ -3,6 +3,7 @@
 //! A CTE stays if it is `MATERIALIZED` or volatile, or if it would run more than once.
 
 use crate::optimize::Context;
+use std::sync::Arc;
 use trandb_sql_expr::plan::Plan;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
@@ -13,7 +14,7 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
         }
         let is_inlined = match input.cte_references(*id) {
             0 => true,
-            1 => !*is_materialized && input.inline_cte(*id, rows),
+            1 => !*is_materialized && input.inline_cte(*id, Arc::make_mut(rows)),
             _ => false,
         };
         if is_inlined {

@@ -97,7 +97,7 @@ fn prune(plan: &mut Plan, needed: Needed) -> Kept {
             Kept(prune_input(plan, used).0.map(|kept| kept.into_iter().chain(added).collect()))
         }
         Plan::With { rows, input, .. } => {
-            prune(rows, None);
+            prune(Arc::make_mut(rows), None);
             prune(input, needed)
         }
         // Both branches must return the same columns.

@@ -2,6 +2,7 @@
 
 use crate::optimize::Context;
 use crate::optimize::predicate::{try_substitute, uses_only};
+use std::sync::Arc;
 use trandb_sql_expr::plan::{Expr, JoinKind, Plan, SortKey, returns_sets};
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
@@ -26,7 +27,7 @@ fn push(plan: &mut Plan, bound: Option<usize>) {
         }
         Plan::Project { input, exprs } if !returns_sets(exprs) => push(input, bound),
         Plan::With { rows, input, .. } => {
-            push(rows, None);
+            push(Arc::make_mut(rows), None);
             push(input, bound);
         }
         Plan::Append { .. } => plan.for_each_input(&mut |input| push(input, bound)),

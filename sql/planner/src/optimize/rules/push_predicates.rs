@@ -7,6 +7,7 @@ use crate::optimize::guards::take_guarded;
 use crate::optimize::predicate::{
     against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
 };
+use std::sync::Arc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, Recheck, returns_sets};
 use trandb_sql_types::budget::reserve;
@@ -100,7 +101,7 @@ pub(super) fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Env
             push(input, std::mem::take(&mut predicates), environment);
         }
         Plan::With { rows, input, .. } => {
-            push(rows, Vec::new(), environment);
+            push(Arc::make_mut(rows), Vec::new(), environment);
             push(input, std::mem::take(&mut predicates), environment);
         }
         Plan::Append { first, second } => {

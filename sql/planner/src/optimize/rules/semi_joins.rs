@@ -6,6 +6,7 @@ use super::simplify::simplify;
 use crate::optimize::estimate::rows_read_by_limit;
 use crate::optimize::predicate::{comparison, equality, nests, strip_casts, substitute};
 use crate::optimize::{Context, optimize};
+use std::sync::Arc;
 use trandb_sql_expr::plan::{
     Expr, Join, JoinKind, Kind, Plan, SpatialPredicate, SubplanKind, Test, pass_through,
 };
@@ -50,7 +51,7 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
             apply(&mut grouping.input, Context { is_rechecked: false, row_goal: None, ..context })
         }
         Plan::With { rows, input, .. } => {
-            apply(rows, Context { is_rechecked: false, ..context });
+            apply(Arc::make_mut(rows), Context { is_rechecked: false, ..context });
             apply(input, context);
         }
         Plan::Recursive { start, .. } => apply(start, context),
