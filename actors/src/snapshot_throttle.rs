@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::catch_up::{CatchUp, Sending};
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_controller::catch_up::{CatchUp, Sending};
 
 /// Between two samples of lag.
 const SAMPLE: Duration = Duration::from_millis(2);

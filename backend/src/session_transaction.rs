@@ -81,6 +81,8 @@ pub struct SessionWrite {
     pub condition: Condition,
     /// None: as the keyspace says.
     pub lifetime: Option<Lifetime>,
+    /// Writes the [change record](trandb_cluster::change_records) with this number instead, whose home is the key.
+    pub record: Option<u64>,
 }
 
 /// An operation of a [`SessionTransaction`].

@@ -184,6 +184,8 @@ pub enum Planted {
     RevokedLocksCommit,
     /// An unfit node never transfers leadership.
     UnfitLeaderStays,
+    /// A relocation leaves the change records of its keyspaces behind.
+    RecordsStayBehind,
 }
 
 /// All of them, by name.
@@ -274,6 +276,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("closing-ignores-intents", Planted::ClosingIgnoresIntents),
     ("revoked-locks-commit", Planted::RevokedLocksCommit),
     ("unfit-leader-stays", Planted::UnfitLeaderStays),
+    ("records-stay-behind", Planted::RecordsStayBehind),
 ];
 
 #[cfg(debug_assertions)]

@@ -84,6 +84,11 @@ impl HistoryScan {
         (EncodedKey::from_parts(KeyspaceId(0), b""), EncodedKey::from_parts(KeyspaceId::INTERNAL, b""))
     }
 
+    /// The same without [change records](crate::change_records), which stay in their cluster.
+    pub fn all_data() -> (EncodedKey, EncodedKey) {
+        (Self::all_keys().0, crate::change_records::all_records().0)
+    }
+
     /// The snapshot read that has to wait for the same writes.
     pub fn as_range(&self) -> RangeScan {
         RangeScan {

@@ -75,6 +75,8 @@ impl fmt::Display for KeyspaceId {
 impl KeyspaceId {
     /// The keyspace that exists from the start.
     pub const DEFAULT: Self = Self(1);
+    /// [Change records](crate::change_records). No keyspace has its number, zero.
+    pub const CHANGES: Self = Self(0xff80_0000);
     /// What partitions keep for themselves; the last of all, so that no scan of another one reaches it.
     pub const INTERNAL: Self = Self(u32::MAX);
 }

@@ -40,7 +40,7 @@ pub type KeyspaceNames = trandb_collections::IndexedMap<String, KeyspaceId>;
 /// The highest number of an ID that is not wide. See the [module](self).
 pub const NUMBER_MAX: u32 = (1 << 22) - 1;
 
-/// The highest number of a wide ID. IDs that begin with the byte 255 are left to [`KeyspaceId::INTERNAL`].
+/// The highest number of a wide ID. IDs that begin with the byte 255 are left to [`KeyspaceId::CHANGES`] and [`KeyspaceId::INTERNAL`].
 pub const WIDE_NUMBER_MAX: u32 = 0x7eff_ffff;
 
 /// The bit that marks a wide ID.

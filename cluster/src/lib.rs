@@ -11,8 +11,8 @@ pub mod audit;
 pub mod backup;
 #[cfg(feature = "raft")]
 pub mod calls;
-pub mod catch_up;
 pub mod change;
+pub mod change_records;
 pub mod cluster_time;
 pub mod colocation;
 pub mod command;

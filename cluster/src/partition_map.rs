@@ -118,7 +118,7 @@ impl PartitionMap {
 
     /// Whether a retired partition held a key.
     pub fn has_held(&self, partition: PartitionId, key: &EncodedKey) -> bool {
-        let keyspace = key.keyspace();
+        let keyspace = key.home().keyspace();
         let former = self.relocations_since(partition).find_map(|it| it.from.get(&keyspace).copied());
         let ring = former.unwrap_or_else(|| self.ring_of(keyspace));
         self.retired.get(&partition).is_some_and(|span| span.start.keyspace == ring && span.contains(key))
@@ -168,6 +168,7 @@ impl PartitionMap {
 
     /// The partition that holds the key; none before the cluster is founded.
     pub fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
+        let key = key.home();
         let partitions = self.of_keyspace(key.keyspace());
         if let [(_, only)] = partitions {
             return Some(*only);

@@ -53,7 +53,7 @@ impl Span {
 
     /// A key as a bound in this span's keyspace or ring.
     pub fn position(&self, key: &EncodedKey) -> Territory {
-        let keyspace = self.start.keyspace;
+        let (keyspace, key) = (self.start.keyspace, key.home());
         match self.is_ordered() {
             true => Territory { keyspace, first_key: key.user_key(), ..Territory::default() },
             false => Territory { keyspace, start: key.ring_token(), ..Territory::default() },

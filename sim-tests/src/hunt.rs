@@ -38,6 +38,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::FeedIgnoresIntents, "standby"),
     (Planted::StandbySplitsTransactions, "standby"),
     (Planted::SlotSkipsUnconfirmed, "replication_slot"),
+    (Planted::RecordsStayBehind, "lagging_slot"),
     (Planted::TimelinesIgnored, "rollback"),
     (Planted::SwitchoverAssumesDemotion, "switchover"),
     (Planted::PartitionsIgnoreFence, "switchover"),

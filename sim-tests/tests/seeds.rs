@@ -395,12 +395,16 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
 #[test]
 #[ignore = "long/searches"]
 #[cfg(debug_assertions)]
-fn a_replication_slot_loses_no_change_when_nodes_crash() {
-    let flags = ["--scenario", "replication_slot", "--seed", "1"];
-    let (ok, report) = simulate(&flags);
-    assert!(ok, "{report}");
-    let (code, report) = exit_of(&[&flags[..], &["--plant", "slot-skips-unconfirmed"]].concat());
-    assert!(code == Some(1) && report.contains("the subscriber has diverged"), "{report}");
+fn a_replication_slot_loses_no_change_when_nodes_crash_or_rows_move() {
+    for (scenario, fault) in
+        [("replication_slot", "slot-skips-unconfirmed"), ("lagging_slot", "records-stay-behind")]
+    {
+        let flags = ["--scenario", scenario, "--seed", "1"];
+        let (ok, report) = simulate(&flags);
+        assert!(ok, "{report}");
+        let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
+        assert!(code == Some(1) && report.contains("the subscriber has diverged"), "{report}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! This crate re-exports the parts of the engine's layers that the rest of TranDB uses. ARCHITECTURE.md lists the layers.
 //! None of them has a clock, a task or a network: [`kv::Database`] provides these.
 
-pub use trandb_sql_catalog::{catalog, change_record, encoding, privileges, store};
+pub use trandb_sql_catalog::{catalog, change_log, encoding, legacy_record, privileges, store};
 pub use trandb_sql_exec::kv;
 pub use trandb_sql_expr::{functions, pushdown};
 pub use trandb_sql_extensions::register as register_extensions;

@@ -1,6 +1,11 @@
 #!/usr/bin/env python3
-"""Published changes that the committed rows do not show: transient rows, and those around ATTACH PARTITION. PostgreSQL is the judge."""
+"""Changes that the committed rows do not show, and where their records are stored. PostgreSQL is the judge."""
 
+import itertools
+import re
+import subprocess
+
+import psycopg
 from harness import main
 from publications import LARGE, Pair, changes, comparable, create_slot, kinds
 
@@ -101,21 +106,21 @@ def transient_rows_violate_no_constraint_of_a_subscriber(lab):
         pair.check(transient + "INSERT INTO t VALUES (1, 1)", frees + transient, transient + takes, frees + transient + takes)
         pair.source.sql(create_slot("large"))
         pair.check(frees + transient + takes + load, "TRUNCATE t;" + load + transient)
-        assert kinds(pair.source.sql(changes("large"))).replace("R", "") == f"BDID{'I' * 11000}CBTID{'I' * 10999}C"
+        assert kinds(pair.source.sql(changes("large"))).replace("R", "") == f"BUIDU{'I' * 10999}CBT{'I' * 11000}DC"
         pair.source.sql("SELECT pg_drop_replication_slot('large')")
 
 
-def records_outlast_their_lifetime_for_a_slot(lab):
+def records_outlast_the_history_for_a_slot(lab):
     cluster = lab.new_cluster(1, TRANDB_STORAGE__HISTORY_MS="1000", TRANDB_TXN__SPILL_BYTES="65536")
     database = cluster.admin
     database.sql("CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("held"))
     database.sql(*(f"INSERT INTO t SELECT generate_series(1, {rows}); DELETE FROM t" for rows in (1, 3000)))
-    database.sql("SELECT pg_sleep(12)", "INSERT INTO t VALUES (1)")
+    database.sql("SELECT pg_sleep(3)", "INSERT INTO t VALUES (1)")
     cluster.trandb("checkpoint")
     cluster.kill()
     cluster.start()
     found = kinds(database.sql(changes("held"))).replace("R", "")
-    assert found == f"BIDCB{'ID' * 3000}CBIC", (len(found), found[:40])
+    assert found == f"BIDCB{'I' * 3000}{'D' * 3000}CBIC", (len(found), found[:40])
     cluster.kill()
 
 
@@ -167,7 +172,7 @@ def materialized_views_are_not_published(lab):
 
 def changes_survive_the_replacement_of_a_publication(lab):
     pair = Pair(lab, "replaced", "CREATE TABLE t (id int PRIMARY KEY, n int)")
-    create, drop = "CREATE PUBLICATION p FOR TABLE t;", "DROP PUBLICATION p;"
+    create, drop, keys = "CREATE PUBLICATION p FOR TABLE t;", "DROP PUBLICATION p;", itertools.count(6)
     pair.both(
         create_slot("replaced"),
         f"ALTER TABLE t ALTER n TYPE text; {create} INSERT INTO t VALUES (1)",
@@ -176,48 +181,107 @@ def changes_survive_the_replacement_of_a_publication(lab):
         "ALTER PUBLICATION p DROP TABLE t",
         "TRUNCATE t; ALTER PUBLICATION p ADD TABLE t; INSERT INTO t VALUES (5)",
     )
-    compare(pair, "p")
-    pair.both("SELECT pg_drop_replication_slot('replaced')")
-
-    for change in "INSERT INTO t VALUES (6)", "TRUNCATE t":
+    for change in "INSERT INTO t VALUES ({})", "TRUNCATE t":
         for narrowing in (
             "ALTER PUBLICATION p DROP TABLE t",
             "ALTER PUBLICATION p SET (publish = 'update')",
             f"{drop} CREATE PUBLICATION p",
-            "CREATE PUBLICATION q; ALTER PUBLICATION p RENAME TO old; ALTER PUBLICATION q RENAME TO p",
+            "CREATE PUBLICATION q; ALTER PUBLICATION p RENAME TO old; ALTER PUBLICATION q RENAME TO p; DROP PUBLICATION old",
         ):
-            pair.source.fails("0A000", f"{change}; {narrowing}")
-    pair.source.sql("TRUNCATE t; DROP TABLE t")
+            pair.both(f"{change.format(next(keys))}; {narrowing}; {change.format(next(keys))}", drop + create)
+    pair.both("TRUNCATE t; DROP TABLE t")
+    compare(pair, "p")
+    pair.both("SELECT pg_drop_replication_slot('replaced')")
 
 
-def a_publication_is_widened_only_before_writes(lab):
+def a_slot_passes_a_dropped_publication_only_without_changes(lab):
+    database = lab.cluster.create_database("gaps")
+    create, drop = "CREATE PUBLICATION p FOR ALL TABLES", "DROP PUBLICATION p"
+    database.sql("CREATE TABLE t (id int)", create, create_slot("gaps"), "INSERT INTO t VALUES (1)", drop)
+    database.fails("42704", changes("gaps"))
+    assert kinds(database.sql(create, "INSERT INTO t VALUES (2)", changes("gaps"))) == "BRICBRIC"
+    for missed in "INSERT INTO t VALUES (3)", "TRUNCATE t", "CREATE TABLE u AS SELECT generate_series(1, 5000)":
+        error = database.fails("55000", drop, missed, create, "INSERT INTO t VALUES (4)", changes("gaps"))
+        [position] = re.findall(r"advance the slot to (\S+)\.", error.diag.message_hint)
+        assert kinds(database.sql(f"SELECT pg_replication_slot_advance('gaps', '{position}')", changes("gaps"))) == "BRIC"
+    database.sql("SELECT pg_drop_replication_slot('gaps')")
+
+
+def a_publication_may_be_widened_after_writes(lab):
     schema = "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE PUBLICATION p FOR TABLE t WHERE (id < 5) WITH (publish = 'insert')"
     pair = Pair(lab, "widened", schema)
-    pair.both(create_slot("widened"), "INSERT INTO t VALUES (1)")
-    all_rows, truncations = "ALTER PUBLICATION p SET TABLE t;", "ALTER PUBLICATION p SET (publish = 'insert, truncate');"
-    for statements in (
-        f"INSERT INTO t VALUES (9); {all_rows}",
-        "INSERT INTO t VALUES (9); ALTER PUBLICATION p ADD TABLES IN SCHEMA public",
-        "INSERT INTO t VALUES (9); DROP PUBLICATION p; CREATE PUBLICATION p FOR TABLE t WITH (publish = 'insert')",
-        "DELETE FROM t; ALTER PUBLICATION p SET (publish = 'insert, delete')",
-        f"TRUNCATE t; {truncations}",
-    ):
-        pair.source.fails("0A000", statements)
-    pair.both(f"{all_rows} INSERT INTO t VALUES (9)", f"INSERT INTO t VALUES (10); {truncations}", "TRUNCATE t")
+    pair.both(
+        create_slot("widened"),
+        "INSERT INTO t VALUES (1), (7); ALTER PUBLICATION p SET TABLE t; INSERT INTO t VALUES (8)",
+        "DELETE FROM t WHERE id = 7; ALTER PUBLICATION p SET (publish = 'insert, delete'); DELETE FROM t WHERE id = 8",
+        "TRUNCATE t; ALTER PUBLICATION p SET (publish = 'insert, truncate'); INSERT INTO t VALUES (9); TRUNCATE t",
+    )
     compare(pair, "p")
     pair.both("SELECT pg_drop_replication_slot('widened')")
 
 
-def a_newly_published_table_is_rewritten_only_beforehand(lab):
-    pair = Pair(lab, "rewritten", "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2); CREATE PUBLICATION p")
-    publish, rewrite = "ALTER PUBLICATION p ADD TABLE t;", "ALTER TABLE t ALTER n TYPE text;"
-    change = "UPDATE t SET n = '5' WHERE id = 1; DELETE FROM t WHERE id = 2;"
+def a_newly_published_table_is_rewritten(lab):
+    pair = Pair(lab, "rewritten", "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE PUBLICATION p")
+    publish, rewrite = "ALTER PUBLICATION p ADD TABLE t;", "ALTER TABLE t ALTER n TYPE int USING n + 1;"
+    change = "UPDATE t SET n = 5 WHERE id = 1; DELETE FROM t WHERE id = 2;"
     pair.both(create_slot("rewritten"))
-    for statements in publish + rewrite + change, publish + change + rewrite, change + publish + rewrite:
-        pair.source.fails("0A000", statements)
-    pair.both(rewrite + publish + change)
+    for statements in itertools.permutations([publish, rewrite, change]):
+        pair.both("DELETE FROM t; INSERT INTO t VALUES (1, 1), (2, 2)", "".join(statements), "ALTER PUBLICATION p DROP TABLE t")
     compare(pair, "p")
     pair.both("SELECT pg_drop_replication_slot('rewritten')")
+
+
+def writes_from_before_a_publication_reach_a_new_subscriber(lab):
+    pair = Pair(lab, "spanning", "CREATE TABLE t (id int PRIMARY KEY, rank int UNIQUE, body text); CREATE TABLE emptied (id int)")
+    pair.source.sql(f"INSERT INTO t SELECT n, n, CASE n WHEN 3 THEN {LARGE} END FROM generate_series(1, 1200) n")
+    with pair.source.through(-1).connect() as writer:
+        writer.execute("BEGIN; UPDATE t SET rank = -rank WHERE id < 3; UPDATE t SET rank = 3 + rank WHERE id < 3; DELETE FROM t WHERE id % 5 = 0")
+        writer.execute(f"UPDATE t SET body = coalesce(body, '') || 'x' WHERE id > 2; INSERT INTO t VALUES (0, 5, {LARGE}); SAVEPOINT s")
+        with pair.subscribed():
+            pair.check()
+            writer.execute("INSERT INTO t VALUES (-1); ROLLBACK TO s; INSERT INTO t VALUES (-2); COMMIT")
+            pair.check()
+
+        pair.source.sql("DROP PUBLICATION p")
+        writer.execute("BEGIN; TRUNCATE emptied")
+        pair.source.sql("CREATE PUBLICATION p FOR ALL TABLES")
+        try:
+            writer.execute("COMMIT")
+        except psycopg.errors.SerializationFailure:
+            return
+        raise AssertionError("a TRUNCATE has committed without a record")
+
+
+def large_values_and_transactions_fit_their_limits(lab):
+    cluster = lab.new_cluster(1, TRANDB_TXN__OPS_MAX="3000", TRANDB_TXN__BYTES_MAX=str(16 << 20))
+    database = cluster.admin
+    database.sql("CREATE TABLE t (id int PRIMARY KEY, n int, body text)", "ALTER TABLE t REPLICA IDENTITY FULL")
+    database.sql("CREATE PUBLICATION p FOR ALL TABLES", create_slot("limits"))
+    database.sql("INSERT INTO t VALUES (0, 0, repeat('x', 12 << 20))", "UPDATE t SET body = repeat('y', 12 << 20)", "UPDATE t SET n = 1; UPDATE t SET n = 2")
+    database.sql("INSERT INTO t SELECT generate_series(1, 1400)", "CREATE TABLE loaded AS SELECT n, repeat('z', 1000) FROM generate_series(1, 20000) n")
+    found = [database.sql(changes("limits", limit=1).replace("data", "lsn - '0/0', get_byte(data, 0), length(data)", 1)) for _ in range(5)]
+    assert [sum(length for *_, length in rows) >> 20 for rows in found] == [12, 24, 48, 0, 19]
+    lsns = [lsn for rows in found for lsn, kind, _ in rows if kind in b"IUC"]
+    assert len(lsns) == 21404 + 5 and lsns == sorted(set(lsns))
+    cluster.kill()
+
+
+def records_follow_their_rows(lab):
+    cluster = lab.new_cluster(1, TRANDB_TXN__SPILL_BYTES="65536")
+    database, expected = cluster.admin, ""
+    database.sql("CREATE TABLE hashed (id int PRIMARY KEY)", "CREATE TABLE ordered (id int PRIMARY KEY) WITH (placement = range)")
+    database.sql("CREATE PUBLICATION p FOR ALL TABLES", create_slot("moved"))
+    for start, arguments in enumerate([("split",), ("split",), ("split",), ("gather",)]):
+        rows = f"SELECT generate_series({start}, 8000, 4)"
+        database.sql(f"INSERT INTO hashed {rows}; INSERT INTO ordered {rows}", f"DELETE FROM ordered WHERE id = {start}")
+        expected += f"B{'I' * 2 * len(range(start, 8001, 4))}CBDC"
+        cluster.trandb("checkpoint")
+        table = cluster.trandb("cluster", "partitions", "--output", "csv")
+        print(table)
+        for partition in re.findall(r"^(\d+),.*sql-(?:group|\d)", table, re.MULTILINE) if arguments == ("split",) else []:
+            subprocess.run(cluster.command("cluster", "split", partition))
+        assert kinds(database.sql(changes("moved", action="peek"))).replace("R", "") == expected
+    cluster.kill()
 
 
 if __name__ == "__main__":
@@ -227,11 +291,15 @@ if __name__ == "__main__":
             partial_publications_send_every_change,
             a_publication_that_becomes_partial_loses_no_open_write,
             transient_rows_violate_no_constraint_of_a_subscriber,
-            records_outlast_their_lifetime_for_a_slot,
+            records_outlast_the_history_for_a_slot,
             rows_before_attach_partition_are_not_sent,
             materialized_views_are_not_published,
             changes_survive_the_replacement_of_a_publication,
-            a_publication_is_widened_only_before_writes,
-            a_newly_published_table_is_rewritten_only_beforehand,
+            a_slot_passes_a_dropped_publication_only_without_changes,
+            a_publication_may_be_widened_after_writes,
+            a_newly_published_table_is_rewritten,
+            writes_from_before_a_publication_reach_a_new_subscriber,
+            large_values_and_transactions_fit_their_limits,
+            records_follow_their_rows,
         ]
     )

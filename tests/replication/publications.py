@@ -223,19 +223,10 @@ def migrations_that_also_change_rows(lab):
         pair.check("INSERT INTO t VALUES (1, 1), (2, 2), (3, 3); INSERT INTO bag VALUES (1, 'a'), (2, 'b')")
         migration = "ALTER TABLE bag ALTER n TYPE int USING n + 5; ALTER TABLE bag ADD d int DEFAULT 4"
         pair.target.sql(migration)
-        pair.check(f"{migration}; UPDATE bag SET s = 'x' WHERE n = 6", "ALTER TABLE t ALTER id TYPE int USING id + 1; DELETE FROM t WHERE n = 3")
-        pair.check("INSERT INTO t VALUES (9); TRUNCATE t", "CREATE PUBLICATION archive FOR TABLE t WITH (publish = 'insert')")
-
-    pair.source.sql(
-        "CREATE TABLE tree (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE leaf PARTITION OF tree DEFAULT",
-        "ALTER PUBLICATION p SET (publish_via_partition_root)",
-    )
-    writes = "BEGIN; INSERT INTO t VALUES (9); INSERT INTO tree VALUES (9)"
-    for change in "TRUNCATE t", "TRUNCATE leaf", "DROP TABLE leaf", "ALTER TABLE tree DETACH PARTITION leaf":
-        pair.source.fails("0A000", writes, change)
-    for change in "DROP TABLE t", "SET (publish = 'update')", "SET TABLE t WHERE (id < 5)":
-        pair.source.fails("0A000", writes, f"ALTER PUBLICATION archive {change}")
-    pair.source.sql(writes, "ALTER PUBLICATION archive SET TABLE t, bag", "TRUNCATE tree", "DROP TABLE t, tree")
+        pair.check(f"{migration}; UPDATE bag SET s = 'x' WHERE n = 6")
+        pair.target.sql("ALTER TABLE t ALTER id TYPE int USING id + 1")
+        pair.check("ALTER TABLE t ALTER id TYPE int USING id + 1; DELETE FROM t WHERE n = 3")
+        pair.check("INSERT INTO t VALUES (9); TRUNCATE t")
 
 
 def unpublished_operations_are_never_sent(lab):
@@ -246,12 +237,9 @@ def unpublished_operations_are_never_sent(lab):
         "CREATE PUBLICATION p FOR ALL TABLES WITH (publish = 'insert, update')",
         create_slot("partial"),
     )
-    for missing, transaction in [
-        ("deletes", "ALTER TABLE t ALTER id TYPE text; UPDATE t SET n = 7 WHERE n = 1"),
-        ("truncates", "ALTER TABLE bag ALTER n TYPE int USING n + 5; UPDATE bag SET id = 0"),
-    ]:
-        assert f"does not publish {missing}" in str(database.fails("0A000", transaction, changes("partial")))
-        database.sql("SELECT pg_replication_slot_advance('partial', pg_current_wal_lsn())")
+    database.sql("ALTER TABLE t ALTER id TYPE text; UPDATE t SET n = 7 WHERE n = 1; DELETE FROM t WHERE n = 9")
+    database.sql("ALTER TABLE bag ALTER n TYPE int USING n + 5; UPDATE bag SET id = 0; DELETE FROM bag; TRUNCATE bag")
+    assert kinds(database.sql(changes("partial"))) == "BRUCBRUUC"
     assert kinds(database.sql("UPDATE t SET n = n + 10", changes("partial"))) == "BRUUC"
 
 

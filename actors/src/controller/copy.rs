@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use trandb_cluster::calls::CopyPage;
+use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
 use trandb_cluster::layout::Reshape;
 use trandb_cluster::limits::BATCH_WRITES_MAX;
@@ -19,7 +20,7 @@ use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep, is_moved};
 use trandb_cluster::settings::COPY_RATE;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::version::ClusterVersion;
-use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
 
 /// The size of a page, and of a log entry unless one version is larger.
 const PAGE_BYTES: usize = 256 << 10;
@@ -126,12 +127,17 @@ impl Copier<'_> {
         let keyspaces = relocation.map(|relocation| &relocation.keyspaces);
         let first_wanted = |key: EncodedKey| match keyspaces {
             Some(wanted) => {
-                wanted.range(key.keyspace()..).next().map(|id| EncodedKey::from_parts(*id, b"").max(key))
+                let next = wanted.range(key.keyspace()..).next().unwrap_or(&KeyspaceId::CHANGES);
+                EncodedKey::from_parts(*next, b"").max(key)
             }
-            None => Some(key),
+            None => key,
         };
-        let is_wanted = |key: &EncodedKey| keyspaces.is_none_or(|wanted| wanted.contains(&key.keyspace()));
-        let Some(start) = first_wanted(start) else { return Ok(None) };
+        let is_wanted =
+            |key: &EncodedKey| keyspaces.is_none_or(|wanted| wanted.contains(&key.home().keyspace()));
+        let start = first_wanted(start);
+        if start.keyspace() == KeyspaceId::CHANGES && is_planted(Planted::RecordsStayBehind) {
+            return Ok(None);
+        }
 
         let end = HistoryScan::all_keys().1;
         let mut page = self.read(source, ScanPosition::at(start.clone()), &end, window).await?;

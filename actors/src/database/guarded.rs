@@ -386,10 +386,11 @@ impl Database {
             }
             SessionOp::LockInOrder { locks, .. } => locked(locks),
             SessionOp::Write(writes) => {
-                let asked = writes.iter().map(|write| match &write.value {
-                    Some(value) => one(&write.keyspace, &write.key, "put", value.len()),
-                    None => one(&write.keyspace, &write.key, "delete", 0),
-                });
+                let asked =
+                    writes.iter().filter(|write| write.record.is_none()).map(|write| match &write.value {
+                        Some(value) => one(&write.keyspace, &write.key, "put", value.len()),
+                        None => one(&write.keyspace, &write.key, "delete", 0),
+                    });
                 asked.collect()
             }
             SessionOp::Other(op) => self.asked_in_txn(op),

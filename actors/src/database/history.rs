@@ -75,7 +75,7 @@ impl Database {
         (since, upto): (Option<Timestamp>, Timestamp),
         context: &RequestContext,
     ) -> Result<HistoryPage, Error> {
-        let (first, end) = HistoryScan::all_keys();
+        let (first, end) = HistoryScan::all_data();
         let start = start.unwrap_or(ScanPosition::at(first));
         let is_serving = since.is_none() && self.context.observed.load().is_serving();
         let bytes_max = if is_serving { SHORT_PAGE_BYTES } else { PAGE_BYTES };

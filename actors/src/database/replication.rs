@@ -140,7 +140,7 @@ impl Database {
             let upto = now.min(before_entry);
             let pause = (POLL_PER_PARTITION * partitions.len() as u32).clamp(POLL, WAIT);
             let (versions, position) =
-                self.changes(HistoryScan::all_keys(), partitions, &from, upto, context).await?;
+                self.changes(HistoryScan::all_data(), partitions, &from, upto, context).await?;
             // A keyspace that was purged during the read would be missing from it.
             partitions_since(&*self.current_state(context).await?, journal_next)?;
             if !versions.is_empty() || entry.is_some() || Instant::now() >= until {

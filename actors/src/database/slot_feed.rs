@@ -8,13 +8,15 @@ use futures_util::future::{BoxFuture, try_join_all};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::time::timeout_at;
-use trandb_backend::{SlotFeeds, VersionPage};
+use trandb_backend::{CATALOG_VERSION, SlotFeeds, VersionPage};
+use trandb_cluster::change_records::all_records;
 use trandb_cluster::feed::{FeedPosition, Window};
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
 use trandb_cluster::jobs::{JobCommand, SlotCommand, SlotOwner};
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::settings::FEEDS;
 use trandb_cluster::system::SystemState;
+use trandb_cluster::timeline::TAGGED_GRANT_MAX;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Timestamp};
 
@@ -24,7 +26,7 @@ const WINDOW_BYTES: usize = 4 << 20;
 /// Keys of dropped keyspaces that are read at once, each by a history scan.
 const SCANS_AT_ONCE: usize = 16;
 
-/// The end of a table's rows and change records (`trandb_sql::change_record`). Its large values follow.
+/// The end of a table's rows and legacy records (`trandb_sql::legacy_record`). Its large values follow.
 const RECORDS_END: &[u8] = &[u8::MAX, 1];
 
 type KeyRange = (EncodedKey, EncodedKey);
@@ -63,33 +65,66 @@ impl Database {
         Ok(scans.into_iter().map(|((partition, _), range)| (partition, range)).collect())
     }
 
+    /// The first of the wanted versions that some scans find, in commit order.
+    async fn read_window(
+        &self,
+        scans: &[(PartitionId, KeyRange)],
+        is_wanted: &(dyn Fn(&KeyVersion) -> bool + Sync),
+        (from, upto): (FeedPosition, Timestamp),
+        context: &RequestContext,
+    ) -> Result<VersionPage<FeedPosition>, Error> {
+        let pass = timeout_at(context.deadline, self.context.feeds.passes.acquire()).await;
+        let _pass = pass.map_err(|_| Error::overloaded("too many change feeds are being read"))?;
+
+        let window = Mutex::new(Window::new(from, upto, WINDOW_BYTES));
+        for scans in scans.chunks(PARTITIONS_AT_ONCE) {
+            let fills: Vec<_> = scans
+                .iter()
+                .map(|(partition, range)| self.fill(&window, *partition, range, is_wanted, context))
+                .collect();
+            try_join_all(fills).await?;
+        }
+        let mut window = window.into_inner().unwrap_or_else(PoisonError::into_inner);
+        Ok((window.take_page(WINDOW_BYTES), window.start().clone()))
+    }
+
     async fn read_row_versions(
         &self,
         tables: BTreeSet<KeyspaceId>,
         (since, upto): (Timestamp, Timestamp),
         context: &RequestContext,
     ) -> Result<VersionPage<FeedPosition>, Error> {
-        let pass = timeout_at(context.deadline, self.context.feeds.passes.acquire()).await;
-        let _pass = pass.map_err(|_| Error::overloaded("too many change feeds are being read"))?;
-
         let dropped = dropped_among(&tables, &self.context.system());
-        let window = Mutex::new(Window::new(FeedPosition::after(since), upto, WINDOW_BYTES));
         let is_row = |version: &KeyVersion| {
             tables.contains(&version.key.keyspace()) && version.key.user_key()[..] < *RECORDS_END
         };
-        for scans in self.table_scans(&tables, &dropped)?.chunks(PARTITIONS_AT_ONCE) {
-            let fills: Vec<_> = scans
-                .iter()
-                .map(|(partition, range)| self.fill(&window, *partition, range, &is_row, context))
-                .collect();
-            try_join_all(fills).await?;
-        }
+        let (scans, times) = (self.table_scans(&tables, &dropped)?, (FeedPosition::after(since), upto));
+        let page = self.read_window(&scans, &is_row, times, context).await?;
         if dropped != dropped_among(&tables, &*self.current_state(context).await?) {
             return Err(Error::unavailable("a table was dropped while its changes were read"));
         }
+        Ok(page)
+    }
 
-        let mut window = window.into_inner().unwrap_or_else(PoisonError::into_inner);
-        Ok((window.take_page(WINDOW_BYTES), window.start().clone()))
+    async fn read_change_records(
+        &self,
+        tables: &[KeyspaceId],
+        times: (FeedPosition, Timestamp),
+        context: &RequestContext,
+    ) -> Result<VersionPage<FeedPosition>, Error> {
+        let version = EncodedKey::from_parts(self.keyspace(Some(SQL_CATALOG))?, CATALOG_VERSION);
+        // One map for all: a relocation between two could hide a table's records from both.
+        let routes = self.routes.borrow().table.clone();
+        if tables.iter().any(|table| routes.is_forgotten(*table)) {
+            return Err(history_is_gone());
+        }
+        let of_tables = tables.iter().flat_map(|table| routes.map().partitions_of(*table));
+        let partitions = BTreeSet::from_iter(of_tables.chain(routes.partition_of(&version)));
+        let scans = Vec::from_iter(partitions.into_iter().map(|partition| (partition, all_records())));
+
+        let homes = BTreeSet::from_iter(tables.iter().copied().chain([version.keyspace()]));
+        let is_wanted = |version: &KeyVersion| homes.contains(&version.key.home().keyspace());
+        self.read_window(&scans, &is_wanted, times, context).await
     }
 
     pub(super) async fn read_versions_at(
@@ -229,6 +264,28 @@ impl SlotFeeds for Database {
     ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>> {
         let tables: BTreeSet<KeyspaceId> = tables.iter().copied().collect();
         Box::pin(async move { self.read_row_versions(tables, times, &context).await })
+    }
+
+    fn change_records<'a>(
+        &'a self,
+        tables: &'a [KeyspaceId],
+        times: (FeedPosition, Timestamp),
+        context: RequestContext,
+    ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>> {
+        Box::pin(async move { self.read_change_records(tables, times, &context).await })
+    }
+
+    fn skip_timestamps(&self, count: u64, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            // A full grant also skips the rest of its millisecond.
+            let size = count.min(TAGGED_GRANT_MAX);
+            let first = self.timestamps(size, &context).await?;
+            let mut last = first;
+            while last.plus(size) < first.plus(count) {
+                last = self.timestamps(size, &context).await?;
+            }
+            Ok(())
+        })
     }
 
     fn versions_at(

@@ -192,7 +192,7 @@ impl Database {
         let no_map = || Error::unavailable("the partition map is not loaded yet");
         let (last, has_dropped) = (Cell::new(None), Cell::new(false));
         let note = |key: &EncodedKey| {
-            let keyspace = key.keyspace();
+            let keyspace = key.home().keyspace();
             if last.replace(Some(keyspace)) != Some(keyspace) && !routes.table.has_keyspace(keyspace) {
                 has_dropped.set(true);
             }

@@ -54,6 +54,18 @@ pub trait SlotFeeds: Send + Sync {
         context: RequestContext,
     ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>>;
 
+    /// The first [change records](trandb_cluster::change_records) of these tables and of the catalog, from a position up to a timestamp.
+    /// The page ends within a transaction only if it has no other.
+    fn change_records<'a>(
+        &'a self,
+        tables: &'a [KeyspaceId],
+        times: (FeedPosition, Timestamp),
+        context: RequestContext,
+    ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>>;
+
+    /// Makes all later timestamps exceed all earlier ones by more than `count`.
+    fn skip_timestamps(&self, count: u64, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
+
     /// The first keys in a range of one keyspace: those that were written at a timestamp, or with `is_snapshot` all that existed then.
     fn versions_at(
         &self,

@@ -2,6 +2,7 @@
 //!
 //! All of it is pure. Unlike the state machines of `trandb-cluster`, it need not be the same on all nodes: its results enter the system group's log.
 
+pub mod catch_up;
 mod fitness;
 mod handover;
 mod leaders;

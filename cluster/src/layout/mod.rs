@@ -141,7 +141,7 @@ impl Reshape {
     /// The target that receives a key of a source.
     pub fn target_of(&self, source: PartitionId, key: &EncodedKey) -> Option<PartitionId> {
         let ring = match &self.relocation {
-            Some(relocation) if self.relocates(key.keyspace()) => Some(relocation.to),
+            Some(relocation) if self.relocates(key.home().keyspace()) => Some(relocation.to),
             _ => self.sources.iter().find(|(id, _)| *id == source)?.1.start.keyspace,
         };
         let target = self.targets.iter().find(|(_, span)| span.start.keyspace == ring && span.contains(key));

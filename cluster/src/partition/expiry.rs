@@ -11,6 +11,7 @@ pub(super) mod index;
 use super::dropped::DROP_KEYS_MAX;
 use super::load::Load;
 use super::{Manifest, PartitionHeader, PartitionState};
+use crate::change_records::home_of;
 use crate::command::Command;
 use crate::fault::{Planted, is_planted};
 use crate::ids::KeyspaceId;
@@ -58,12 +59,13 @@ impl Ends {
         self.last.as_ref().map(|(end, key)| (*end, EncodedKey::copied(key)))
     }
 
-    /// A key's version as it counts: one that has expired is a tombstone.
+    /// A key's version as it counts: one that has expired is a tombstone, and so is a change record.
     pub(super) fn counted<'a>(&self, key: &[u8], version: VersionView<'a>) -> VersionView<'a> {
         match (version.ends, &self.last) {
             (Some(end), Some((last, last_key))) if (end, key) <= (*last, last_key) => {
                 VersionView { timestamp: end, value: None, ends: None, ..version }
             }
+            _ if home_of(key).is_some() => VersionView { value: None, ..version },
             _ => version,
         }
     }

@@ -4,6 +4,7 @@ use super::PartitionHeader;
 use super::dropped::Purged;
 use super::expiry::index;
 use super::txn::{is_mark, part_of, records};
+use crate::change_records::home_of;
 
 use crate::key::{EncodedKey, is_internal, keyspace_of};
 use crate::run::{Entry, MergeFilter, Verdict};
@@ -63,6 +64,9 @@ impl MergeFilter for Retention {
         }
         if timestamp > self.floor && !is_internal(key) {
             return Verdict::Keep;
+        }
+        if home_of(key).is_some() {
+            return Verdict::Discard;
         }
         let is_dead =
             value.is_none() || expires.is_some_and(|end| end < self.floor && self.has_ended(end, key));

@@ -4,6 +4,7 @@
 use super::block::{Block, Child, Entry, Position};
 use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
+use crate::change_records::all_records;
 use crate::key::after_prefix;
 use crate::timestamp::Timestamp;
 use std::cmp::Reverse;
@@ -44,7 +45,7 @@ impl Run {
         let (mut start, mut end) = ((key, Reverse(timestamp)), end);
         if let Some(slice) = &self.slice {
             start = start.max((&slice.start.as_bytes()[..], Reverse(Timestamp::MAX)));
-            end = end.min(&slice.end.as_bytes()[..]);
+            end = end.min(slice.limit());
         }
         let newest = self.visible_at(Timestamp::MAX);
         let is_visible = |entry: &Entry<'_>| entry.timestamp <= newest && self.hides(entry.key).is_none();
@@ -110,6 +111,9 @@ impl Cursor {
         {
             let target = match slice.hides(entry.key) {
                 None if entry.timestamp <= slice.upto => break,
+                Some(Hidden::After) if slice.has_records && *entry.key < **all_records().0.as_bytes() => {
+                    Some(all_records().0.as_bytes().to_vec())
+                }
                 Some(Hidden::After) => {
                     self.block = None;
                     break;

@@ -1,5 +1,6 @@
 //! The part of a run that a partition reads, if it shares the run's file with the other targets of a split or merge.
 
+use crate::change_records::home_of;
 use crate::ids::KeyspaceId;
 use crate::key::{EncodedKey, Token, keyspace_of, ring_token_of, same_token_prefix};
 use crate::span::Span;
@@ -22,6 +23,9 @@ pub struct Slice {
     excluded: BTreeSet<KeyspaceId>,
     /// Versions are not newer than this.
     pub(super) upto: Timestamp,
+    /// Its run has change records. It includes those whose homes it includes, even beyond `end`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_records: bool,
 }
 
 /// A key that a slice excludes, and the neighbours that it excludes too.
@@ -42,7 +46,8 @@ impl Slice {
     pub fn new(span: &Span, excluded: BTreeSet<KeyspaceId>, upto: Timestamp) -> Self {
         let first_of = |keyspace| EncodedKey::from_parts(keyspace, b"");
         let (start, end) = (first_of(KeyspaceId(0)), first_of(KeyspaceId::INTERNAL));
-        let all = Self { start, end, first_token: Token(0), end_token: None, excluded, upto };
+        let all =
+            Self { start, end, first_token: Token(0), end_token: None, excluded, upto, has_records: false };
         match span.start.keyspace.filter(|_| span.is_ordered()) {
             Some(keyspace) => Self {
                 start: EncodedKey::from_parts(keyspace, &span.start.first_key),
@@ -74,28 +79,38 @@ impl Slice {
 
     /// The intersection with an earlier slice of a run that has these keyspaces.
     pub(super) fn narrow(&self, earlier: Option<&Self>, keyspaces: impl Iterator<Item = KeyspaceId>) -> Self {
-        let other = earlier.unwrap_or(self);
+        let (other, keyspaces) = (earlier.unwrap_or(self), Vec::from_iter(keyspaces));
         Self {
             start: Ord::max(&self.start, &other.start).clone(),
             end: Ord::min(&self.end, &other.end).clone(),
             first_token: self.first_token.max(other.first_token),
             end_token: self.end_token.into_iter().chain(other.end_token).min(),
+            has_records: keyspaces.contains(&KeyspaceId::CHANGES),
             excluded: keyspaces
+                .into_iter()
                 .filter(|id| self.excluded.contains(id) || other.excluded.contains(id))
                 .collect(),
             upto: self.upto.min(other.upto),
         }
     }
 
+    /// All keys that it includes are below this.
+    pub(super) fn limit(&self) -> &[u8] {
+        if self.has_records { &[u8::MAX; EncodedKey::KEYSPACE_BYTES] } else { self.end.as_bytes() }
+    }
+
     /// Whether it can include keys of a keyspace.
     pub(super) fn overlaps(&self, keyspace: KeyspaceId) -> bool {
         self.start.keyspace() <= keyspace
-            && EncodedKey::from_parts(keyspace, b"") < self.end
+            && (EncodedKey::from_parts(keyspace, b"") < self.end || keyspace == KeyspaceId::CHANGES)
             && !self.excluded.contains(&keyspace)
     }
 
     /// None if it includes the key.
     pub(super) fn hides<'a>(&self, key: &'a [u8]) -> Option<Hidden<'a>> {
+        if let Some(home) = home_of(key) {
+            return self.hides(home).map(|_| Hidden::Key);
+        }
         if *key < **self.start.as_bytes() {
             return Some(Hidden::Before);
         }

@@ -441,7 +441,7 @@ impl Commit {
         };
         let queued = self.parts.get(&call.partition).into_iter().flatten().map(|part| &part.effects);
         let is_stray = |key: &EncodedKey| {
-            !map.partitions_of(key.keyspace()).any(|partition| successors.contains(&partition))
+            !map.partitions_of(key.home().keyspace()).any(|partition| successors.contains(&partition))
         };
         queued.chain([effects]).any(|part| {
             part.reads.iter().any(|read| is_stray(&read.key))

@@ -210,7 +210,7 @@ impl TxnStep {
         let (Self::Commit { effects, .. } | Self::Prepare(Prepare { effects, .. })) = self else {
             return (0, 0);
         };
-        let puts = effects.writes.iter().filter(|write| write.value.is_some());
+        let puts = effects.writes.iter().filter(|write| write.adds_data());
         puts.fold((0, 0), |(count, bytes), put| (count + 1, bytes + put.weight()))
     }
 }
@@ -339,6 +339,11 @@ pub struct TxnPut {
 }
 
 impl TxnPut {
+    /// Whether it needs free memory and disk space. A change record does not, because deletes write them too.
+    pub fn adds_data(&self) -> bool {
+        self.value.is_some() && !self.key.is_change_record()
+    }
+
     /// Whether the key loses its value by this write, at once or later.
     pub fn removes(&self) -> bool {
         self.value.is_none() || self.lifetime.is_some()

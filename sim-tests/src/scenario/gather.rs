@@ -70,7 +70,7 @@ async fn gather(client: &Client) -> Result<DatabasePlacement, Error> {
     placed.into_iter().next().ok_or_else(|| Error::internal("the response has no database"))
 }
 
-async fn operate(client: &Client) -> Infallible {
+pub(super) async fn operate(client: &Client) -> Infallible {
     let mut splits = 0;
     // The tables are created meanwhile.
     sleep(Duration::from_secs(3)).await;

@@ -89,6 +89,7 @@ pub const SCENARIOS: &[Scenario] = &[
     ingest::SCENARIO,
     ingest::IMPORTS,
     replication_slot::SCENARIO,
+    replication_slot::LAGGING,
     forwarding::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,

@@ -1,6 +1,6 @@
 //! A consumer follows a replication slot through changing nodes, while nodes crash and a table is rewritten and truncated.
 //!
-//! It applies the changes one by one, as a subscriber does. Finds `slot-skips-unconfirmed`.
+//! It applies the changes one by one, as a subscriber does. Finds `slot-skips-unconfirmed`, and as it lags `records-stay-behind`.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -22,6 +22,17 @@ pub(super) const SCENARIO: Scenario = Scenario {
     plan: |seed| Plan { partitions: 4, workloads: places(&["deadlocks"]), ..Plan::calm(seed, NODES) },
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
+
+/// The slot is read only after the changed rows have moved to other partitions.
+pub(super) const LAGGING: Scenario = Scenario {
+    name: "lagging_slot",
+    about: "a replication slot is read after its database was gathered and split",
+    plan: SCENARIO.plan,
+    script: |cluster, plan, board| -> Script { Box::pin(lagging(cluster, plan, board)) },
+};
+
+/// How long the database is gathered and split.
+const RESHAPING: Duration = Duration::from_secs(15);
 
 const NODES: usize = 3;
 const SEATS: usize = 6;
@@ -59,12 +70,18 @@ struct Subscriber {
     /// The end of the last applied transaction.
     lsn: u64,
     commits: usize,
+    /// That of the last change of the present transaction.
+    change_lsn: u64,
 }
 
 impl Subscriber {
     fn apply(&mut self, lsn: u64, message: &[u8]) -> Result<(), String> {
         let (kind, mut tuples) = (message[0], &message[5..]);
+        if b"IUDT".contains(&kind) && std::mem::replace(&mut self.change_lsn, lsn) >= lsn {
+            return Err(format!("the LSNs of a transaction do not ascend at {lsn}"));
+        }
         match kind {
+            b'B' => self.change_lsn = 0,
             b'C' => (self.lsn, self.commits) = (lsn, self.commits + 1),
             b'T' => self.rows.clear(),
             b'U' | b'D' => {
@@ -88,11 +105,16 @@ impl Subscriber {
     /// Returns whether the slot could be read.
     async fn poll(&mut self, session: &mut Session) -> turmoil::Result<bool> {
         let Ok(messages) = session.query(PEEK).await else { return Ok(false) };
+        let mut is_new = false;
         for message in messages {
             let (lsn, hex): (u64, _) = (message[0].parse()?, &message[1]);
             let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16));
-            if lsn > self.lsn {
-                self.apply(lsn, &bytes.collect::<Result<Vec<u8>, _>>()?)?;
+            let bytes = bytes.collect::<Result<Vec<u8>, _>>()?;
+            if let Some(mut commit_lsn) = bytes.strip_prefix(b"B") {
+                is_new = commit_lsn.get_u64() > self.lsn;
+            }
+            if is_new {
+                self.apply(lsn, &bytes)?;
             }
         }
         // After a failure the same transactions are read again.
@@ -145,16 +167,35 @@ async fn follow(cluster: &Cluster, is_done: &Cell<bool>) -> turmoil::Result<Subs
     Ok(subscriber)
 }
 
-async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
-    let liveness = Liveness::new(&cluster, &plan, board)?;
+async fn prepare(cluster: &Cluster, plan: &Plan, board: Board) -> turmoil::Result<Liveness> {
+    let liveness = Liveness::new(cluster, plan, board)?;
     liveness.whole("after forming").await?;
     for sql in SETUP {
-        Session::new(&cluster, 0).query(sql).await.map_err(|failure| format!("{sql}: {failure}"))?;
+        Session::new(cluster, 0).query(sql).await.map_err(|failure| format!("{sql}: {failure}"))?;
     }
+    Ok(liveness)
+}
 
-    let is_done = Cell::new(false);
-    let writers =
-        (0..NODES).map(|node| write(Session::new(&cluster, node), (plan.seed << 8) + node as u64, &is_done));
+async fn write_on_all_nodes(cluster: &Cluster, plan: &Plan, is_done: &Cell<bool>) {
+    let writer = |node| write(Session::new(cluster, node), (plan.seed << 8) + node as u64, is_done);
+    futures_util::future::join_all((0..NODES).map(writer)).await;
+}
+
+async fn lagging(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
+    let (liveness, is_done) = (prepare(&cluster, &plan, board).await?, Cell::new(false));
+    let client = cluster.client(0, plan.seed)?;
+    let reshapes = async {
+        drop(tokio::time::timeout(RESHAPING, super::gather::operate(&client)).await);
+        is_done.set(true);
+    };
+    futures_util::join!(write_on_all_nodes(&cluster, &plan, &is_done), reshapes);
+    audit(Subscriber::default(), Session::new(&cluster, 0)).await?;
+    liveness.ends_well().await
+}
+
+async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
+    let (liveness, is_done) = (prepare(&cluster, &plan, board).await?, Cell::new(false));
+    let writers = write_on_all_nodes(&cluster, &plan, &is_done);
     let crashes = async {
         for node in 0..NODES {
             sleep(Duration::from_secs(3)).await;
@@ -164,8 +205,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         }
         is_done.set(true);
     };
-    let (subscriber, ..) =
-        futures_util::join!(follow(&cluster, &is_done), futures_util::future::join_all(writers), crashes);
+    let (subscriber, ..) = futures_util::join!(follow(&cluster, &is_done), writers, crashes);
     liveness.whole("after the crashes").await?;
     audit(subscriber?, Session::new(&cluster, 0)).await?;
     liveness.ends_well().await

@@ -19,14 +19,14 @@
 //! | `statistics` | statement statistics |
 //! | `privileges` | roles and privileges |
 //! | `large_objects` | the stored rows of large objects |
-//! | `change_record` | changes that are logged for logical decoding |
+//! | `change_log`, `legacy_record` | the changes that are logged for logical decoding, from cluster version 12 on and before |
 //! | `deferred` | deferred constraint checks |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 pub mod advisor;
 pub mod catalog;
-pub mod change_record;
+pub mod change_log;
 pub mod columnar;
 pub mod counters;
 pub mod deferred;
@@ -34,6 +34,7 @@ pub mod encoding;
 pub mod index;
 pub mod large;
 pub mod large_objects;
+pub mod legacy_record;
 pub mod privileges;
 pub mod rewritten;
 pub mod row_version;

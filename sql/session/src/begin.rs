@@ -132,6 +132,7 @@ impl Session {
             catalog,
             has_new_catalog: begin.at.is_some() && !is_stale,
             changed: Arc::default(),
+            logged: Default::default(),
             share_locked: BTreeSet::new(),
             oids: None,
             keyspaces: Keyspaces::default(),

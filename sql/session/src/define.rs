@@ -9,6 +9,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
     Catalog, Footprint, MaterializedView, Object, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
 };
+use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Amendment, LockMode};
 use trandb_sql_ddl::access::authorize;
@@ -54,8 +55,27 @@ impl Session {
         }
 
         match (self.change_catalog(&what).await?, &what) {
-            (Some(fill), _) => return self.fill(what.tag(), fill).await,
-            (_, Definition::Statement(Ddl::Truncate(_))) => {
+            (Some(fill), _) => {
+                let Environment { catalog, path, .. } = self.environment(self.open_catalog()?);
+                let find =
+                    |_| Ok::<_, SqlError>(catalog.relation(&catalog.object_name(&fill.table)?, &path)?.id());
+                let view = fill.holds.as_ref().map(find).transpose()?;
+                let outer = std::mem::replace(&mut self.transaction().logged.filled_view, view);
+                let answer = self.fill(what.tag(), fill).await;
+                self.open.iter_mut().for_each(|open| open.logged.filled_view = outer);
+                return answer;
+            }
+            (_, Definition::Statement(Ddl::Truncate(ast::Truncate { cascade, restarts_identity, .. }))) => {
+                let open = self.transaction();
+                if truncated
+                    .iter()
+                    .filter_map(|id| open.catalog.table(*id))
+                    .any(|it| open.catalog.logs_changes(it))
+                {
+                    let (tables, cascade, restarts_identity) =
+                        (truncated.clone(), *cascade, *restarts_identity);
+                    Box::pin(open.log(None, Change::Truncate { tables, cascade, restarts_identity })).await?;
+                }
                 Box::pin(self.fire_truncate_triggers(&truncated, TriggerTiming::After)).await?
             }
             (_, Definition::Statement(Ddl::CreateSchema { name, elements, .. })) => {

@@ -21,8 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Object, Table};
-use trandb_sql_catalog::change_record::RECORDS;
+use trandb_sql_catalog::change_log::CHANGES;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
+use trandb_sql_catalog::legacy_record::RECORDS;
 use trandb_sql_catalog::store::{
     Amendment, Begin, Lease, Lock, LockAhead, LockedAhead, Once, Page, Put, Range, Reading, Snapshot,
     TransactionList, Values,
@@ -193,7 +194,7 @@ impl Ingesting {
         let (count, immediate) = (puts.len(), self.immediate_regions(&puts));
         let is_private = |same: &[Put]| self.private.contains_key(&same[0].keyspace);
         let (mut buffered, mut direct, mut deferred) = (Vec::new(), Vec::new(), Vec::new());
-        // A change record needs the commit's timestamp.
+        // A legacy record needs the commit's timestamp.
         let is_record = |put: &Put| put.key.starts_with(RECORDS);
         if immediate.is_empty()
             && !puts.iter().any(is_record)
@@ -452,7 +453,8 @@ impl KvTransaction for Ingesting {
     }
 
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
-        match self.private.is_empty() {
+        let is_log = !puts.is_empty() && puts.iter().all(|put| put.keyspace == *CHANGES);
+        match self.private.is_empty() || is_log {
             true => self.inner.write_all(puts),
             false => Box::pin(self.write_mixed(puts)),
         }

@@ -15,6 +15,7 @@ mod begin;
 mod building;
 mod catalog_changes;
 mod catalog_copy;
+mod change_log;
 mod channels;
 mod constraints;
 mod continuous;
@@ -150,6 +151,7 @@ struct Open {
     has_new_catalog: bool,
     /// The permanent objects in which `catalog` differs from `written_by`.
     changed: Arc<BTreeSet<ObjectId>>,
+    logged: change_log::Logged,
     /// The resources that its schema changes have locked in share mode, and then found unchanged.
     share_locked: BTreeSet<Resource>,
     /// None until its first schema change.

@@ -23,6 +23,7 @@ pub(super) struct Savepoint {
     catalog: Arc<Catalog>,
     has_new_catalog: bool,
     changed: Arc<BTreeSet<ObjectId>>,
+    logged_catalog: Option<Arc<Catalog>>,
     keyspaces: KeyspacesMark,
     wanted: (usize, usize),
     deferred: trandb_sql_catalog::deferred::DeferredMark,
@@ -86,6 +87,7 @@ impl Session {
             catalog: open.catalog.clone(),
             has_new_catalog: open.has_new_catalog,
             changed: open.changed.clone(),
+            logged_catalog: open.logged.catalog.clone(),
             wanted: open.wanted.mark(),
             deferred: open.deferred.mark(),
             read_only: open.begin.read_only,
@@ -124,6 +126,7 @@ impl Session {
         open.catalog = savepoint.catalog.clone();
         open.has_new_catalog = savepoint.has_new_catalog;
         open.changed = savepoint.changed.clone();
+        open.logged.catalog.clone_from(&savepoint.logged_catalog);
         open.share_locked.clear();
         open.wanted.back_to(savepoint.wanted);
         open.deferred.back_to(&savepoint.deferred);

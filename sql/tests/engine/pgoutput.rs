@@ -12,6 +12,7 @@ fn messages() -> Vec<Message> {
     vec![
         Message::Begin { commit_lsn: u64::MAX, time: -2, xid: 3 },
         Message::Commit { commit_lsn: 1, end_lsn: 2, time: 3 },
+        Message::Logical { is_transactional: true, lsn: 2, prefix: "p".into(), content: "c".into() },
         Message::Origin { commit_lsn: 1, name: "pg_1".into() },
         Message::Relation(Relation {
             oid: 1,

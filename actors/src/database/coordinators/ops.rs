@@ -214,7 +214,7 @@ pub(super) async fn put(
     let (mut write_bytes, mut read_bytes, mut conditional) = (0, 0, Vec::new());
     for (key, value, condition, _) in &encoded {
         Coordinator::check_size(key, value.as_ref())?;
-        if let Some(value) = value {
+        if let Some(value) = value.as_ref().filter(|_| !key.is_change_record()) {
             storage.admit(key, value, core.has_spilled()).await?;
         }
         write_bytes += key.as_bytes().len() + value.as_ref().map_or(0, Bytes::len);

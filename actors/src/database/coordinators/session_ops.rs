@@ -5,6 +5,7 @@ use super::ops::{self, encode_in};
 use super::storage::Storage;
 use crate::database::Range;
 use trandb_backend::{KeyLocks, SessionOp, SessionReply};
+use trandb_cluster::change_records::record_key;
 use trandb_cluster::txn::{Coordinator, TxnOp};
 use trandb_cluster::{Error, KeyspaceId};
 
@@ -56,12 +57,16 @@ pub(super) async fn run(
             lock_ops::lock_rows(storage, core, wanted, (filter, tries_latest), when_busy).await
         }
         SessionOp::Write(writes) => {
-            core.count_op()?;
             let (mut encoded, mut names) = (Vec::with_capacity(writes.len()), Names::default());
             for write in writes {
-                let key = encode_in(names.resolve(storage, &write.keyspace)?, &write.key)?;
+                let mut key = encode_in(names.resolve(storage, &write.keyspace)?, &write.key)?;
+                if let Some(number) = write.record {
+                    key = record_key(core.txn(), number, &key);
+                    core.allow_record(&key, write.value.as_ref());
+                }
                 encoded.push((key, write.value.clone(), write.condition, write.lifetime));
             }
+            core.count_op()?;
             Ok(SessionReply::Written(ops::put(storage, core, encoded).await?.0))
         }
         SessionOp::ForbidReferences { keyspace, keys } => {

@@ -176,8 +176,8 @@ impl Database {
             let Opened { table, partitions, .. } = opened;
             let mut known = None;
             let parts = core.staged_parts(page, |key| {
-                let exists = known.replace(key.keyspace()) == Some(key.keyspace())
-                    || table.has_keyspace(key.keyspace());
+                let keyspace = key.home().keyspace();
+                let exists = known.replace(keyspace) == Some(keyspace) || table.has_keyspace(keyspace);
                 table.map().partition_of(key).filter(|partition| exists && partitions.contains(partition))
             });
             let parts = parts.ok_or_else(|| refusal(&Conflict::Dropped))?;
@@ -194,7 +194,7 @@ impl Database {
 
     async fn admit_part(&self, part: &Effects, growth: &mut Growth) -> Result<(), Error> {
         self.add_growth(growth, &part.writes, &request()).await?;
-        match part.writes.iter().find(|write| write.value.is_some()) {
+        match part.writes.iter().find(|write| write.adds_data()) {
             Some(put) => self.admit(&put.key, part.weight(), true, &request()).await,
             None => Ok(()),
         }

@@ -3,10 +3,11 @@
 use super::commands::{Dice, KEYSPACES};
 use super::replica::{builder, store};
 use super::{Bench, comparable, run};
+use crate::change_records::record_key;
 use crate::command::{Command, WriteBatch};
 use crate::digest::Digest;
 use crate::forgotten::Forgotten;
-use crate::ids::KeyspaceId;
+use crate::ids::{KeyspaceId, NodeId};
 use crate::key::{EncodedKey, Token};
 use crate::keyspace::{KeyKind, Placement};
 use crate::layout::Base;
@@ -17,7 +18,7 @@ use crate::reshape::ReshapeStep;
 use crate::run::{Access, Entry, Merge, Run, RunScan, Slice, get, scan, versions_after};
 use crate::span::{Span, Territory};
 use crate::timestamp::Timestamp;
-use crate::txn::{TxnEntry, TxnStep};
+use crate::txn::{TxnEntry, TxnId, TxnStep};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -93,6 +94,10 @@ fn every_read_of_a_slice_sees_exactly_its_entries() {
         for &keyspace in keyspaces.iter().chain(&[KeyspaceId::INTERNAL]) {
             for number in 0..30 {
                 let key = EncodedKey::from_parts(keyspace, &[b'a' + number / 5, b'/', number]);
+                if keyspace != KeyspaceId::INTERNAL && dice.below(3) == 0 {
+                    let txn = TxnId { begin: Timestamp(dice.below(9)), node: NodeId(1) };
+                    entries.push((record_key(txn, number.into(), &key), Timestamp(1 + dice.below(4))));
+                }
                 entries.extend(
                     (1..=4).rev().filter(|_| dice.below(2) == 0).map(|at| (key.clone(), Timestamp(at))),
                 );
@@ -124,6 +129,7 @@ fn every_read_of_a_slice_sees_exactly_its_entries() {
             let excluded: BTreeSet<_> = keyspaces.iter().copied().filter(|_| dice.below(8) == 0).collect();
             let upto = Timestamp(3 + dice.below(2));
             visible.retain(|(key, at)| {
+                let key = &*key.home();
                 let is_inside =
                     span.contains(key) && span.start.keyspace.is_none_or(|only| only == key.keyspace());
                 !key.is_internal() && is_inside && !excluded.contains(&key.keyspace()) && *at <= upto

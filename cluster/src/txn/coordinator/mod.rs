@@ -185,6 +185,11 @@ impl Coordinator {
         }
     }
 
+    /// Raises its bounds by a [change record](crate::change_records), which must not make it too large.
+    pub fn allow_record(&mut self, key: &EncodedKey, value: Option<&Bytes>) {
+        self.bounds = Bounds { ops: self.bounds.ops + 1, bytes: self.bounds.bytes + write_bytes(key, value) };
+    }
+
     /// The transaction.
     pub fn txn(&self) -> TxnId {
         self.txn

@@ -106,6 +106,9 @@ pub struct DatabaseAccess {
     pub default_acls: Vec<DefaultAcl>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub publications: Vec<super::publications::Publication>,
+    /// It needs cluster version 12.
+    #[serde(skip_serializing_if = "super::is_default")]
+    pub change_log: super::publications::ChangeLog,
     /// By role. Those of [`PUBLIC_ROLE`] apply to all.
     pub settings: BTreeMap<RoleId, SessionDefaults>,
     pub extensions: BTreeMap<String, super::extensions::Installed>,

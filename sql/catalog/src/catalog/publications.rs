@@ -4,8 +4,8 @@
 //! follows the table's changes like a check constraint.
 
 use super::{
-    AccessData, AccessRecord, Catalog, Column, Index, Object, ObjectId, ReplicaIdentity, RoleId, TEMPORARY,
-    Table,
+    AccessData, AccessRecord, Catalog, Column, DatabaseAccess, Index, Object, ObjectId, ReplicaIdentity,
+    RoleId, TEMPORARY, Table,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +53,18 @@ impl Publication {
     }
 }
 
+/// Whether a database has a [change log](crate::change_log).
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChangeLog {
+    /// It has no publications, or those of an earlier cluster version.
+    #[default]
+    Off,
+    /// Writers write it, but some may not know that yet.
+    Starting,
+    /// Slots read it.
+    On,
+}
+
 /// A table's membership in a publication.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Membership {
@@ -82,7 +94,7 @@ pub struct StorageOrigin {
 }
 
 /// The publications to which a transaction has added a table after writing to it. Of that transaction, they send only the
-/// [change records](crate::change_record).
+/// [change records](crate::legacy_record).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LatePublications {
     pub xmin: u32,
@@ -160,15 +172,35 @@ pub fn refuse_compression(table: &Table) -> Result<()> {
 }
 
 impl Catalog {
+    /// The record of the current database, unless no database has a publication.
+    #[inline]
+    fn publisher(&self) -> Option<&DatabaseAccess> {
+        let id = (self.access.publications != 0)
+            .then(|| AccessRecord::id_for_database(self.own_database_key()))?;
+        match self.access_data(id)? {
+            AccessData::Database(database) => Some(database),
+            _ => None,
+        }
+    }
+
     /// Those of the current database, the oldest first.
     pub fn publications(&self) -> &[Publication] {
-        if self.access.publications == 0 {
-            return &[];
-        }
-        match self.access_data(AccessRecord::id_for_database(self.own_database_key())) {
-            Some(AccessData::Database(database)) => &database.publications,
-            _ => &[],
-        }
+        self.publisher().map_or(&[], |database| &database.publications)
+    }
+
+    /// Whether writers log the changes of a table.
+    #[inline]
+    pub fn logs_changes(&self, table: &Arc<Table>) -> bool {
+        self.publisher().filter(|database| database.change_log != ChangeLog::Off).is_some_and(|database| {
+            database.publications.iter().any(|known| self.publishing(known, table).is_some())
+        })
+    }
+
+    /// Whether slots reconstruct changes from the committed rows, as before cluster version 12.
+    #[inline]
+    pub fn has_legacy_decoding(&self) -> bool {
+        self.publisher()
+            .is_some_and(|database| database.change_log != ChangeLog::On && !database.publications.is_empty())
     }
 
     pub fn publication(&self, name: &str) -> Result<&Publication> {
@@ -198,9 +230,9 @@ impl Catalog {
 
     /// Whether a [partial](Publication::is_partial) publication includes a table, so that writers log all its changes.
     #[inline]
-    pub fn logs_changes(&self, table: ObjectId) -> bool {
+    pub fn needs_legacy_records(&self, table: ObjectId) -> bool {
         let includes = |known| self.table(table).is_some_and(|table| self.publishing(known, table).is_some());
-        self.access.publications != 0
+        self.has_legacy_decoding()
             && self.publications().iter().filter(|known| known.is_partial()).any(includes)
     }
 

@@ -7,7 +7,7 @@ use crate::Schema;
 use crate::access::Editor;
 use crate::errors::fail;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::publications::{Operation, Publication, missing_publication};
+use trandb_sql_catalog::catalog::publications::{ChangeLog, Operation, Publication, missing_publication};
 use trandb_sql_catalog::catalog::{AclKind, RoleId};
 use trandb_sql_catalog::privileges::{Privileges, Rights};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -178,6 +178,14 @@ impl Editor<'_> {
     fn put_publications(&mut self, publications: Vec<Publication>) {
         let key = self.catalog.own_database_key();
         let mut database = self.database_access(key);
+        database.change_log = match database.change_log {
+            _ if !self.database.has_version_12() => ChangeLog::Off,
+            // Slots may be decoding the rows of writers that log nothing.
+            ChangeLog::Off if !database.publications.is_empty() => ChangeLog::Starting,
+            ChangeLog::Starting => ChangeLog::Starting,
+            ChangeLog::Off | ChangeLog::On if publications.is_empty() => ChangeLog::Off,
+            ChangeLog::Off | ChangeLog::On => ChangeLog::On,
+        };
         database.publications = publications;
         self.put_database(key, database);
     }

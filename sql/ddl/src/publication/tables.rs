@@ -33,7 +33,7 @@ impl Schema<'_> {
     }
 
     pub(crate) fn record_truncation(&mut self, table: ObjectId, truncate: &ast::Truncate) -> Result<()> {
-        if self.catalog.publications().is_empty() {
+        if !self.catalog.has_legacy_decoding() {
             return Ok(());
         }
         self.edit_table(table, |table| {
@@ -45,7 +45,7 @@ impl Schema<'_> {
 
     /// `computed` has the positions of the columns that get new values.
     pub(crate) fn record_rewrite(&self, table: &mut Table, computed: &[usize]) {
-        if self.catalog.publications().is_empty() {
+        if !self.catalog.has_legacy_decoding() {
             table.storage_origin.rewritten_by = None;
             return;
         }

@@ -9,6 +9,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use trandb_memory::Account;
 use trandb_sql_catalog::catalog::{ObjectId, Routine, Table};
+use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::counters::{Counts, Event};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_expr::functions::Environment;
@@ -73,6 +74,17 @@ pub trait Host: Send + Sync {
     /// The statement was forwarded. It then runs again on the client's node.
     fn require_own_session(&mut self) -> Result<()>;
 
+    /// Whether its transaction has changed permanent objects.
+    fn changes_schema(&self) -> bool;
+
+    /// Appends the change of the row with this key to the change log.
+    fn log_change<'a>(
+        &'a mut self,
+        table: &'a Table,
+        key: &'a [u8],
+        change: Change,
+    ) -> BoxFuture<'a, Result<()>>;
+
     /// The numbers that sequences gave to the session.
     fn given(&mut self) -> &mut Given;
 
@@ -123,6 +135,14 @@ impl DerefMut for HostStore<'_> {
 impl Exec<'_> {
     pub(super) fn given(&mut self) -> &mut Given {
         self.store.0.given()
+    }
+
+    pub(super) fn changes_schema(&self) -> bool {
+        self.store.0.changes_schema()
+    }
+
+    pub(super) async fn log_change(&mut self, table: &Table, key: &[u8], change: Change) -> Result<()> {
+        self.store.0.log_change(table, key, change).await
     }
 
     pub(crate) fn count_events(&mut self, table: &Table, event: Event, count: usize) {

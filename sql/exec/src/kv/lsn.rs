@@ -6,14 +6,15 @@ pub fn begin(at: u64) -> u64 {
     at * POSITIONS
 }
 
-/// Of a change other than the last. Neighbors differ, because a consumer that resumes skips to the first LSN after its own. With equal
-/// ones it would lose the rest of the transaction. A row's delete precedes its insert in LSN order too.
-pub fn change(at: u64, nth: u64, is_removal: bool) -> u64 {
-    begin(at) + if is_removal { 1 } else { 3 } + nth % 2
+/// Of a change that so many others follow. Those of a long transaction lie in the timestamps that it has [skipped](timestamps_to_skip).
+pub fn change(at: u64, following: u64) -> u64 {
+    commit(at) - 1 - following
 }
 
-pub fn last_change(at: u64) -> u64 {
-    begin(at) + 5
+/// The timestamps that a transaction must leave unused before its commit, so that each of its changes has an LSN above those of the
+/// transactions that it has seen. A consumer that resumes skips to the first LSN after its own, so no two may be equal.
+pub fn timestamps_to_skip(changes: u64) -> u64 {
+    changes.saturating_sub(commit(0)).div_ceil(POSITIONS)
 }
 
 pub fn commit(at: u64) -> u64 {

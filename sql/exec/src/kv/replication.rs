@@ -76,6 +76,29 @@ pub type Version = (KeyAt, Option<Bytes>);
 /// Versions, and where the next page starts.
 pub type Versions<Next> = (Vec<Version>, Option<Next>);
 
+/// How far the change log has been read.
+#[derive(Debug, Clone)]
+pub struct LogPosition {
+    pub at: u64,
+    /// The last key that was read of the transaction at `at`; none if all were.
+    pub key: Option<Bytes>,
+}
+
+impl LogPosition {
+    pub fn after(at: u64) -> Self {
+        Self { at, key: None }
+    }
+}
+
+/// A stored value of the [change log](trandb_sql_catalog::change_log).
+#[derive(Debug, Clone)]
+pub struct LogValue {
+    pub at: u64,
+    /// The keyspace of its row, if it has one.
+    pub keyspace: Option<u32>,
+    pub value: Bytes,
+}
+
 /// The reads include dropped keyspaces. No method checks privileges.
 pub trait Replication: Send + Sync {
     /// The slots of all databases, by name.
@@ -100,6 +123,14 @@ pub trait Replication: Send + Sync {
     fn keyspace_at<'a>(&'a self, name: &'a str, at: u64) -> BoxFuture<'a, Result<u32>>;
     /// The first commit that changed the catalog after `since` and up to `upto`.
     fn next_schema_change(&self, since: u64, upto: u64) -> BoxFuture<'_, Result<Option<u64>>>;
+    /// The first values of the change log for the rows of these tables, and those without a row in all databases. The page ends within a
+    /// transaction only if it has no other.
+    fn change_log<'a>(
+        &'a self,
+        tables: &'a [u32],
+        from: LogPosition,
+        upto: u64,
+    ) -> BoxFuture<'a, Result<(Vec<LogValue>, LogPosition)>>;
     /// The first writes of rows in that interval, in commit order, and the position up to which they are complete. There is none if
     /// the first transaction exceeds a page.
     fn row_versions<'a>(

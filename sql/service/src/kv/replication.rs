@@ -8,11 +8,15 @@ use futures_util::future::BoxFuture;
 use std::ops::Range;
 use std::sync::Arc;
 use trandb_backend::RequestContext;
+use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{SlotCommand, SlotOwner};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
-use trandb_sql::kv::replication::{KeyAt, NewSlot, OwnedSlot, Replication, Slot, Version, Versions};
+use trandb_sql::kv::replication::{
+    KeyAt, LogPosition, LogValue, NewSlot, OwnedSlot, Replication, Slot, Version, Versions,
+};
 use trandb_sql::kv::{Runtime, repeat_if_unknown};
+use trandb_sql::store::CATALOG;
 use trandb_sql::{Result, SqlError, state};
 
 fn unreadable(reason: &str) -> SqlError {
@@ -28,6 +32,11 @@ fn converted(versions: Vec<KeyVersion>) -> Vec<Version> {
 }
 
 impl Source {
+    pub(super) async fn skip_timestamps(&self, count: u64) -> Result<()> {
+        let feeds = self.slot_feeds()?;
+        self.ask(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
+    }
+
     async fn read_history<T, A: Future<Output = Result<T, Error>>>(
         &self,
         read: impl Fn(RequestContext) -> A,
@@ -110,6 +119,29 @@ impl Replication for Source {
         Box::pin(async move {
             let feeds = self.slot_feeds()?;
             Ok(self.read_history(|context| feeds.schema_change_in(times, context)).await?.map(|at| at.0))
+        })
+    }
+
+    fn change_log<'a>(
+        &'a self,
+        tables: &'a [u32],
+        from: LogPosition,
+        upto: u64,
+    ) -> BoxFuture<'a, Result<(Vec<LogValue>, LogPosition)>> {
+        let tables: Vec<KeyspaceId> = tables.iter().copied().map(KeyspaceId).collect();
+        let key = from.key.map(|key| EncodedKey::from_parts(KeyspaceId::CHANGES, &key));
+        let times = (FeedPosition { at: Timestamp(from.at), key }, Timestamp(upto));
+        Box::pin(async move {
+            let (feeds, catalog) =
+                (self.slot_feeds()?, self.backend.keyspace(Some(CATALOG)).map_err(translated)?);
+            let (versions, end) =
+                self.read_history(|context| feeds.change_records(&tables, times.clone(), context)).await?;
+            let value = |KeyVersion { key, timestamp, value, .. }| {
+                let keyspace = Some(key.home().keyspace()).filter(|home| *home != catalog).map(|home| home.0);
+                LogValue { at: timestamp.0, keyspace, value: value.unwrap_or_default() }
+            };
+            let end = LogPosition { at: end.at.0, key: end.key.map(EncodedKey::into_user_key) };
+            Ok((versions.into_iter().map(value).collect(), end))
         })
     }
 

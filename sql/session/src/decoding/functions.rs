@@ -204,15 +204,17 @@ struct Rows {
     rows_max: Option<usize>,
     bytes_left: usize,
     progress: Progress,
+    /// That of the last row, which a description shares.
+    lsn: u64,
 }
 
 impl Sink for Rows {
     fn send(&mut self, message: Decoded) -> BoxFuture<'_, Result<()>> {
         self.progress.transactions += u64::from(message.is_commit());
         self.progress.bytes += message.data.len() as u64;
-        let position = Lsn(message.lsn.unwrap_or(lsn::begin(message.at)));
+        self.lsn = message.lsn.unwrap_or(self.lsn);
         let row = record([
-            position.into(),
+            Lsn(self.lsn).into(),
             Value::Int(transaction_id(message.at).into()),
             Value::Bytes(message.data[..].into()),
         ]);
@@ -255,6 +257,7 @@ async fn changes(call: Call<'_>, consumes: bool) -> Result<Value> {
         rows_max,
         bytes_left: session.bytes_max() / 4,
         progress: owned.slot().progress,
+        lsn: 0,
     };
     let read = read_changes(session, &*owned, (&options, upto), consumes, &mut sink).await;
     session.finish_slot(&*owned).await.and(read)?;

@@ -1,7 +1,7 @@
 //! Logical decoding: replication slots, and the changes of published tables as `pgoutput` messages.
 //!
 //! ```text
-//! stored versions ──history──▶ old and new rows ──published──▶ images ──order──▶ changes ──output──▶ messages
+//! change log ──log_reader──▶ records ──replay, published──▶ messages ──output──▶ consumer
 //! ```
 //!
 //! `decoder.rs` drives these steps. `docs/internals/logical-decoding.md` describes the design.
@@ -10,20 +10,21 @@ mod command;
 mod decoder;
 mod functions;
 mod history;
+mod legacy;
+mod log_reader;
+mod messages;
 mod options;
-mod order;
 mod origins;
 mod output;
 mod published;
-mod records;
-mod schema_change;
+mod replay;
 mod slots;
-mod sources;
-mod written_tables;
+mod subscribed;
 
 pub use command::{Command, SnapshotAction};
 pub use decoder::Decoder;
 pub(crate) use functions::NATIVES;
+pub(crate) use messages::NATIVES as MESSAGE_NATIVES;
 pub use output::{Decoded, Sink};
 pub use slots::Reply;
 pub(crate) use slots::TemporarySlots;

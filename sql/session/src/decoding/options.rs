@@ -9,6 +9,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 pub(super) struct Options {
     pub(super) publications: Vec<String>,
     pub(super) is_binary: bool,
+    pub(super) sends_messages: bool,
     pub(super) origin: Option<OriginFilter>,
 }
 
@@ -35,8 +36,9 @@ impl Options {
                 ("binary", _) => options.is_binary = is_on(option)?,
                 ("origin", value) => options.origin = Some(OriginFilter::parse(value)?),
                 ("two_phase", _) if is_on(option)? => return Err(two_phase()),
+                ("messages", _) => options.sends_messages = is_on(option)?,
                 // They permit kinds of messages that never occur.
-                ("two_phase" | "messages" | "streaming", _) => _ = is_on(option)?,
+                ("two_phase" | "streaming", _) => _ = is_on(option)?,
                 (name, _) => return Err(invalid(format!("unrecognized pgoutput option \"{name}\""))),
             }
         }

@@ -1,22 +1,18 @@
 //! A table as the publications of one consumer present it, and its rows in their published form.
 
 use crate::shown;
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::{Operation, Publishing, refuse_compression};
-use trandb_sql_catalog::catalog::{Catalog, Column, Index, ObjectId, ReplicaIdentity, Table};
-use trandb_sql_catalog::index::entries;
-use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_catalog::catalog::{Catalog, Column, Index, ReplicaIdentity, Table};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::pgoutput::{self, Datum, Message, Relation, Tuple};
+use trandb_sql_types::pgoutput::{self, Datum, Message, OldTuple, Relation, Tuple};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{Value, from_text, to_binary};
+use trandb_sql_types::value::{Value, to_binary};
 
 /// Consumers know the types with lower OIDs.
 const FIRST_ANNOUNCED_TYPE: u32 = 10_000;
@@ -47,51 +43,11 @@ pub(super) struct PublishedTable {
     is_binary: bool,
 }
 
-/// One version of a row.
-pub(super) struct Image {
-    pub(super) table: Arc<PublishedTable>,
-    /// An old row may have only its replica identity.
-    pub(super) tuple: Tuple,
-    pub(super) version: RowVersion,
-    /// See [`RowVersion::identity`].
-    pub(super) identity: u32,
-    /// Its key in each unique index.
-    pub(super) unique_keys: Vec<(ObjectId, Bytes)>,
-    /// Its values in exclusion constraints.
-    pub(super) excluding: Vec<Value>,
-    /// Its transaction has inserted and deleted it.
-    pub(super) is_transient: bool,
-    /// By [`Operation`]: whether it is published. A filter's error counts only for an operation that occurs.
-    matches: [Result<bool>; 3],
-}
-
-impl Image {
-    pub(super) fn is_published(&self, operation: Operation) -> Result<bool> {
-        self.matches[operation as usize].clone()
-    }
-
-    pub(super) fn was_updated(&self) -> bool {
-        self.version != RowVersion::inserted_by(self.version.xmin().into())
-    }
-
-    /// Its approximate size in memory.
-    pub(super) fn weight(&self) -> usize {
-        let data = self.tuple.iter().map(|datum| match datum {
-            Datum::Text(bytes) | Datum::Binary(bytes) => bytes.len(),
-            Datum::Null | Datum::Unchanged => 0,
-        });
-        let parts = data
-            .chain(self.unique_keys.iter().map(|(_, key)| key.len()))
-            .chain(self.excluding.iter().map(Value::weight));
-        2 * size_of::<Self>() + parts.map(|bytes| bytes + size_of::<Datum>()).sum::<usize>()
-    }
-}
-
-fn unique_indexes(table: &Table) -> impl Iterator<Item = &Index> {
+pub(super) fn unique_indexes(table: &Table) -> impl Iterator<Item = &Index> {
     table.indexes.iter().filter(|index| index.is_unique)
 }
 
-fn exclusion_columns(table: &Table) -> impl Iterator<Item = u32> {
+pub(super) fn exclusion_columns(table: &Table) -> impl Iterator<Item = u32> {
     table.indexes.iter().filter(|index| index.is_exclusion()).flat_map(Index::needs)
 }
 
@@ -200,75 +156,41 @@ impl PublishedTable {
         self.filters.iter().any(|(operations, _)| operations.contains(&operation))
     }
 
-    /// Fails unless these operations are published, which a transaction can only be sent as.
-    pub(super) fn require_published(&self, needed: &[Operation]) -> Result<()> {
-        let is_sent = |operation: Operation| {
-            self.publishes(operation)
-                && (operation != Operation::Truncate || self.relation.oid == self.table.id)
-        };
-        let Some(missing) = needed.iter().find(|operation| !is_sent(**operation)) else { return Ok(()) };
-        let message = format!(
-            "a transaction cannot be sent, because table \"{}\" does not publish {}s",
-            self.table.name,
-            missing.name()
-        );
-        Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message)
-            .detail(
-                "It changes rows of a table that it rewrites, or whose publications have changed meanwhile.",
-            )
-            .hint("Create the slot again, and copy the tables again."))
-    }
-
     /// The positions of the published columns, or of those that identify an old row.
     pub(super) fn sent_places(&self, is_whole: bool) -> impl Iterator<Item = Option<usize>> {
         let columns = self.places.iter().zip(&self.keyed_relation.columns);
         columns.map(move |(place, column)| (is_whole || column.key).then_some(*place))
     }
 
-    /// Whether [`Self::image`] reads the column of this number.
+    /// Whether decoding reads the column of this number.
     pub(super) fn reads(&self, column: u32, is_whole: bool) -> bool {
         self.examined.contains(&column)
             || self.sent_places(is_whole).flatten().any(|place| self.table.columns[place].id == column)
     }
 
-    pub(super) fn image(self: &Arc<Self>, row: &StoredRow, is_whole: bool) -> Result<Image> {
-        let table = &*self.table;
-        let mut unique_keys = vec![(table.id, row.key.clone())];
-        for index in unique_indexes(table) {
-            let unique =
-                entries(table, index, &row.values, &row.key).into_iter().filter(|entry| entry.is_unique());
-            unique_keys.extend(unique.map(|entry| (index.id, entry.key)));
+    /// The published columns of a row, or those that identify an old one.
+    pub(super) fn tuple(&self, row: &[Value], is_whole: bool) -> Result<Tuple> {
+        let datum = |place: usize| self.datum(&row[place], self.table.columns[place].ty());
+        self.sent_places(is_whole).map(|place| place.map_or(Ok(Datum::Null), datum)).collect()
+    }
+
+    pub(super) fn old_tuple(&self, tuple: Tuple) -> OldTuple {
+        if self.keyed_relation.replica_identity == b'f' {
+            OldTuple::Full(tuple)
+        } else {
+            OldTuple::Key(tuple)
         }
-
-        let datum = |place: usize| self.datum(&row.values[place], table.columns[place].ty());
-        Ok(Image {
-            table: self.clone(),
-            tuple: self
-                .sent_places(is_whole)
-                .map(|place| place.map_or(Ok(Datum::Null), datum))
-                .collect::<Result<_>>()?,
-            version: row.version,
-            identity: row.version.identity(&row.key),
-            unique_keys,
-            excluding: exclusion_columns(table)
-                .filter_map(|id| Some(row.values[table.place(id)?].clone()))
-                .collect(),
-            is_transient: false,
-            matches: [Operation::Insert, Operation::Update, Operation::Delete]
-                .map(|it| self.matches(it, &row.values)),
-        })
     }
 
-    /// The value of the column at a position in the rows that predate it.
-    pub(super) fn missing_datum(&self, place: usize) -> Result<Datum> {
-        let column = &self.table.columns[place];
-        column
-            .missing
-            .as_ref()
-            .map_or(Ok(Datum::Null), |text| self.datum(&from_text(text, column.ty())?, column.ty()))
+    /// The old row of an update, unless the new one has the same key.
+    pub(super) fn replaced(&self, old: Tuple, new: &Tuple) -> Option<OldTuple> {
+        let mut columns = self.keyed_relation.columns.iter().zip(old.iter().zip(new));
+        let is_needed = self.keyed_relation.replica_identity == b'f'
+            || columns.any(|(column, (old, new))| column.key && old != new);
+        is_needed.then(|| self.old_tuple(old))
     }
 
-    fn datum(&self, value: &Value, ty: Type) -> Result<Datum> {
+    pub(super) fn datum(&self, value: &Value, ty: Type) -> Result<Datum> {
         if value.is_null() {
             return Ok(Datum::Null);
         }
@@ -282,7 +204,8 @@ impl PublishedTable {
         Ok(Datum::Text(shown(value, ty, Some(&self.environment)).into()))
     }
 
-    fn matches(&self, operation: Operation, row: &[Value]) -> Result<bool> {
+    /// Whether an operation on a row is published.
+    pub(super) fn matches(&self, operation: Operation, row: &[Value]) -> Result<bool> {
         let context =
             Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment: &self.environment };
         for (_, filter) in self.filters.iter().filter(|(operations, _)| operations.contains(&operation)) {

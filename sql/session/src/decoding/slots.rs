@@ -128,6 +128,10 @@ impl Session {
             return Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message));
         }
 
+        // A commit that began before its table was published has logged nothing, so it must be in the slot's snapshot.
+        if copy_of.is_none() && !self.committed_catalog(false).await?.publications().is_empty() {
+            self.wait_for_writers().await?;
+        }
         let new = NewSlot { database: self.database_key().await?, is_temporary, copy_of };
         let owned = self.replication()?.acquire_slot(name, self.connection, Some(new)).await?;
         self.shared.database.audit(&format!("CREATE_REPLICATION_SLOT {name}"), None);

@@ -4,6 +4,7 @@ use super::CatalogSnapshot;
 use crate::routines::quoted_statements;
 use bytes::Bytes;
 use std::sync::Arc;
+use trandb_sql_catalog::catalog::publications::ChangeLog;
 use trandb_sql_catalog::catalog::{AccessData, Object};
 use trandb_sql_exec::kv::catalog::key_of;
 use trandb_sql_expr::functions::Environment;
@@ -36,6 +37,9 @@ impl CatalogSnapshot {
                 if database.subscriptions.iter().any(|own| own.origin.is_some()) =>
             {
                 Some("the subscription option origin".to_owned())
+            }
+            Some(AccessData::Database(database)) if database.change_log != ChangeLog::Off => {
+                Some("the change log of a publication".to_owned())
             }
             _ if object.as_table().is_some_and(|table| table.hidden.is_some()) => {
                 Some("an online schema change".to_owned())

@@ -20,6 +20,7 @@ const ATTEMPTS_MAX: usize = 4;
 
 /// The pauses between two runs of each kind of maintenance, while it has work.
 const INDEX_BUILDS_MICROS: i64 = 5_000_000;
+const CHANGE_LOG_MICROS: i64 = 1_000_000;
 const ANALYZE_MICROS: i64 = 100_000;
 const ORPHAN_CLEANUP_MICROS: i64 = 600_000_000;
 
@@ -47,6 +48,8 @@ pub(crate) enum Task {
     OrphanCleanup,
     /// Follows the publisher of this subscription.
     Subscription(ObjectId),
+    /// Starts the change log of a database with publications of an earlier cluster version.
+    ChangeLog,
 }
 
 impl Task {
@@ -59,6 +62,7 @@ impl Task {
             Self::Analyze => "analyze",
             Self::OrphanCleanup => "orphan_cleanup",
             Self::Subscription(_) => subscriptions::JOB_KIND,
+            Self::ChangeLog => "change_log",
         }
     }
 }
@@ -184,6 +188,9 @@ impl Session {
             step(own, Task::Invalidations, self.continuous_interval(catalog)),
             step(own, Task::IndexBuilds, has_builds.then_some(INDEX_BUILDS_MICROS)),
         ]);
+        if catalog.has_legacy_decoding() && self.shared.database.has_version_12() {
+            jobs.push(step(own, Task::ChangeLog, Some(CHANGE_LOG_MICROS)));
+        }
         for subscription in catalog.subscriptions() {
             let runs = subscription.runs_on(&self.shared.database.cluster_identity());
             let mut job = step(
@@ -263,6 +270,7 @@ impl Session {
             Task::Analyze => Box::pin(self.analyze_modified_tables()).await,
             Task::OrphanCleanup => Box::pin(self.drop_orphaned_keyspaces()).await,
             Task::Subscription(id) => Box::pin(self.run_subscription(id)).await,
+            Task::ChangeLog => Box::pin(self.start_change_log()).await,
         }
     }
 

@@ -59,6 +59,7 @@ fn number(object: ObjectId, task: Task) -> u64 {
         Task::Analyze => 6,
         Task::OrphanCleanup => 7,
         Task::Subscription(_) => 8,
+        Task::ChangeLog => 9,
     };
     u64::from(object) * 100 + kind
 }

@@ -23,6 +23,7 @@ const FEATURES: &[&[Native]] = &[
     super::information::NATIVES,
     super::jobs::NATIVES,
     super::large_objects::NATIVES,
+    super::decoding::MESSAGE_NATIVES,
 ];
 
 /// These read at the snapshot of the calling statement. All others are volatile.

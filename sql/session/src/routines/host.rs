@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_memory::Account;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table, Volatility};
+use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::counters::Counts;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::{Host, Invocation};
@@ -39,6 +40,19 @@ impl Host for Session {
 
     fn require_own_session(&mut self) -> Result<()> {
         self.refuse_if_forwarded()
+    }
+
+    fn changes_schema(&self) -> bool {
+        self.open.as_ref().is_some_and(Open::changes_schema)
+    }
+
+    fn log_change<'a>(
+        &'a mut self,
+        table: &'a Table,
+        key: &'a [u8],
+        change: Change,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.transaction().log(Some((table, key)), change))
     }
 
     fn given(&mut self) -> &mut Given {

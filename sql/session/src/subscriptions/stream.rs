@@ -142,7 +142,7 @@ impl Stream {
                     filter.is_none() && Box::pin(self.origins.is_local(&name, worker)).await?;
                 Ok(())
             }
-            Message::Type { .. } => Ok(()),
+            Message::Type { .. } | Message::Logical { .. } => Ok(()),
             change => match self.position.of_change()? {
                 Some(lsn) if lsn != worker.subscription.skip_lsn && !self.is_omitted => {
                     self.applier.add(change, lsn, worker.session).await

@@ -192,6 +192,19 @@ impl WriteBuffer {
         if self.has_one_statement { Ok(()) } else { self.flush().await }
     }
 
+    /// Buffers a value of the change log, which no statement reads.
+    pub(super) async fn put_record(&mut self, put: Put) -> Result<()> {
+        if self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX {
+            self.flush().await?;
+        }
+        if !self.written.contains(&put.keyspace) {
+            self.written.insert(put.keyspace.clone());
+        }
+        self.bytes += put.bytes();
+        self.waiting.push((put, None));
+        Ok(())
+    }
+
     /// Whether it has written to a keyspace.
     pub(super) fn has_written(&self, keyspace: &Arc<str>) -> bool {
         self.written.contains(keyspace)

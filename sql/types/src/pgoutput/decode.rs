@@ -18,6 +18,15 @@ impl Message {
                 _ => return Err(malformed("a commit has unknown flags")),
             },
             b'O' => Self::Origin { commit_lsn: reader.u64()?, name: reader.string()? },
+            b'M' => Self::Logical {
+                is_transactional: match reader.u8()? {
+                    flags @ 0..=1 => flags == 1,
+                    _ => return Err(malformed("a message has unknown flags")),
+                },
+                lsn: reader.u64()?,
+                prefix: reader.string()?,
+                content: reader.counted()?,
+            },
             b'R' => Self::Relation(relation(&mut reader)?),
             b'Y' => Self::Type { oid: reader.u32()?, schema: reader.string()?, name: reader.string()? },
             b'I' => Self::Insert { relation: reader.u32()?, new: new_tuple(&mut reader)? },

@@ -24,6 +24,13 @@ impl Message {
                 out.put_u64(*commit_lsn);
                 put_string(out, name);
             }
+            Self::Logical { is_transactional, lsn, prefix, content } => {
+                out.put_slice(&[b'M', u8::from(*is_transactional)]);
+                out.put_u64(*lsn);
+                put_string(out, prefix);
+                out.put_u32(content.len() as u32);
+                out.put_slice(content);
+            }
             Self::Relation(relation) => put_relation(out, relation),
             Self::Type { oid, schema, name } => {
                 put_header(out, b'Y', *oid);

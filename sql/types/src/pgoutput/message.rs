@@ -25,6 +25,13 @@ pub enum Message {
         commit_lsn: u64,
         name: String,
     },
+    /// Of `pg_logical_emit_message`. Unless it is transactional, it stands between transactions.
+    Logical {
+        is_transactional: bool,
+        lsn: u64,
+        prefix: String,
+        content: Bytes,
+    },
     /// Precedes the first change of a table, and the first one after its definition has changed.
     Relation(Relation),
     /// Names a user-defined type of the next [`Message::Relation`].

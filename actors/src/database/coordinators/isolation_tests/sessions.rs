@@ -70,6 +70,7 @@ impl Session {
     fn commits_write(&mut self) -> bool {
         let (keyspace, key, value) = ("default".into(), FIRST[0].clone(), Some("own".into()));
         self.run(SessionOp::Write(&[SessionWrite {
+            record: None,
             keyspace,
             key,
             value,

@@ -261,12 +261,20 @@ impl SpillJob {
             bytes += entry.bytes();
             builder.add(entry);
 
-            let new = || Extent { span: KeySpan::of(&key), has_writes: false };
-            let extent = self.extents.entry(key.keyspace()).or_insert_with(new);
-            extent.span.include(&key);
-            extent.has_writes |= layers.0.iter().any(|layer| layer.write.is_some());
+            self.extent_with(&key).has_writes |= layers.0.iter().any(|layer| layer.write.is_some());
+            // The commit opens the partitions of the extents.
+            if key.is_change_record() {
+                self.extent_with(&key.home());
+            }
         }
         Ok(self.records.len() == 0 && self.merge.is_none())
+    }
+
+    fn extent_with(&mut self, key: &EncodedKey) -> &mut Extent {
+        let new = || Extent { span: KeySpan::of(key), has_writes: false };
+        let extent = self.extents.entry(key.keyspace()).or_insert_with(new);
+        extent.span.include(key);
+        extent
     }
 
     /// The file that consists of the completed run.

@@ -5,7 +5,7 @@
 use super::pack::{Group, OpenGroups, write_batches};
 use super::plain::RowCursor;
 use super::unpack::unpack;
-use crate::exec::dml::{change_records, concurrent_update, write};
+use crate::exec::dml::{change_log, concurrent_update, legacy_records, write};
 use crate::exec::{Exec, continuous};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -193,7 +193,11 @@ impl Task {
     }
 
     /// Locks and deletes the rows of this step. Returns them with their stored sizes.
-    async fn remove_rows(&mut self, table: &Table, exec: &mut Exec<'_>) -> Result<Vec<(StoredRow, usize)>> {
+    async fn remove_rows(
+        &mut self,
+        table: &Arc<Table>,
+        exec: &mut Exec<'_>,
+    ) -> Result<Vec<(StoredRow, usize)>> {
         self.handled = self.groups_of_full_step().unwrap_or(self.ready.len());
         let mut keys: Vec<Bytes> = self.ready.iter().take(self.handled).flat_map(Group::keys).collect();
         keys.sort_unstable();
@@ -215,12 +219,15 @@ impl Task {
 
         let mut rows = Vec::with_capacity(keys.len());
         for (key, value) in keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))) {
-            let (size, row) = (key.len() + value.len(), read_row(table, key, value)?);
+            let (size, mut row) = (key.len() + value.len(), read_row(table, key, value)?);
+            if change_log::is_logged(table, exec) {
+                Box::pin(change_log::delete(table, &mut row, exec)).await?;
+            }
             write::delete(table, &row, exec).await?;
             rows.push((row, size));
         }
-        if !rows.is_empty() && exec.environment.catalog.logs_changes(table.id) {
-            change_records::mark_incomplete(table, exec).await?;
+        if !rows.is_empty() && exec.environment.catalog.needs_legacy_records(table.id) {
+            legacy_records::mark_incomplete(table, exec).await?;
         }
         // An enclosing statement may have locked one of them.
         exec.environment.deferred.count_rewrite();

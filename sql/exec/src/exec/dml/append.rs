@@ -5,7 +5,7 @@
 
 use super::insert::whole_row;
 use super::part::Part;
-use super::{change_records, write};
+use super::{change_log, legacy_records, write};
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use crate::kv::large::{puts_of, salt};
 use bytes::{Bytes, BytesMut};
@@ -71,7 +71,7 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
     };
     let is_bare = table.triggers.is_empty()
         && table.foreign_keys.is_empty()
-        && !change_records::records_all(table, exec);
+        && !legacy_records::records_all(table, exec);
     let computes_little = defaults.iter().all(|(_, default)| !default.needs_database())
         && change.rules.generated.is_empty()
         && change.returning.is_none();
@@ -91,7 +91,8 @@ pub(super) async fn append(
 ) -> Result<()> {
     let (table, mut rows) = (&part.change.table, rows.into_iter());
     let (version, has_key) = (write::written_version(exec), table.has_primary_key());
-    let is_ingested = exec.store.has_ingested(&table.rows.keyspace);
+    let (is_ingested, is_logged) =
+        (exec.store.has_ingested(&table.rows.keyspace), change_log::is_logged(table, exec));
     let (mut key_buffer, mut value_buffer, mut arena) = (KeyBuilder::default(), Vec::new(), Arena::default());
     part.changed.count += rows.len() as u64;
     exec.count_events(table, Event::Insert, rows.len());
@@ -143,6 +144,9 @@ pub(super) async fn append(
             return Err(write::duplicate(table, index, &written[row]));
         }
         checked?;
+        for row in written.iter().filter(|_| is_logged) {
+            Box::pin(change_log::insert(table, row, exec)).await?;
+        }
         if let Some(Put { keyspace, key, value, .. }) = last {
             exec.store.put(&keyspace, key, value, None).await?;
         }

@@ -2,7 +2,7 @@
 
 use super::references::{ParentChange, Reference, note_child, referencing_tables};
 use super::statement::run_queues;
-use super::{automatic, change_records, unique, write};
+use super::{automatic, legacy_records, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS};
 use crate::kv::KvTransaction;
 use crate::kv::large::{load, salt};
@@ -42,8 +42,11 @@ pub fn catch_up<'f>(
         if exec.environment.catalog.has_new_triggers(table, then) {
             return Err(changed_concurrently(table));
         }
-        if then.logs_changes(table.id) != exec.environment.catalog.logs_changes(table.id) {
-            change_records::mark_incomplete(table, exec).await?;
+        let now = &exec.environment.catalog;
+        if now.has_legacy_decoding()
+            && then.needs_legacy_records(table.id) != now.needs_legacy_records(table.id)
+        {
+            legacy_records::mark_incomplete(table, exec).await?;
         }
         let known = then.table(table.id).map(|old| Reference::all_to(old, then)).unwrap_or_default();
         let mut references = Reference::all_to(table, &exec.environment.catalog);
@@ -154,7 +157,7 @@ async fn can_afford_rereading(table: &Table, exec: &mut Exec<'_>) -> Result<bool
 }
 
 /// The next keys of rows that the transaction has written or removed; none at the end.
-async fn written_keys(
+pub(super) async fn written_keys(
     table: &Table,
     next: &mut Option<Bytes>,
     exec: &mut Exec<'_>,
@@ -171,7 +174,11 @@ async fn written_keys(
 }
 
 /// The rows of those keys that have one, with the large values of their key columns.
-async fn rows(store: &mut dyn KvTransaction, table: &Table, keys: Vec<Bytes>) -> Result<Vec<StoredRow>> {
+pub(super) async fn rows(
+    store: &mut dyn KvTransaction,
+    table: &Table,
+    keys: Vec<Bytes>,
+) -> Result<Vec<StoredRow>> {
     let mut values = store.get_all(&table.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
     let is_wanted = |_, column| table.is_key_column(column);
     load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), Reading::Snapshot, &is_wanted).await?;

@@ -22,8 +22,9 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_memory::Account;
-use trandb_sql::change_record::{RECORD_LIFETIME, RECORDS};
+use trandb_sql::change_log::Place;
 use trandb_sql::kv::{KvTransaction, Transactions};
+use trandb_sql::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Once, Page, Put, Range, Reading,
     TransactionId, TransactionList, Values,
@@ -39,6 +40,8 @@ pub(crate) struct Transaction {
     snapshots: Snapshots,
     /// How many keys, each as often as it was written.
     written: u32,
+    /// The values that it has written to the change log, including those that were rolled back.
+    logged: u64,
     /// It has asked for a lock, and so may have seen more than its snapshot.
     has_locked: bool,
     /// The transaction began at cluster version 12 or later. An older transaction detects lost locks by requesting them again.
@@ -83,6 +86,7 @@ impl Transaction {
             begin,
             snapshots: Snapshots::default(),
             written: 0,
+            logged: 0,
             has_locked: false,
             has_doubled_limits: false,
             keyspaces: BTreeMap::new(),
@@ -253,7 +257,7 @@ impl Transaction {
 
     fn writes(&mut self, puts: Vec<Put>) -> Vec<SessionWrite> {
         self.written = self.written.saturating_add(puts.len() as u32);
-        for Put { keyspace, key, .. } in &puts {
+        for Put { keyspace, key, .. } in puts.iter().filter(|put| Place::of(put).is_none()) {
             if key.starts_with(trandb_sql::encoding::LARGE_VALUES) {
                 tracing::debug!("a large value is written or deleted");
             }
@@ -263,18 +267,25 @@ impl Transaction {
                 self.keyspaces.insert(keyspace.clone(), id);
             }
         }
-        let write = |Put { keyspace, key, value, is_new }| SessionWrite {
-            lifetime: match &*keyspace == CATALOG {
-                true => key.starts_with(FORWARDING.as_bytes()).then(|| FORWARDING_LIFETIME.into()),
-                false => (value.is_some() && key.starts_with(RECORDS)).then(|| RECORD_LIFETIME.into()),
-            },
-            keyspace,
-            key,
-            value,
-            condition: condition(is_new),
+        let write = |put: Put| match Place::of(&put) {
+            Some(Place { number, keyspace, key }) => {
+                self.logged = self.logged.max(number + 1);
+                let (keyspace, key) = (keyspace.into(), put.key.slice_ref(key));
+                let (condition, record) = (Condition::Any, Some(number));
+                SessionWrite { keyspace, key, value: put.value, condition, lifetime: None, record }
+            }
+            None => plain_write(put),
         };
         puts.into_iter().map(write).collect()
     }
+}
+
+fn plain_write(Put { keyspace, key, value, is_new }: Put) -> SessionWrite {
+    let lifetime = match &*keyspace == CATALOG {
+        true => key.starts_with(FORWARDING.as_bytes()).then(|| FORWARDING_LIFETIME.into()),
+        false => (value.is_some() && key.starts_with(RECORDS)).then(|| RECORD_LIFETIME.into()),
+    };
+    SessionWrite { keyspace, key, value, condition: condition(is_new), lifetime, record: None }
 }
 
 /// Whether an operation may read at the statement's snapshot, or at a later time.

@@ -18,6 +18,8 @@ use trandb_cluster::command::{Write, WriteOutcome};
 use trandb_cluster::txn::{SqlOp, TxnOp};
 use trandb_cluster::wire::ScanRequest;
 use trandb_memory::Account;
+use trandb_sql::change_log::CHANGES;
+use trandb_sql::kv::lsn;
 use trandb_sql::kv::{KvTransaction, lost_locks};
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{
@@ -289,7 +291,7 @@ impl KvTransaction for Transaction {
                 return Ok(None);
             }
             // Only a commit validates the session's advisory and table locks.
-            if !self.siblings().is_empty() {
+            if !self.siblings().is_empty() || put.keyspace == *CHANGES {
                 return Ok(None);
             }
             let Put { keyspace, key, value, is_new } = put;
@@ -320,6 +322,12 @@ impl KvTransaction for Transaction {
                 let holds = if self.has_locked { Box::pin(self.verify_locks(true)).await } else { Ok(None) };
                 self.abort().await;
                 return if holds? == Some(false) { Err(lost_locks()) } else { Ok(()) };
+            }
+            if let count @ 1.. = lsn::timestamps_to_skip(self.logged)
+                && let Err(error) = Box::pin(self.source.skip_timestamps(count)).await
+            {
+                self.abort().await;
+                return Err(error);
             }
             let Some(mut txn) = self.txn.take() else { return Ok(()) };
             let result = match self.source.worker {

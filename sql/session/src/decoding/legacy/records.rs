@@ -1,13 +1,15 @@
-//! Decodes [change records](trandb_sql_catalog::change_record).
+//! Decodes [legacy records](trandb_sql_catalog::legacy_record).
 
-use super::history::{RowPair, Scan};
+use super::image::Image;
 use super::order::Change;
-use super::output::Output;
-use super::published::{Image, PublishedTable};
+use super::output::NetOutput;
+use super::writes::RowPair;
+use crate::decoding::history::Scan;
+use crate::decoding::published::PublishedTable;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::change_record::{ChangeRecord, RecordedRow};
 use trandb_sql_catalog::encoding::without_values;
+use trandb_sql_catalog::legacy_record::{LegacyRecord, RecordedRow};
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_exec::kv::replication::Replication;
 use trandb_sql_types::error::Result;
@@ -18,8 +20,8 @@ fn image(table: &Arc<PublishedTable>, row: Option<RecordedRow>, is_whole: bool) 
 
 /// The change for a transient row, or an empty one for another record. The pair has the record, and the row that had its row's key.
 pub(super) fn read_transient(table: &Arc<PublishedTable>, pair: RowPair) -> Result<Change> {
-    let record = pair.new.map(ChangeRecord::decode).transpose()?;
-    let Some((key, row)) = record.and_then(ChangeRecord::transient_row) else { return Ok(Change::default()) };
+    let record = pair.new.map(LegacyRecord::decode).transpose()?;
+    let Some((key, row)) = record.and_then(LegacyRecord::transient_row) else { return Ok(Change::default()) };
     let row = read_row(&table.table, key.clone(), row)?;
 
     // The writer has mistaken the row for its own if an earlier transaction had the same `xmin`.
@@ -70,7 +72,7 @@ impl Logs {
         }
         let first = records.page(history).await?.iter().find_map(|(_, record)| record.clone());
         let is_complete = first
-            .map(ChangeRecord::decode)
+            .map(LegacyRecord::decode)
             .transpose()?
             .is_some_and(|first| first.late_publications.is_some());
         if is_complete {
@@ -80,7 +82,7 @@ impl Logs {
     }
 
     /// Sends the changes in the order in which they were made, because a row can move between partitions.
-    pub(super) async fn send(self, history: &dyn Replication, output: &mut Output<'_>) -> Result<()> {
+    pub(super) async fn send(self, history: &dyn Replication, output: &mut NetOutput<'_>) -> Result<()> {
         let (mut advancing, mut heads) = (Vec::from_iter(self.0.into_values()), BTreeMap::new());
         loop {
             while let Some(mut log) = advancing.pop() {
@@ -90,7 +92,7 @@ impl Logs {
             }
             let Some((_, (record, log))) = heads.pop_first() else { return Ok(()) };
 
-            if let Some(record) = record.map(ChangeRecord::decode).transpose()?
+            if let Some(record) = record.map(LegacyRecord::decode).transpose()?
                 && record.late_publications.is_some_and(|count| count as usize >= log.late_publications_min)
             {
                 let change = Change {

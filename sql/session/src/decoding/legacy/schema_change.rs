@@ -3,10 +3,10 @@
 //! `TRUNCATE`, rewrites and bulk loads give a table a new keyspace, whose rows can be older than the commit. A rewrite keeps the
 //! [versions](RowVersion) of its rows, so these tell which rows the same transaction has changed.
 
-use super::history::Scan;
-use super::published::{PublishedTable, PublishedTables};
 use super::records::Logs;
 use super::sources::{Source, VersionReader};
+use crate::decoding::history::Scan;
+use crate::decoding::published::{PublishedTable, PublishedTables};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;

@@ -23,9 +23,9 @@
 //! Lag is measured where a snapshot comes from. A receiver that leads other partitions is spared by the floor alone, while
 //! nobody is late at the sender.
 
-use crate::ids::{NodeId, PartitionId};
-use crate::pace::{Limits, Pace};
 use std::collections::BTreeMap;
+use trandb_cluster::ids::{NodeId, PartitionId};
+use trandb_cluster::pace::{Limits, Pace};
 
 /// A million keys of 16 + 100 bytes are some 170 MB on their way: with two leaders that send them, 20 seconds at the
 /// floor. One wakeup in sixty that is a whole tick late is more than an idle machine has.

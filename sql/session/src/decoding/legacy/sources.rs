@@ -1,13 +1,15 @@
 //! The places where the changes of a transaction are found.
 
-use super::history::{RowPair, Scan, Writes, with_large_values};
+use super::image::Image;
 use super::order::Change;
-use super::published::{Image, PublishedTable};
 use super::records::read_transient;
+use super::writes::{RowPair, Writes};
+use crate::decoding::history::{Scan, with_large_values};
+use crate::decoding::published::PublishedTable;
 use bytes::Bytes;
 use std::sync::Arc;
-use trandb_sql_catalog::change_record::RECORDS;
 use trandb_sql_catalog::encoding::without_values;
+use trandb_sql_catalog::legacy_record::RECORDS;
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::{RowReader, read_row};
 use trandb_sql_exec::kv::replication::Replication;

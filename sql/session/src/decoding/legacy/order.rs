@@ -5,7 +5,7 @@
 //!
 //! A transient row, which the transaction has inserted and deleted, is sent before the inserts. An update that would conflict with it is split.
 
-use super::published::Image;
+use super::image::Image;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

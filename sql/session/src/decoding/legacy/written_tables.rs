@@ -62,7 +62,7 @@ impl Session {
     /// Returns the tables whose records it has changed.
     pub(crate) fn mark_late_publications(&self, before: &Environment, later: &mut Catalog) -> Vec<ObjectId> {
         let mut marked = Vec::new();
-        let Some(open) = self.open.as_ref().filter(|_| !later.publications().is_empty()) else {
+        let Some(open) = self.open.as_ref().filter(|_| later.has_legacy_decoding()) else {
             return marked;
         };
         let xmin = RowVersion::inserted_by(transaction_id(before)).xmin();
@@ -113,7 +113,7 @@ impl Session {
         later: &Catalog,
         changed: &BTreeSet<ObjectId>,
     ) -> Result<()> {
-        let Some(open) = self.open.as_ref().filter(|_| !before.publications().is_empty()) else {
+        let Some(open) = self.open.as_ref().filter(|_| before.has_legacy_decoding()) else {
             return Ok(());
         };
         for id in changed {
@@ -151,7 +151,9 @@ impl Session {
 
     /// `TRUNCATE` discards the transaction's earlier writes. A subscriber that does not receive the `TRUNCATE` would need them.
     pub(crate) fn refuse_discarding_published_writes(&self, truncated: &[ObjectId]) -> Result<()> {
-        let Some(open) = &self.open else { return Ok(()) };
+        let Some(open) = self.open.as_ref().filter(|open| open.catalog.has_legacy_decoding()) else {
+            return Ok(());
+        };
         for table in truncated.iter().filter_map(|id| open.catalog.table(*id)) {
             let mut definitions = open.written_by.table(table.id).into_iter().chain([table]);
             if definitions.any(|known| open.store.has_written(&known.rows.keyspace))
@@ -174,7 +176,7 @@ impl Session {
     /// Fails if a statement would change which of the transaction's earlier writes a publication sends.
     /// `later` is the result of that statement, such as `DETACH PARTITION` or `ALTER PUBLICATION`.
     pub(crate) fn refuse_changing_published_writes(&self, later: &Catalog) -> Result<()> {
-        let Some(open) = self.open.as_ref().filter(|open| !open.written_by.publications().is_empty()) else {
+        let Some(open) = self.open.as_ref().filter(|open| open.written_by.has_legacy_decoding()) else {
             return Ok(());
         };
         let (catalog, keyspaces) = (&open.catalog, open.store.written_keyspaces());

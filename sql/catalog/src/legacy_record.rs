@@ -1,4 +1,4 @@
-//! Change records: the changes of a published table that logical decoding cannot derive from the committed rows.
+//! The changes of a published table that [legacy decoding](crate::catalog::Catalog::has_legacy_decoding) cannot derive from the committed rows.
 //!
 //! A record is written to its table's keyspace, and expires soon. Slots read it from the history.
 
@@ -25,7 +25,7 @@ pub const RECORD_LIFETIME: Duration = Duration::from_secs(10);
 pub type RecordedRow = (Bytes, Bytes);
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct ChangeRecord {
+pub struct LegacyRecord {
     /// For a logged change, the number of the table's [late publications](crate::catalog::publications::LatePublications) that
     /// send it. None for a transient row: the transaction has inserted `old`, and deleted it.
     pub late_publications: Option<u32>,
@@ -33,7 +33,7 @@ pub struct ChangeRecord {
     pub new: Option<RecordedRow>,
 }
 
-impl ChangeRecord {
+impl LegacyRecord {
     /// The number, and each key and row after its length. An absent row has an empty key.
     pub fn encode(self) -> Bytes {
         let mut out = Vec::new();

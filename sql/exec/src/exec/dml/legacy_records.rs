@@ -1,11 +1,11 @@
-//! Writes the [change records](trandb_sql_catalog::change_record) of published tables.
+//! Writes the [legacy records](trandb_sql_catalog::legacy_record) of published tables.
 
 use super::large;
 use super::write::own_version;
 use crate::exec::Exec;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
-use trandb_sql_catalog::change_record::{ChangeRecord, INCOMPLETE_LOG, RECORDS, RecordedRow};
+use trandb_sql_catalog::legacy_record::{INCOMPLETE_LOG, LegacyRecord, RECORDS, RecordedRow};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
 use trandb_sql_types::error::Result;
@@ -21,13 +21,13 @@ fn late_publications(table: &Table, exec: &Exec<'_>) -> u32 {
 /// Whether every change of the table needs a record.
 #[inline]
 pub(super) fn records_all(table: &Table, exec: &Exec<'_>) -> bool {
-    late_publications(table, exec) > 0 || exec.environment.catalog.logs_changes(table.id)
+    late_publications(table, exec) > 0 || exec.environment.catalog.needs_legacy_records(table.id)
 }
 
 /// Has slots send this transaction's net changes of the table, because some of its changes have no record.
 pub(in crate::exec) async fn mark_incomplete(table: &Table, exec: &mut Exec<'_>) -> Result<()> {
     exec.store
-        .put(&table.rows.keyspace, INCOMPLETE_LOG.into(), Some(ChangeRecord::default().encode()), None)
+        .put(&table.rows.keyspace, INCOMPLETE_LOG.into(), Some(LegacyRecord::default().encode()), None)
         .await
 }
 
@@ -35,7 +35,7 @@ pub(in crate::exec) async fn mark_incomplete(table: &Table, exec: &mut Exec<'_>)
 #[inline]
 pub(super) fn is_transient(table: &Arc<Table>, row: &StoredRow, exec: &Exec<'_>) -> bool {
     let catalog = &exec.environment.catalog;
-    catalog.access.publications != 0
+    catalog.has_legacy_decoding()
         && row.version.xmin() == own_version(exec).xmin()
         && row.version.identity(&row.key) == own_version(exec).identity(&row.key)
         && catalog.publications().iter().any(|known| catalog.publishing(known, table).is_some())
@@ -46,7 +46,7 @@ fn recorded(table: &Table, row: &[Value], version: RowVersion) -> Result<Option<
 }
 
 /// The keys of a transaction's records ascend.
-async fn write(table: &Table, record: ChangeRecord, exec: &mut Exec<'_>) -> Result<()> {
+async fn write(table: &Table, record: LegacyRecord, exec: &mut Exec<'_>) -> Result<()> {
     let id = exec.sequences.row_ids.allocate(exec.environment);
     let key = [RECORDS, &id[..]].concat();
     exec.store.put(&table.rows.keyspace, key.into(), Some(record.encode()), None).await
@@ -54,7 +54,7 @@ async fn write(table: &Table, record: ChangeRecord, exec: &mut Exec<'_>) -> Resu
 
 pub(super) async fn insert(table: &Table, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
     let new = recorded(table, row, own_version(exec))?;
-    let record = ChangeRecord { late_publications: Some(late_publications(table, exec)), old: None, new };
+    let record = LegacyRecord { late_publications: Some(late_publications(table, exec)), old: None, new };
     write(table, record, exec).await
 }
 
@@ -66,7 +66,7 @@ pub(super) async fn update(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     large::complete(table, (&mut *old, Some(&mut *new)), |_| true, exec).await?;
-    let record = ChangeRecord {
+    let record = LegacyRecord {
         late_publications: Some(late_publications(table, exec)),
         old: recorded(table, &old.values, old.version)?,
         new: recorded(table, new, old.version.updated_by(own_version(exec), &old.key))?,
@@ -79,7 +79,7 @@ pub(super) async fn delete(table: &Arc<Table>, row: &mut StoredRow, exec: &mut E
     large::complete(table, (&mut *row, None), |_| true, exec).await?;
     let old = recorded(table, &row.values, row.version)?;
     if records_all(table, exec) {
-        let record = ChangeRecord {
+        let record = LegacyRecord {
             late_publications: Some(late_publications(table, exec)),
             old: old.clone(),
             new: None,
@@ -87,7 +87,7 @@ pub(super) async fn delete(table: &Arc<Table>, row: &mut StoredRow, exec: &mut E
         write(table, record, exec).await?;
     }
     if is_transient(table, row, exec) {
-        write(table, ChangeRecord { late_publications: None, old, new: None }, exec).await?;
+        write(table, LegacyRecord { late_publications: None, old, new: None }, exec).await?;
     }
     Ok(())
 }

@@ -1,0 +1,117 @@
+//! The publications that a consumer has named, in the catalogs of the past.
+
+use super::history::read_catalog;
+use super::published::PublishedTable;
+use crate::Session;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::publications::{Publication, missing_publication};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_exec::kv::lsn;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::scalars::Lsn;
+
+pub(super) struct Subscribed {
+    /// Each name, with the OID of its present publication if a past catalog lacks the name.
+    names: Vec<(String, Option<ObjectId>)>,
+    is_binary: bool,
+}
+
+fn with_id(catalog: &Catalog, id: ObjectId) -> Option<&Publication> {
+    catalog.publications().iter().find(|known| known.id == id)
+}
+
+impl Subscribed {
+    pub(super) fn new(names: &[String], is_binary: bool) -> Self {
+        Self { names: names.iter().map(|name| (name.clone(), None)).collect(), is_binary }
+    }
+
+    /// Prepares for a past catalog. A publication that it lacks had another name, or was created later and has nothing to send yet.
+    ///
+    /// # Errors
+    /// `42704` if the present catalog lacks it too.
+    pub(super) async fn resolve(&mut self, catalog: &Catalog, session: &Session) -> Result<()> {
+        for (name, id) in self.names.iter_mut().filter(|(name, _)| catalog.publication(name).is_err()) {
+            *id = Some(session.committed_catalog(true).await?.publication(name)?.id);
+        }
+        Ok(())
+    }
+
+    fn publications<'c>(&self, catalog: &'c Catalog) -> impl Iterator<Item = &'c Publication> {
+        self.names
+            .iter()
+            .filter_map(|(name, id)| catalog.publication(name).ok().or_else(|| with_id(catalog, (*id)?)))
+    }
+
+    pub(super) fn includes(&self, table: &Arc<Table>, catalog: &Catalog) -> bool {
+        self.publications(catalog).any(|one| catalog.publishing(one, table).is_some())
+    }
+
+    /// A table with its keyspace as the consumer sees it. None if no publication includes it.
+    pub(super) fn present(
+        &self,
+        (table, keyspace): (&Arc<Table>, u32),
+        environment: &Arc<Environment>,
+    ) -> Result<Option<Arc<PublishedTable>>> {
+        let catalog = &environment.catalog;
+        let all = Vec::from_iter(self.publications(catalog).filter_map(|one| catalog.publishing(one, table)));
+        let published =
+            || PublishedTable::new((table, keyspace), &all, environment, self.is_binary).map(Arc::new);
+        (!all.is_empty()).then(published).transpose()
+    }
+
+    /// Lets a slot pass the transaction that drops one of the publications only if it misses no change until the name exists again.
+    ///
+    /// # Errors
+    /// `42704` while it does not, and `55000` if it would.
+    pub(super) async fn require_no_gap(
+        &self,
+        [before, after]: [&Catalog; 2],
+        at: u64,
+        session: &Session,
+    ) -> Result<()> {
+        let history = session.replication()?;
+        for (name, _) in &self.names {
+            let (Ok(dropped), Err(_)) = (before.publication(name), after.publication(name)) else { continue };
+            if with_id(after, session.committed_catalog(true).await?.publication(name)?.id).is_some() {
+                continue;
+            }
+            let (mut later, mut created_at, now) = (after.clone(), at, history.position().await?);
+            while later.publication(name).is_err() {
+                let next = history.next_schema_change(created_at, now).await?;
+                created_at = next.ok_or_else(|| missing_publication(name))?;
+                later = read_catalog(later, created_at, false, history).await?;
+            }
+
+            let mut tables = BTreeMap::new();
+            for (catalog, publication) in [(before, dropped), (&later, later.publication(name)?)] {
+                for table in catalog
+                    .permanent_tables()
+                    .filter(|table| catalog.publishing(publication, table).is_some())
+                {
+                    tables.insert(
+                        table.id,
+                        [after, &later].map(|at| at.table(table.id).map(|it| it.rows.keyspace.clone())),
+                    );
+                }
+            }
+            let (mut keyspaces, mut is_replaced) = (Vec::new(), false);
+            for [first, last] in tables.into_values() {
+                is_replaced |= first.is_some() && last.is_some() && first != last;
+                if let Some(name) = last.or(first) {
+                    keyspaces.push(history.keyspace_at(&name, created_at).await?);
+                }
+            }
+            if is_replaced || !history.row_versions(&keyspaces, at, created_at - 1).await?.0.is_empty() {
+                let message = format!("tables were changed while publication \"{name}\" did not exist");
+                let hint = format!(
+                    "Create the slot again, and copy the tables again. To skip the changes instead, advance the slot to {}.",
+                    Lsn(lsn::end(created_at))
+                );
+                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+            }
+        }
+        Ok(())
+    }
+}
