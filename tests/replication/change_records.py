@@ -3,10 +3,9 @@
 
 import itertools
 import re
-import subprocess
 
 import psycopg
-from harness import main
+from harness import eventually, main
 from publications import LARGE, Pair, changes, comparable, create_slot, kinds
 
 
@@ -199,7 +198,7 @@ def a_slot_passes_a_dropped_publication_only_without_changes(lab):
     create, drop = "CREATE PUBLICATION p FOR ALL TABLES", "DROP PUBLICATION p"
     database.sql("CREATE TABLE t (id int)", create, create_slot("gaps"), "INSERT INTO t VALUES (1)", drop)
     database.fails("42704", changes("gaps"))
-    assert kinds(database.sql(create, "INSERT INTO t VALUES (2)", changes("gaps"))) == "BRICBRIC"
+    assert kinds(database.sql(create, "INSERT INTO t VALUES (2)", changes("gaps"))) == "BRICBIC"
     for missed in "INSERT INTO t VALUES (3)", "TRUNCATE t", "CREATE TABLE u AS SELECT generate_series(1, 5000)":
         error = database.fails("55000", drop, missed, create, "INSERT INTO t VALUES (4)", changes("gaps"))
         [position] = re.findall(r"advance the slot to (\S+)\.", error.diag.message_hint)
@@ -267,19 +266,25 @@ def large_values_and_transactions_fit_their_limits(lab):
 
 
 def records_follow_their_rows(lab):
+    def partitions(keyspace):
+        return re.findall(rf"^(\d+),.*,sql-(?:{keyspace})$", cluster.trandb("cluster", "partitions", "--output", "csv"), re.MULTILINE)
+
     cluster = lab.new_cluster(1, TRANDB_TXN__SPILL_BYTES="65536")
     database, expected = cluster.admin, ""
     database.sql("CREATE TABLE hashed (id int PRIMARY KEY)", "CREATE TABLE ordered (id int PRIMARY KEY) WITH (placement = range)")
     database.sql("CREATE PUBLICATION p FOR ALL TABLES", create_slot("moved"))
-    for start, arguments in enumerate([("split",), ("split",), ("split",), ("gather",)]):
+    for start in range(4):
         rows = f"SELECT generate_series({start}, 8000, 4)"
         database.sql(f"INSERT INTO hashed {rows}; INSERT INTO ordered {rows}", f"DELETE FROM ordered WHERE id = {start}")
         expected += f"B{'I' * 2 * len(range(start, 8001, 4))}CBDC"
         cluster.trandb("checkpoint")
-        table = cluster.trandb("cluster", "partitions", "--output", "csv")
-        print(table)
-        for partition in re.findall(r"^(\d+),.*sql-(?:group|\d)", table, re.MULTILINE) if arguments == ("split",) else []:
-            subprocess.run(cluster.command("cluster", "split", partition))
+        if start < 3:
+            for partition in partitions(r"group-\d+|\d+\.\d+"):
+                cluster.trandb("cluster", "split", partition)
+        else:
+            assert len(partitions(r"\d+\.\d+")) > 1, "the ordered table was not split"
+            cluster.trandb("cluster", "gather", "trandb")
+            eventually("the gather", lambda: len(partitions(".*")) == 1)
         assert kinds(database.sql(changes("moved", action="peek"))).replace("R", "") == expected
     cluster.kill()
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Random transactions give the same pgoutput messages as in PostgreSQL. SEEDS=a..b selects the seeds."""
+"""Random transactions give the same pgoutput messages as in PostgreSQL. SEEDS=a..b selects the seeds, and ROUND=1 shows which transaction differs."""
 
 import itertools
 import os
@@ -11,6 +11,8 @@ from harness import main
 from publications import Pair, create_slot
 
 TRANSACTIONS = 40
+# Transactions that are decoded together.
+ROUND = int(os.environ.get("ROUND", "20"))
 SCHEMA = """
     CREATE TABLE keyed (id int PRIMARY KEY, rank int UNIQUE, body text, extra int);
     CREATE TABLE ordered (id int PRIMARY KEY, rank int, body text, extra int);
@@ -80,22 +82,28 @@ def other_change(dice):
 
 
 def run_transaction(dice, ours, theirs):
+    history = []
     for connection in ours, theirs:
         connection.execute("BEGIN; SAVEPOINT s")
     for _ in range(dice.choice([1, 3, 20])):
         statement = row_change(dice) if dice.random() < 0.8 else other_change(dice)
-        if not statement.endswith(" s"):
-            try:
-                theirs.execute(f"SAVEPOINT trial; {statement}; RELEASE trial")
-            except psycopg.Error:
-                theirs.execute("ROLLBACK TO trial; RELEASE trial")
-                continue
-        else:
-            theirs.execute(statement)
-        ours.execute(statement)
+        is_tried = not statement.endswith(" s")
+        try:
+            theirs.execute("SAVEPOINT trial" if is_tried else "")
+            expected = theirs.execute(statement).statusmessage
+            theirs.execute("RELEASE trial" if is_tried else "")
+        except psycopg.Error:
+            theirs.execute("ROLLBACK TO trial; RELEASE trial")
+            continue
+        if "emit_message" in statement:
+            # A message has the LSN of the next record. If that is a change of another subtransaction, PostgreSQL may swap the two.
+            theirs.execute("SELECT pg_logical_emit_message(false, 'spacer', '')")
+        history.append(statement)
+        assert ours.execute(statement).statusmessage == expected, history
     end = "ROLLBACK" if dice.random() < 0.1 else "COMMIT"
     for connection in ours, theirs:
         connection.execute(end)
+    return [*history, end]
 
 
 def tuples(data):
@@ -122,39 +130,42 @@ def parsed(messages):
             yield [data[:6], *(relations[data[at : at + 4]] for at in range(6, len(data), 4))]
         elif kind in b"IUD":
             yield [kind, relations[data[1:5]], *tuples(data[5:])]
-        else:
+        elif not data[10:].startswith(b"spacer"):
             yield [data[:2], data[10:]] if kind == b"M" else [kind]
 
 
-def compare(pair, publications, binary):
+def compare(pair, publications, binary, history):
     options = f"'proto_version', '1', 'publication_names', '{publications}', 'binary', '{binary}', 'messages', 'true'"
     query = f"SELECT lsn - '0/0', data FROM pg_logical_slot_peek_binary_changes('{pair.name}', NULL, NULL, {options})"
     ours, theirs = pair.source.through(-1).sql(query), pair.target.sql(query)
     found, expected = (list(parsed(data for _, data in rows)) for rows in (ours, theirs))
+    assert expected or publications != "everything"
     for number, (one, other) in enumerate(itertools.zip_longest(found, expected, fillvalue=[])):
         is_same = len(one) == len(other) and all(right is ... or left == right for left, right in zip(one, other, strict=True))
-        assert is_same, (pair.name, publications, number, [str(part)[:90] for part in one], [str(part)[:90] for part in other])
+        assert is_same, (pair.name, publications, number, [str(part)[:90] for part in one], [str(part)[:90] for part in other], history)
 
     # One client has run the transactions one after another.
     lsns = [lsn for lsn, data in ours if data[0] in b"IUDTMC"]
     assert all(one < other for one, other in itertools.pairwise(lsns)), (pair.name, publications)
-    return len(expected)
 
 
 def messages_equal_those_of_postgres(lab):
     first, end = map(int, os.environ.get("SEEDS", "1..21").split(".."))
     for seed in range(first, end):
-        dice, pair = random.Random(seed), Pair(lab, f"random{seed}", "")
+        dice, pair, history = random.Random(seed), Pair(lab, f"random{seed}", ""), []
         pair.target.sql(SCHEMA)
         pair.source.sql(SCHEMA.replace("ordered (id int PRIMARY KEY, rank int, body text, extra int)", "ordered (LIKE keyed, PRIMARY KEY (id)) WITH (placement = range)"))
         pair.both(create_slot(pair.name))
         with pair.source.through(seed % lab.size).connect() as ours, pair.target.connect() as theirs:
             ours.prepare_threshold = theirs.prepare_threshold = None
-            for _ in range(TRANSACTIONS):
-                run_transaction(dice, ours, theirs)
-        # PostgreSQL decodes a message outside of a transaction only after the next flush.
-        pair.both("INSERT INTO audit VALUES ('end')")
-        assert sum(compare(pair, publications, binary=seed % 2 == 0) for publications in CONSUMERS) > TRANSACTIONS
+            for number in range(TRANSACTIONS):
+                history.append(run_transaction(dice, ours, theirs))
+                if number % ROUND == ROUND - 1:
+                    # PostgreSQL decodes a message outside of a transaction only after the next flush.
+                    pair.both("INSERT INTO audit VALUES ('flushed')")
+                    for publications in CONSUMERS:
+                        compare(pair, publications, seed % 2 == 0, history[-ROUND:])
+                    pair.both(f"SELECT pg_replication_slot_advance('{pair.name}', pg_current_wal_lsn())")
         pair.both(f"SELECT pg_drop_replication_slot('{pair.name}')")
 
 
