@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -47,7 +48,11 @@ thread_local! {
 
 /// The recent processor time of one owner of work, such as a session.
 #[derive(Default)]
-pub struct CpuUsage(Mutex<Excess>);
+pub struct CpuUsage {
+    excess: Mutex<Excess>,
+    /// Spares short polls the mutex.
+    has_excess: AtomicBool,
+}
 
 /// The time by which polls have exceeded their allowance, and when the last one ended. None if there is no excess.
 type Excess = Option<(Duration, Instant)>;
@@ -74,10 +79,13 @@ impl CpuUsage {
     }
 
     fn lock(&self) -> MutexGuard<'_, Excess> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.excess.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn excess(&self) -> Duration {
+        if !self.has_excess.load(Relaxed) {
+            return Duration::ZERO;
+        }
         self.lock().map_or(Duration::ZERO, |(excess, at)| excess.saturating_sub(at.elapsed() / IDLE_DIVISOR))
     }
 
@@ -93,6 +101,7 @@ impl CpuUsage {
         let ended = Instant::now();
         // The elapsed time includes preemptions.
         let used = match ended - began {
+            elapsed if elapsed <= POLL_ALLOWANCE && !self.has_excess.load(Relaxed) => return result,
             elapsed if elapsed <= POLL_ALLOWANCE => elapsed,
             _ => thread_cpu_time().saturating_sub(cpu_before),
         };
@@ -101,6 +110,7 @@ impl CpuUsage {
             Some(more) => (excess + more).min(EXCESS_MAX),
             None => excess.saturating_sub(SHORT_POLL_CREDIT),
         };
+        self.has_excess.store(!excess.is_zero(), Relaxed);
         *self.lock() = (!excess.is_zero()).then_some((excess, ended));
         result
     }
@@ -182,7 +192,7 @@ fn has_threads() -> bool {
 mod tests {
     use super::*;
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    use std::sync::atomic::AtomicUsize;
 
     const HEAVY_TASKS: usize = 16;
 

@@ -265,6 +265,24 @@ def large_values_and_transactions_fit_their_limits(lab):
     cluster.kill()
 
 
+def monitoring_queries_show_the_backlog(lab):
+    database = lab.new_cluster(1).admin
+    current = "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END"
+    forms = ["pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn)", "pg_current_wal_flush_lsn() - confirmed_flush_lsn", f"{current} - restart_lsn"]
+    query = "SELECT {} AS a, {} AS b, {} AS c FROM pg_replication_slots".format(*forms)
+    database.sql("CREATE TABLE t (id int, body text)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("watched"), f"CREATE VIEW backlog AS {query}")
+    assert database.sql("SELECT pg_sleep(1)", query) == [(0, 0, 0)]
+    for megabytes in 6, 12:
+        database.sql("INSERT INTO t SELECT n, repeat('x', 1000) FROM generate_series(1, 6000) n")
+        [sizes] = database.sql("TABLE backlog")
+        assert {size // 10**6 for size in sizes} == {megabytes}, sizes
+    assert "trandb_" not in database.value("SELECT pg_get_viewdef('backlog')")
+    assert database.sql(changes("watched", limit=1), query)[0][0] // 10**6 == 6
+    assert database.sql("SELECT pg_replication_slot_advance('watched', pg_current_wal_lsn())", query) == [(0, 0, 0)]
+    assert database.value("SELECT pg_current_wal_lsn() - '0/0' > 2::numeric ^ 60")
+    database.server.kill()
+
+
 def records_follow_their_rows(lab):
     def partitions(keyspace):
         return re.findall(rf"^(\d+),.*,sql-(?:{keyspace})$", cluster.trandb("cluster", "partitions", "--output", "csv"), re.MULTILINE)
@@ -305,6 +323,7 @@ if __name__ == "__main__":
             a_newly_published_table_is_rewritten,
             writes_from_before_a_publication_reach_a_new_subscriber,
             large_values_and_transactions_fit_their_limits,
+            monitoring_queries_show_the_backlog,
             records_follow_their_rows,
         ]
     )

@@ -11,7 +11,7 @@ import time
 from unittest.mock import patch
 
 import psycopg
-from harness import PASSWORD, POSTGRES_BIN, Database, eventually, main
+from harness import PASSWORD, POSTGRES_BIN, ROOT, Database, eventually, main
 
 ICU = "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'"
 
@@ -232,6 +232,34 @@ def lists_problems_before_it_changes_anything(lab):
     run(lab, "verify", source, fails="checksums differ")
 
 
+def compares_the_schema(lab):
+    source = lab.postgres.create_database("every_kind")
+    source.sql((ROOT / "tests/catalogs/schema.sql").read_text())
+    assert "differs" not in run(lab, "import", source).stderr
+
+    # The view is left out, because its column has no type in TranDB.
+    source = lab.postgres.create_database("with_xml")
+    source.sql("CREATE VIEW v AS SELECT '<a/>'::xml AS x")
+    assert "public.v, kind, persistence and row security: only PostgreSQL has" in run(lab, "import", source, "--skip-unsupported").stderr
+
+
+def follows_a_truncation_that_cascades_to_partitions(lab):
+    source, target = lab.postgres.create_database("cascade"), Database(lab.cluster, "cascade")
+    source.sql("""
+        CREATE TABLE items (id int PRIMARY KEY);
+        CREATE TABLE sales (id int PRIMARY KEY, item int REFERENCES items) PARTITION BY RANGE (id);
+        CREATE TABLE early PARTITION OF sales FOR VALUES FROM (0) TO (10) PARTITION BY HASH (id);
+        CREATE TABLE earliest PARTITION OF early FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+        CREATE TABLE late PARTITION OF sales DEFAULT;
+        CREATE TABLE refunds (sale int PRIMARY KEY REFERENCES sales) PARTITION BY RANGE (sale);
+        INSERT INTO items VALUES (1);
+        INSERT INTO sales VALUES (1, 1), (11, 1)""")
+    run(lab, "import", source, "--follow", "--detach")
+    source.sql("TRUNCATE items CASCADE; INSERT INTO items VALUES (2); INSERT INTO sales VALUES (2, 2)", "TRUNCATE sales CASCADE; INSERT INTO sales VALUES (3, 2)")
+    run(lab, "cutover", source)
+    assert target.sql("TABLE sales") == [(3, 2)]
+
+
 def refuses_replica_triggers_and_shows_no_password(lab):
     source = lab.postgres.create_database("remote")
     source.sql(
@@ -369,4 +397,4 @@ if __name__ == "__main__":
           keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_names_differing_rows_and_copies_a_recreated_table,
           keeps_literals_grantors_floats_and_results_in_the_time_zone, reverts_to_postgres_without_loss,
           a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb, refuses_a_privileged_namesake_and_a_generated_key,
-          refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])
+          compares_the_schema, follows_a_truncation_that_cascades_to_partitions, refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

@@ -108,13 +108,17 @@ impl Database {
 
     async fn read_change_records(
         &self,
-        tables: &[KeyspaceId],
+        tables: Option<&[KeyspaceId]>,
         times: (FeedPosition, Timestamp),
         context: &RequestContext,
     ) -> Result<VersionPage<FeedPosition>, Error> {
         let version = EncodedKey::from_parts(self.keyspace(Some(SQL_CATALOG))?, CATALOG_VERSION);
         // One map for all: a relocation between two could hide a table's records from both.
         let routes = self.routes.borrow().table.clone();
+        let Some(tables) = tables else {
+            let scans = Vec::from_iter(routes.map().spans().map(|(partition, _)| (partition, all_records())));
+            return self.read_window(&scans, &|_| true, times, context).await;
+        };
         if tables.iter().any(|table| routes.is_forgotten(*table)) {
             return Err(history_is_gone());
         }
@@ -268,7 +272,7 @@ impl SlotFeeds for Database {
 
     fn change_records<'a>(
         &'a self,
-        tables: &'a [KeyspaceId],
+        tables: Option<&'a [KeyspaceId]>,
         times: (FeedPosition, Timestamp),
         context: RequestContext,
     ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>> {

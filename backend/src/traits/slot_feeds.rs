@@ -54,11 +54,11 @@ pub trait SlotFeeds: Send + Sync {
         context: RequestContext,
     ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>>;
 
-    /// The first [change records](trandb_cluster::change_records) of these tables and of the catalog, from a position up to a timestamp.
+    /// The first [change records](trandb_cluster::change_records) of these tables and of the catalog, or else all, from a position up to a timestamp.
     /// The page ends within a transaction only if it has no other.
     fn change_records<'a>(
         &'a self,
-        tables: &'a [KeyspaceId],
+        tables: Option<&'a [KeyspaceId]>,
         times: (FeedPosition, Timestamp),
         context: RequestContext,
     ) -> BoxFuture<'a, Result<VersionPage<FeedPosition>, Error>>;

@@ -5,7 +5,7 @@ use super::connection::{Connection, Result, identifier, retry, sleep};
 use super::dump::{Dump, summary};
 use super::migration::{Endpoints, Migration};
 use super::roles::Roles;
-use super::{check, copy, fence, fingerprint, follow, large_objects, settings, tables};
+use super::{check, copy, fence, fingerprint, follow, large_objects, schema_comparison, settings, tables};
 use crate::args::{Format, Global};
 use crate::failure::{FAILED, Failure};
 use crate::rows::Meter;
@@ -24,7 +24,7 @@ pub(crate) struct Args {
     /// Exit after the copy; the cluster keeps following.
     #[arg(long, requires = "follow")]
     detach: bool,
-    /// Leave out the objects that --check lists.
+    /// Leave out the objects that --check lists, and only warn of differences in the imported schema.
     #[arg(long)]
     skip_unsupported: bool,
     /// Import no roles, owners or privileges: the TranDB user owns everything.
@@ -176,6 +176,17 @@ fn fill(
         apply(&dump.after_rows, "indexes and constraints", target)
     })?;
 
+    let differences = schema_comparison::differences(dump.has_owners, source, target)?;
+    if !differences.is_empty() {
+        let message = fingerprint::listed("the imported schema differs from PostgreSQL's", &differences);
+        if !args.skip_unsupported {
+            return Err(Failure::new(
+                FAILED,
+                format!("{message}\ntrandb: --skip-unsupported accepts the differences"),
+            ));
+        }
+        eprintln!("trandb: warning: {message}");
+    }
     let comparison = Comparison::of_all(&tables, source, target)?;
     target.execute(&dump.properties.join(";"))?;
     if !dump.refreshes.is_empty() {

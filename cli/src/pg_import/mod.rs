@@ -18,6 +18,7 @@ mod late_writes;
 mod migration;
 mod roles;
 mod row_hashes;
+mod schema_comparison;
 mod settings;
 mod source;
 mod tables;

@@ -20,6 +20,7 @@ pub struct OfNode {
     /// When the node started, in microseconds since 2000.
     pub start_time: OnceLock<i64>,
     sequences: Arc<Sequences>,
+    pub(super) counted_log: super::decoding::CountedLog,
     pub(super) orphans: super::orphans::Orphans,
     /// The sessions that have taken table locks.
     pub table_users: super::TableUsers,

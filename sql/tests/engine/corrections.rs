@@ -55,6 +55,15 @@ fn only_new_databases_get_the_new_stemmers() {
 }
 
 #[test]
+fn an_index_on_the_text_of_a_float_keeps_its_digits() {
+    let (table, row) = ("CREATE TABLE t (r real)", "INSERT INTO t VALUES (225735.625)");
+    let memory = upgraded(&[table, "CREATE INDEX i ON t ((r::text))", row]);
+    let query = "SELECT r, r::text FROM t WHERE r::text LIKE '225735.6_'";
+    check(&mut session(&memory), &[(query, "225735.62|225735.63"), ("DROP INDEX i", "")]);
+    check(&mut session(&memory), &[(query, "225735.62|225735.62")]);
+}
+
+#[test]
 fn stored_expressions_keep_their_meaning() {
     let function = r"CREATE FUNCTION inner_part(a text) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT substring(a, '\d+|\d+\.\d+') $$";
     let caller = "CREATE FUNCTION part(a text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN inner_part(a); END'";

@@ -45,7 +45,7 @@ macro_rules! scripts {
 }
 
 scripts! {
-    access_names access_new_tables declared_domains function_values volatile_calls volatile_ctes
+    access_names access_new_tables declared_domains function_values volatile_calls volatile_ctes float_text
     access_policies access_privileges aggregates array_changes arrays bound_definitions branches canonical_forms cascades changes characters citext columns comments
     composite_types cursors datetime_formats deferred definitions dependencies dml_clauses dml_partitions dml_views domains dumped
     enums evaluation expressions extremes functions generated_columns geometry_columns geometry_formats gin indexes ingest inheritance json

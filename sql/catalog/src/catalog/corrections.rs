@@ -25,7 +25,7 @@ use trandb_sql_types::value::collation::Ctype;
 pub enum Correction {
     /// Regular expressions follow PostgreSQL's rules.
     RegularExpressions,
-    /// An infinite timestamp has no time of day, and all conversions to text follow `DateStyle` and the other output styles.
+    /// An infinite timestamp has no time of day, floats have PostgreSQL's digits, and all conversions to text follow `DateStyle` and the other output styles.
     Casts,
     /// Words have the stems of PostgreSQL 15.
     Stemmers,
@@ -158,7 +158,7 @@ impl Catalog {
                 )
             }
             // The text of a function does not show its conversions.
-            Correction::Casts => Box::new(permanent(Mark::ComputedWithTime).chain(callers)),
+            Correction::Casts => Box::new(permanent(Mark::ComputedWithCasts).chain(callers)),
             // Applications store stems too.
             Correction::Stemmers => {
                 Box::new(self.permanent_tables().filter_map(|table| self.object(table.id)))
@@ -176,7 +176,7 @@ impl Catalog {
             Correction::RegularExpressions => own
                 .depending_on(*correction)
                 .any(|other| other.id() == object.id() || has_mark(Mark::RegexInCode)),
-            Correction::Casts => has_mark(Mark::ComputedWithTime),
+            Correction::Casts => has_mark(Mark::ComputedWithCasts),
             Correction::Stemmers => object.as_table().is_some_and(|table| {
                 let has_stems = |ty: Type| ty.contains(&|ty| matches!(ty, Type::Tsvector | Type::Tsquery));
                 table.columns.iter().any(|column| !column.is_dropped && has_stems(column.ty()))
@@ -236,6 +236,22 @@ fn may_cast_to_time(text: &str, table: Option<&Arc<Table>>) -> bool {
     })
 }
 
+fn may_print_float(text: &str, table: Option<&Arc<Table>>) -> bool {
+    let columns = || table.into_iter().flat_map(|table| &table.columns);
+    let is_float = |word: &str| {
+        matches!(word, "real" | "double" | "float" | "float4" | "float8")
+            || columns().any(|column| {
+                column.name == word && column.ty().contains(&|ty| matches!(ty, Type::Float4 | Type::Float8))
+            })
+    };
+    let words =
+        Vec::from_iter(significant(text).map(|word| word.name().unwrap_or_else(|| word.text.to_lowercase())));
+    let makes_text = text.contains("||")
+        || words.iter().any(|word| word.contains("text") || word.contains("char"))
+        || columns().any(|column| column.generated.as_deref() == Some(text) && column.ty().is_text());
+    makes_text && words.iter().any(|word| is_float(word))
+}
+
 /// The marks by which [`Catalog::depending_on`] finds an object.
 pub(super) fn marks(object: &Object) -> [(Mark, bool); 4] {
     let (computed, table) = (computed(object), object.as_table());
@@ -252,7 +268,11 @@ pub(super) fn marks(object: &Object) -> [(Mark, bool); 4] {
     };
     [
         (Mark::ComputedWithRegex, computed.iter().any(|text| may_use_regex(text))),
-        (Mark::ComputedWithTime, stores_time || computed.iter().any(|text| may_cast_to_time(text, table))),
+        (
+            Mark::ComputedWithCasts,
+            stores_time
+                || computed.iter().any(|text| may_cast_to_time(text, table) || may_print_float(text, table)),
+        ),
         (Mark::ComputedWithObjects, referenced_by_computed(object).next().is_some()),
         (Mark::RegexInCode, has_regex_in_code),
     ]

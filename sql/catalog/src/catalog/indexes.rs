@@ -35,8 +35,8 @@ pub enum Mark {
     LongName,
     /// A table or domain with an index expression, generated column or check that may use a regular expression.
     ComputedWithRegex,
-    /// The same for a cast to `time`.
-    ComputedWithTime,
+    /// The same for a cast to `time`, or from a float to text.
+    ComputedWithCasts,
     /// The same for another object, such as a function.
     ComputedWithObjects,
     /// A function or view that may use a regular expression.

@@ -123,11 +123,11 @@ pub trait Replication: Send + Sync {
     fn keyspace_at<'a>(&'a self, name: &'a str, at: u64) -> BoxFuture<'a, Result<u32>>;
     /// The first commit that changed the catalog after `since` and up to `upto`.
     fn next_schema_change(&self, since: u64, upto: u64) -> BoxFuture<'_, Result<Option<u64>>>;
-    /// The first values of the change log for the rows of these tables, and those without a row in all databases. The page ends within a
+    /// The first values of the change log for the rows of these tables or of all, and those without a row. The page ends within a
     /// transaction only if it has no other.
     fn change_log<'a>(
         &'a self,
-        tables: &'a [u32],
+        tables: Option<&'a [u32]>,
         from: LogPosition,
         upto: u64,
     ) -> BoxFuture<'a, Result<(Vec<LogValue>, LogPosition)>>;

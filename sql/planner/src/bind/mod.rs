@@ -87,6 +87,7 @@ pub(crate) use partition::partition_constraint;
 pub use partition::{partition_constraint_in, partition_key};
 pub use query::settle;
 pub use references::{ColumnId, FromItem, References};
+pub use routines::LOG_BYTES;
 
 pub use scope::{Field, NamedQuery, Scope};
 pub use statistics::statistics_keys;

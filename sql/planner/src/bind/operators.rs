@@ -204,6 +204,9 @@ impl Binder<'_> {
             }
         }
 
+        if let Some(backlog) = self.backlog(name, &args)? {
+            return Ok(backlog);
+        }
         let args = self.arguments_in_output_style(name, args)?;
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let function = self.visible_function(name, &types)?;

@@ -124,18 +124,19 @@ impl Replication for Source {
 
     fn change_log<'a>(
         &'a self,
-        tables: &'a [u32],
+        tables: Option<&'a [u32]>,
         from: LogPosition,
         upto: u64,
     ) -> BoxFuture<'a, Result<(Vec<LogValue>, LogPosition)>> {
-        let tables: Vec<KeyspaceId> = tables.iter().copied().map(KeyspaceId).collect();
+        let tables = tables.map(|tables| Vec::from_iter(tables.iter().copied().map(KeyspaceId)));
         let key = from.key.map(|key| EncodedKey::from_parts(KeyspaceId::CHANGES, &key));
         let times = (FeedPosition { at: Timestamp(from.at), key }, Timestamp(upto));
         Box::pin(async move {
             let (feeds, catalog) =
                 (self.slot_feeds()?, self.backend.keyspace(Some(CATALOG)).map_err(translated)?);
-            let (versions, end) =
-                self.read_history(|context| feeds.change_records(&tables, times.clone(), context)).await?;
+            let (versions, end) = self
+                .read_history(|context| feeds.change_records(tables.as_deref(), times.clone(), context))
+                .await?;
             let value = |KeyVersion { key, timestamp, value, .. }| {
                 let keyspace = Some(key.home().keyspace()).filter(|home| *home != catalog).map(|home| home.0);
                 LogValue { at: timestamp.0, keyspace, value: value.unwrap_or_default() }

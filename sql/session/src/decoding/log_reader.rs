@@ -55,7 +55,7 @@ impl LogReader {
                     return Ok(Some(Stored { keyspace, values }));
                 }
             } else if let Some(from) = self.next_page.take() {
-                let (page, end) = history.change_log(&self.keyspaces, from, self.at).await?;
+                let (page, end) = history.change_log(Some(&self.keyspaces), from, self.at).await?;
                 (self.page, self.next_page) = (page.into(), Some(end).filter(|end| end.key.is_some()));
             } else if values.is_empty() {
                 return Ok(None);

@@ -6,6 +6,7 @@
 //!
 //! `decoder.rs` drives these steps. `docs/internals/logical-decoding.md` describes the design.
 
+mod backlog;
 mod command;
 mod decoder;
 mod functions;
@@ -21,6 +22,7 @@ mod replay;
 mod slots;
 mod subscribed;
 
+pub(crate) use backlog::{CountedLog, NATIVES as BACKLOG_NATIVES};
 pub use command::{Command, SnapshotAction};
 pub use decoder::Decoder;
 pub(crate) use functions::NATIVES;

@@ -82,7 +82,7 @@ impl Decoder {
     pub(super) async fn replay(&mut self, upto: u64, session: &Session, sink: &mut dyn Sink) -> Result<()> {
         let keyspaces: Arc<[u32]> = self.tables.keys().copied().collect();
         let from = LogPosition::after(self.position);
-        let (page, end) = session.replication()?.change_log(&keyspaces, from, upto).await?;
+        let (page, end) = session.replication()?.change_log(Some(&keyspaces), from, upto).await?;
         for values in page.chunk_by(|one, next| one.at == next.at) {
             let (at, rest) = (values[0].at, end.key.is_some().then(|| end.clone()));
             self.replay_transaction(

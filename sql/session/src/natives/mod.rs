@@ -24,6 +24,7 @@ const FEATURES: &[&[Native]] = &[
     super::jobs::NATIVES,
     super::large_objects::NATIVES,
     super::decoding::MESSAGE_NATIVES,
+    super::decoding::BACKLOG_NATIVES,
 ];
 
 /// These read at the snapshot of the calling statement. All others are volatile.

@@ -7,8 +7,8 @@ use super::loops::check_returned_change;
 use super::target::{Identity, Target, local_table, quoted_name};
 use crate::catalog_changes::concurrent_change;
 use crate::{Answer, Session};
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Table};
 use trandb_sql_catalog::store::Isolation;
@@ -142,14 +142,32 @@ impl Applier {
         session: &mut Session,
     ) -> Result<()> {
         self.flush(session).await?;
-        let mut names = Vec::new();
+        let mut tables = BTreeMap::new();
         for oid in oids {
             if let Some(Pending { table, .. }) = self.pending_of(*oid, commit_lsn, session).await? {
-                let only = if table.is_partitioned() { "" } else { "ONLY " };
-                names.push(format!("{only}{}", quoted_name(table, &session.cached_catalog())));
+                tables.insert(table.id, table.clone());
             }
         }
         self.pending.clear();
+
+        // The publisher lists a partitioned table by its partitions, but its foreign keys need the table itself.
+        let catalog = session.cached_catalog();
+        let is_emptied = |table: &&Arc<Table>| {
+            table.is_partitioned()
+                && catalog
+                    .descendants(table.id)
+                    .iter()
+                    .all(|part| part.is_partitioned() || tables.contains_key(&part.id))
+        };
+        let referencing = tables.values().flat_map(|table| {
+            [catalog.references_to(table.id), catalog.references_through_ancestors(table)].concat()
+        });
+        let referencing = BTreeSet::from_iter(referencing.map(|(from, _)| from.id));
+        let emptied = referencing.iter().filter_map(|id| catalog.table(*id)).filter(is_emptied);
+        let name = |table: &Arc<Table>| {
+            format!("{}{}", if table.is_partitioned() { "" } else { "ONLY " }, quoted_name(table, &catalog))
+        };
+        let names = Vec::from_iter(tables.values().chain(emptied).map(name));
 
         if !names.is_empty() {
             let identity = if restarts { "RESTART" } else { "CONTINUE" };

@@ -11,6 +11,7 @@ mod date_order;
 pub mod datetime;
 mod decimal;
 mod digits;
+mod float_text;
 pub mod interval;
 pub(crate) mod json;
 pub mod jsonpath;

@@ -5,6 +5,7 @@
 use super::date_order::{DateFormat, DateOrder};
 use super::datetime::{styled_date, styled_timestamp, write_timestamp};
 use super::digits::write_integer;
+use super::float_text::legacy_float_text;
 use super::zone::present;
 use super::{Array, Cut, Range, Value, natural_type, to_text};
 use crate::types::Type;
@@ -31,6 +32,7 @@ pub struct OutputStyle {
     escaped_bytes: bool,
     /// `extra_float_digits` unless it is positive, which selects the shortest exact text.
     float_digits: Option<i8>,
+    has_legacy_floats: bool,
 }
 
 thread_local! {
@@ -51,7 +53,13 @@ impl OutputStyle {
             },
             escaped_bytes: text("bytea_output") == "escape",
             float_digits: text("extra_float_digits").parse().ok().filter(|digits| *digits <= 0),
+            has_legacy_floats: false,
         }
+    }
+
+    /// The default style with the float digits of cluster version 11, on which stored values may depend.
+    pub fn with_legacy_floats() -> Self {
+        Self { has_legacy_floats: true, ..Self::default() }
     }
 
     /// Completes a new value of `DateStyle` from this style and `order`. None if it is invalid.
@@ -83,7 +91,7 @@ impl OutputStyle {
             Type::Interval => self.intervals != IntervalStyle::Postgres,
             Type::Date | Type::Timestamp | Type::Timestamptz => self.dates != DateFormat::Iso,
             Type::Bytea => self.escaped_bytes,
-            Type::Float4 | Type::Float8 => self.float_digits.is_some(),
+            Type::Float4 | Type::Float8 => self.float_digits.is_some() || self.has_legacy_floats,
             Type::Range(range) | Type::Multirange(range) => self.affects(range.subtype),
             ty if ty.is_record() => self != Self::default(),
             _ => false,
@@ -123,6 +131,9 @@ impl OutputStyle {
             (Value::Float(number), Some(extra)) if number.is_finite() => {
                 let digits = if ty == Type::Float4 { 6 } else { 15 } + i32::from(extra);
                 Value::text(rounded(*number, digits.max(1)))
+            }
+            (Value::Float(number), None) if self.has_legacy_floats => {
+                Value::text(legacy_float_text(*number, ty))
             }
             (Value::Array(array), _) => {
                 let ty = ty.element().unwrap_or(ty);

@@ -1,5 +1,6 @@
 //! Values as text: what clients send and get, unless they ask for binary.
 
+use super::float_text::float_text;
 use super::{
     Array, Decimal, Interval, Json, Value, bytes, datetime, range, record, scalars, text_search, zone,
 };
@@ -185,25 +186,6 @@ fn uuid(text: &str) -> Option<[u8; 16]> {
         *byte = (pair[0] << 4 | pair[1]) as u8;
     }
     Some(bytes)
-}
-
-/// The shortest text that leads back to the same number, as PostgreSQL writes it.
-pub(super) fn float_text(number: f64, ty: Type) -> String {
-    if number.is_nan() {
-        return "NaN".to_owned();
-    }
-    if number.is_infinite() {
-        return if number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
-    }
-    let scientific = if ty == Type::Float4 { format!("{:e}", number as f32) } else { format!("{number:e}") };
-    let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or_default();
-    let limit = if ty == Type::Float4 { 6 } else { 15 };
-    if number == 0.0 || (-4..limit).contains(&exponent) {
-        return if ty == Type::Float4 { (number as f32).to_string() } else { number.to_string() };
-    }
-    let sign = if exponent < 0 { '-' } else { '+' };
-    format!("{digits}e{sign}{:02}", exponent.abs())
 }
 
 /// Writes a value that is not NULL. Timestamps with a time zone are shown in UTC.

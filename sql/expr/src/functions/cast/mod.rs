@@ -14,6 +14,7 @@ use super::{Environment, bits, names};
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::OutputStyle;
 use trandb_sql_types::value::zone::present;
 use trandb_sql_types::value::{
     Array, DAY, Decimal, Interval, Json, Value, bounds, from_text, size, to_text, typed_fields,
@@ -109,7 +110,13 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (value, to) if to.is_text() || to == Type::Unknown => match (&value, from) {
             (Value::Text(_), _) if !matches!(to, Type::Name | Type::OneChar | Type::Char) => value,
             (Value::Bool(value), _) => Value::text(if *value { "true" } else { "false" }),
-            _ => from_text(&to_text(&with_object_names(&value, from, environment), from), to)?,
+            _ => {
+                let is_legacy =
+                    environment.is_some_and(|environment| !environment.semantics().has_corrected_casts);
+                let style =
+                    if is_legacy { OutputStyle::with_legacy_floats() } else { OutputStyle::default() };
+                from_text(&style.text(&with_object_names(&value, from, environment), from), to)?
+            }
         },
         (Value::Text(text), to) if to.is_catalog_name() => {
             Value::Int(names::number_of(&text, to, environment)?)

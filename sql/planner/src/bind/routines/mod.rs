@@ -12,6 +12,7 @@ mod variables;
 pub use arguments::variadic_element;
 pub use calls::is_stable_call;
 pub use cursors::add_row_key;
+pub use natives::LOG_BYTES;
 pub use signatures::mode_of;
 pub use variables::{fields_of, missing_field};
 

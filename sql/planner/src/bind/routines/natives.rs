@@ -3,9 +3,37 @@
 use crate::bind::Binder;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast;
+use trandb_sql_types::types::{Modifier, Type};
+
+/// The routine that counts the bytes of the change log between two LSNs.
+pub const LOG_BYTES: &str = "trandb_log_bytes";
+
+fn is_current_lsn(expr: &Expr) -> bool {
+    let Kind::Subplan(subplan) = &expr.kind else { return false };
+    matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.is_native() && call.routine.name.starts_with("pg_current_wal_"))
+}
 
 impl Binder<'_> {
+    /// Monitoring queries subtract a slot's position from the current LSN, and expect its backlog in bytes. None for any other call.
+    pub(in crate::bind) fn backlog(&self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
+        let [current, position] = args else { return Ok(None) };
+        let is_backlog = [current.ty, position.ty] == [Type::PgLsn; 2]
+            && matches!(name, "-" | "pg_wal_lsn_diff")
+            && current.any(&mut is_current_lsn)
+            && position.any(&mut |part| matches!(part.kind, Kind::Column { .. } | Kind::Subplan(_)));
+        let natives = &self.environment.calls.natives;
+        let Some(routine) =
+            is_backlog.then(|| natives.iter().find(|native| native.name == LOG_BYTES)).flatten()
+        else {
+            return Ok(None);
+        };
+        let call = self.call_of(routine, args.to_vec())?;
+        Ok(Some(self.subplan(SubplanKind::Routine(call), Type::Numeric, Modifier::NONE)))
+    }
+
     /// The native routines with the name of a call.
     pub(super) fn natives(&self, call: &ast::Call) -> Vec<&'static Arc<Routine>> {
         self.environment.calls.natives.iter().filter(|native| native.name == call.name.name()).collect()

@@ -32,9 +32,18 @@ fn remote_error(body: &[u8]) -> SqlError {
             .map(String::from_utf8_lossy)
     };
     let (Some(code), Some(message)) = (field(b'C'), field(b'M')) else { return unexpected() };
-    let error = SqlError::raised(&code, format!("the publisher reports: {message}"));
-    match field(b'D') {
-        Some(detail) => error.detail(detail),
+    let mut error = SqlError::raised(&code, format!("the publisher reports: {message}"));
+    if let Some(detail) = field(b'D') {
+        error = error.detail(detail);
+    }
+    // PostgreSQL looks for a publication in the catalog of each change's own time.
+    let is_publication_missing = code == state::UNDEFINED_OBJECT
+        && field(b'R').is_some_and(|routine| routine.to_lowercase().contains("publication"));
+    match field(b'H') {
+        Some(hint) => error.hint(hint),
+        None if is_publication_missing => error.hint(
+            "If the publisher was changed while the publication did not exist, empty the tables and create the subscription again.",
+        ),
         None => error,
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::types::Type;
-use crate::value::{Scalar, binary, text};
+use crate::value::{Scalar, binary, float_text::float_text, text};
 
 /// The coordinates of a point.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +20,7 @@ impl Scalar for Point {
     }
 
     fn text(&self) -> String {
-        format!("({})", self.0.map(|number| text::float_text(number, Type::Float8)).join(","))
+        format!("({})", self.0.map(|number| float_text(number, Type::Float8)).join(","))
     }
 
     fn read_binary(bytes: &[u8]) -> Result<Self> {

@@ -1,0 +1,136 @@
+//! Compares the catalogs of the source and the target, because a statement of the dump may succeed with another meaning.
+
+use super::connection::{Connection, Result};
+use super::migration::names_import_object;
+use super::tables::RELATIONS;
+use crate::output::escaped;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// By object and property.
+type Facts = BTreeMap<(String, String), BTreeSet<String>>;
+
+/// The two servers print an expression differently, but its string literals alike.
+fn literals(expression: &str) -> String {
+    format!(
+        "ARRAY(SELECT DISTINCT m[1] COLLATE \"C\" FROM regexp_matches({expression}, '''((?:[^'']|'''')*)''', 'g') m ORDER BY 1)"
+    )
+}
+
+fn of_users(catalog: &str, namespace: &str) -> String {
+    format!(
+        "{catalog} o JOIN pg_namespace n ON n.oid = {namespace} WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
+         AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = '{catalog}'::regclass AND objid = o.oid AND deptype IN ('e', 'i'))"
+    )
+}
+
+/// Queries for the name of an object, a property, and one of its values.
+fn definitions() -> Vec<String> {
+    let of_relations = |catalog: &str, relation: &str| {
+        format!("{catalog} o WHERE {relation} IN (SELECT c.oid FROM {RELATIONS})")
+    };
+    let columns = of_relations("pg_attribute", "attnum > 0 AND NOT attisdropped AND attrelid")
+        + " AND (SELECT relkind IN ('r', 'p') FROM pg_class WHERE oid = attrelid)";
+    vec![
+        format!(
+            "SELECT c.oid::regclass, 'kind, persistence and row security', (relkind, relpersistence, relrowsecurity, relforcerowsecurity)
+             FROM {RELATIONS} AND relkind IN ('r', 'p', 'v', 'm', 'S')"
+        ),
+        format!(
+            "SELECT attrelid::regclass || '.' || quote_ident(attname), 'type, NOT NULL, default, identity and generation',
+                (format_type(atttypid, atttypmod), attnotnull, atthasdef, attidentity, attgenerated) FROM {columns}"
+        ),
+        format!(
+            "SELECT adrelid::regclass, 'literals of defaults', {} FROM {}",
+            literals("pg_get_expr(adbin, adrelid)"),
+            of_relations("pg_attrdef", "adrelid")
+        ),
+        format!(
+            "SELECT conrelid::regclass, 'constraints', (conname, contype, condeferrable, condeferred, convalidated, {}) FROM {}",
+            literals("pg_get_constraintdef(o.oid)"),
+            of_relations("pg_constraint", "conparentid = 0 AND conislocal AND contype IN ('c', 'f', 'p', 'u', 'x') AND conrelid")
+        ),
+        format!(
+            "SELECT indexrelid::regclass, 'table and uniqueness', (indrelid::regclass, indisunique, indpred IS NULL) FROM {}",
+            of_relations("pg_index", "indisvalid AND indrelid")
+        ),
+        format!(
+            "SELECT tgrelid::regclass, 'triggers', (tgname, tgenabled, tgtype) FROM {}",
+            of_relations("pg_trigger", "NOT tgisinternal AND tgparentid = 0 AND tgrelid")
+        ),
+        format!(
+            "SELECT polrelid::regclass, 'policies', (polname, polcmd, polpermissive, {}) FROM {}",
+            literals("concat(pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid))"),
+            of_relations("pg_policy", "polrelid")
+        ),
+        format!(
+            "SELECT o.oid::regprocedure, 'kind and security', (prokind, prosecdef) FROM {}",
+            of_users("pg_proc", "pronamespace")
+        ),
+        "SELECT enumtypid::regtype, 'labels', array_agg(enumlabel ORDER BY enumsortorder) FROM pg_enum GROUP BY enumtypid".to_owned(),
+    ]
+}
+
+fn privileges() -> Vec<String> {
+    let tables = format!("{RELATIONS} AND relkind IN ('r', 'p', 'v', 'm')");
+    let objects = [
+        ("c.oid::regclass", "relowner", "relacl", 'r', tables),
+        ("c.oid::regclass", "relowner", "relacl", 's', format!("{RELATIONS} AND relkind = 'S'")),
+        ("o.oid::regprocedure", "proowner", "proacl", 'f', of_users("pg_proc", "pronamespace")),
+        (
+            "'schema ' || quote_ident(o.nspname)",
+            "o.nspowner",
+            "o.nspacl",
+            'n',
+            "pg_namespace o WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'".to_owned(),
+        ),
+    ];
+    let of_object = |(name, owner, acl, kind, from): (&str, &str, &str, char, String)| {
+        [
+            format!("SELECT {name}, 'owner', pg_get_userbyid({owner}) FROM {from}"),
+            format!(
+                "SELECT {name}, 'privileges', unnest(coalesce({acl}, acldefault('{kind}', {owner}))) FROM {from}"
+            ),
+        ]
+    };
+    let of_columns = format!(
+        "SELECT attrelid::regclass || '.' || quote_ident(attname), 'privileges', unnest(attacl)
+         FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped AND attrelid IN (SELECT c.oid FROM {RELATIONS})"
+    );
+    objects.into_iter().flat_map(of_object).chain([of_columns]).collect()
+}
+
+fn read(queries: &[String], database: &mut Connection) -> Result<Facts> {
+    let mut facts = Facts::new();
+    for query in queries {
+        for [object, property, value] in database.rows(query)? {
+            if !names_import_object(&object) && !names_import_object(&value) {
+                facts.entry((object, property)).or_default().insert(value);
+            }
+        }
+    }
+    Ok(facts)
+}
+
+/// One line for each property in which an object of the source differs. Further objects of the target, such as automatic indexes, do not count.
+pub(super) fn differences(
+    has_owners: bool,
+    source: &mut Connection,
+    target: &mut Connection,
+) -> Result<Vec<String>> {
+    let queries = [definitions(), if has_owners { privileges() } else { Vec::new() }].concat();
+    let (expected, found) = (read(&queries, source)?, read(&queries, target)?);
+    let objects = BTreeSet::from_iter(expected.keys().map(|(object, _)| object));
+    let keys = expected.keys().chain(found.keys()).filter(|(object, _)| objects.contains(object));
+
+    let none = BTreeSet::new();
+    let difference = |key @ (object, property): &(String, String)| {
+        let [expected, found] = [&expected, &found].map(|facts| facts.get(key).unwrap_or(&none));
+        let [lacking, further] = [expected - found, found - expected].map(|values| match values.is_empty() {
+            true => "nothing".to_owned(),
+            false => Vec::from_iter(values).join(" "),
+        });
+        let line = format!("{object}, {property}: only PostgreSQL has {lacking}, only TranDB has {further}");
+        (expected != found).then(|| escaped(&line, 400))
+    };
+    Ok(BTreeSet::from_iter(keys).into_iter().filter_map(difference).collect())
+}
