@@ -19,7 +19,8 @@
 //! | `statistics` | statement statistics |
 //! | `privileges` | roles and privileges |
 //! | `large_objects` | the stored rows of large objects |
-//! | `change_log`, `legacy_record` | the changes that are logged for logical decoding, from cluster version 12 on and before |
+//! | `change_log` | the changes that are logged for logical decoding |
+//! | `legacy_record` | the same before cluster version 12 |
 //! | `deferred` | deferred constraint checks |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]

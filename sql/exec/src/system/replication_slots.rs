@@ -130,7 +130,7 @@ fn slot_row(slot: &Slot, environment: &Environment) -> Row {
         slot.active_pid.cell(),
         Value::Null,
         Value::Null,
-        if slot.is_lost { Value::Null } else { Lsn(lsn::begin(slot.progress.restart)).into() },
+        if slot.is_lost { Value::Null } else { Lsn(lsn::end(slot.progress.restart)).into() },
         Lsn(lsn::end(slot.progress.confirmed)).into(),
         text(if slot.is_lost { "lost" } else { "reserved" }),
         Value::Null,
