@@ -117,6 +117,20 @@ def reverts_to_postgres_without_loss(lab):
     assert_clean(lab, target)
 
 
+def refuses_to_revert_after_an_interrupted_abort(lab):
+    source, target = lab.postgres.create_database("undecided"), Database(lab.cluster, "undecided")
+    source.sql("CREATE TABLE t (id serial PRIMARY KEY)")
+    run(lab, "import", source, "--follow", "--detach")
+    run(lab, "cutover", source, "--way-back", target.url)
+    target.sql("INSERT INTO t DEFAULT VALUES")
+    with source.connect() as reader:
+        reader.execute("BEGIN; LOCK t IN ACCESS SHARE MODE")
+        run(lab, "abort", source, fails="PostgreSQL accepts writes; repeat the command")
+    run(lab, "revert", source, fails="may lack changes of TranDB")
+    run(lab, "abort", source)
+    assert_clean(lab, source)
+
+
 def keeps_the_settings_of_the_server(lab):
     settings = {
         "timezone": "Europe/Berlin", "datestyle": "ISO, DMY", "search_path": '"a B", public',
@@ -396,5 +410,6 @@ if __name__ == "__main__":
     main([follows_until_a_cutover, lists_problems_before_it_changes_anything, a_failed_cutover_leaves_postgres_writable,
           keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_names_differing_rows_and_copies_a_recreated_table,
           keeps_literals_grantors_floats_and_results_in_the_time_zone, reverts_to_postgres_without_loss,
+          refuses_to_revert_after_an_interrupted_abort,
           a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb, refuses_a_privileged_namesake_and_a_generated_key,
           compares_the_schema, follows_a_truncation_that_cascades_to_partitions, refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

@@ -15,6 +15,9 @@ use crate::failure::{FAILED, Failure};
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The subscription's comment after the commit point. It tells a revert from an `abort`, which lifts the fence too.
+const REVERTED: &str = "reverted";
+
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -104,8 +107,16 @@ pub(super) fn revert(args: &Args, global: &Global) -> Result {
         ));
     }
 
-    // Otherwise an earlier attempt has passed the commit point, and applications may have written to PostgreSQL.
-    if fence::is_raised(&migration.name, &mut postgres)? {
+    // After the commit point of an earlier attempt, applications may have written to PostgreSQL.
+    let name = name(&migration);
+    let is_marked = format!("obj_description(oid, 'pg_subscription') = '{REVERTED}'");
+    if !postgres.exists(&format!("pg_subscription WHERE subname = '{name}' AND {is_marked}"))? {
+        if !fence::is_raised(&migration.name, &mut postgres)? {
+            return Err(Failure::new(
+                FAILED,
+                "PostgreSQL accepts writes since an interrupted `trandb postgres abort`, and may lack changes of TranDB: repeat that command",
+            ));
+        }
         let wait = Duration::from_millis(args.wait_ms);
         if let Err(failure) = equalize(&migration, wait, &mut postgres) {
             let consequence = match retry(|| fence::lift(&migration.name, &mut migration.target()?)) {
@@ -114,7 +125,9 @@ pub(super) fn revert(args: &Args, global: &Global) -> Result {
             };
             return Err(Failure::new(failure.exit, format!("{}\ntrandb: {consequence}", failure.message)));
         }
+        postgres.execute(&format!("BEGIN; COMMENT ON SUBSCRIPTION {name} IS '{REVERTED}'"))?;
         fence::lift(&migration.name, &mut postgres)?;
+        postgres.execute("COMMIT")?;
     }
     eprintln!("trandb: applications can use PostgreSQL now");
     fence::remove(&migration.name, &mut postgres)?;
