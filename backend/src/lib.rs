@@ -19,8 +19,8 @@ pub use forwarding::{ForwardedStatement, Leader, Origin};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
 pub use session_transaction::{
-    BeginSession, IN_KEYSPACE, KeyLocks, KeyReading, LockWait, SessionOp, SessionReply, SessionTransaction,
-    SessionWrite,
+    BeginSession, IN_KEYSPACE, KeyLocks, KeyReading, LockWait, RecordWrite, SessionOp, SessionReply,
+    SessionTransaction, SessionWrite,
 };
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,

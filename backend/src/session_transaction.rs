@@ -81,8 +81,17 @@ pub struct SessionWrite {
     pub condition: Condition,
     /// None: as the keyspace says.
     pub lifetime: Option<Lifetime>,
-    /// Writes the [change record](trandb_cluster::change_records) with this number instead, whose home is the key.
-    pub record: Option<u64>,
+    /// Writes a change record instead, whose home is the key.
+    pub record: Option<RecordWrite>,
+}
+
+/// The write of a [change record](trandb_cluster::change_records).
+#[derive(Debug, Clone, Copy)]
+pub struct RecordWrite {
+    /// Its number in the transaction.
+    pub number: u64,
+    /// It describes another write, which has been checked against the limits and quotas.
+    pub is_exempt: bool,
 }
 
 /// An operation of a [`SessionTransaction`].

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Changes that the committed rows do not show, and where their records are stored. PostgreSQL is the judge."""
 
+import contextlib
 import itertools
 import re
 
@@ -199,8 +200,10 @@ def a_slot_passes_a_dropped_publication_only_without_changes(lab):
     database.sql("CREATE TABLE t (id int)", create, create_slot("gaps"), "INSERT INTO t VALUES (1)", drop)
     database.fails("42704", changes("gaps"))
     assert kinds(database.sql(create, "INSERT INTO t VALUES (2)", changes("gaps"))) == "BRICBIC"
-    for missed in "INSERT INTO t VALUES (3)", "TRUNCATE t", "CREATE TABLE u AS SELECT generate_series(1, 5000)":
-        error = database.fails("55000", drop, missed, create, "INSERT INTO t VALUES (4)", changes("gaps"))
+    writes = "INSERT INTO t VALUES (3)", "TRUNCATE t", "DROP TABLE IF EXISTS u; CREATE TABLE u AS SELECT generate_series(1, 5000)"
+    for missed, (before, after) in itertools.product(writes, itertools.product(";|", repeat=2)):
+        transactions = f"{drop}{before}{missed}{after}{create}".split("|")
+        error = database.fails("55000", *transactions, "INSERT INTO t VALUES (4)", changes("gaps"))
         [position] = re.findall(r"advance the slot to (\S+)\.", error.diag.message_hint)
         assert kinds(database.sql(f"SELECT pg_replication_slot_advance('gaps', '{position}')", changes("gaps"))) == "BRIC"
     database.sql("SELECT pg_drop_replication_slot('gaps')")
@@ -251,6 +254,47 @@ def writes_from_before_a_publication_reach_a_new_subscriber(lab):
         raise AssertionError("a TRUNCATE has committed without a record")
 
 
+def an_open_transaction_fails_unless_its_records_are_right(lab):
+    schema = "CREATE SCHEMA s; CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE); CREATE TABLE v (id int); INSERT INTO t VALUES (1, 1)"
+    moved = "ALTER TABLE t SET SCHEMA s; INSERT INTO s.t VALUES (2)"
+    for number, (publication, written, other) in enumerate([
+        ("", moved, "ALTER PUBLICATION p ADD TABLES IN SCHEMA s"),
+        ("FOR TABLES IN SCHEMA s", moved, "CREATE PUBLICATION q FOR ALL TABLES"),
+        ("WITH (publish = 'insert, update')", "UPDATE t SET u = 2", "ALTER PUBLICATION p ADD TABLE t"),
+    ]):
+        database = lab.cluster.create_database(f"raced{number}")
+        database.sql(schema, f"CREATE PUBLICATION p {publication}")
+        with database.connect() as writer:
+            writer.execute(f"BEGIN; {written}")
+            database.sql(other)
+            with contextlib.suppress(psycopg.errors.SerializationFailure):
+                writer.execute("COMMIT")
+        assert database.sql("TABLE t") == [(1, 1)], other
+
+    database.sql("ALTER PUBLICATION p SET (publish = 'insert, update, delete')", create_slot("raced"))
+    with database.connect() as writer:
+        writer.execute("BEGIN; DELETE FROM t; INSERT INTO v VALUES (1)")
+        database.fails("55P03", "SET lock_timeout = 200", "ALTER TABLE t REPLICA IDENTITY FULL")
+        database.sql("ALTER PUBLICATION p DROP TABLE t")
+        writer.execute("SELECT 1")
+        database.sql("ALTER PUBLICATION p ADD TABLE v")
+        writer.execute("COMMIT")
+    assert kinds(database.sql(changes("raced"))) == "BRIC"
+    database.sql("SELECT pg_drop_replication_slot('raced')")
+
+
+def a_statement_publishes_its_target_and_drops_a_type(lab):
+    schema = """
+        CREATE TYPE e AS ENUM ('a');
+        CREATE TABLE t (id int PRIMARY KEY, v e DEFAULT 'a', n int);
+        CREATE PUBLICATION p;
+        CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN IF n = 2 THEN ALTER PUBLICATION p ADD TABLE t; END IF; RETURN n; END'"""
+    pair = Pair(lab, "nested", schema)
+    pair.both(create_slot("nested"), "INSERT INTO t SELECT f(2)", "DROP TYPE e CASCADE", "UPDATE t SET n = 1 RETURNING *")
+    compare(pair, "p")
+    pair.both("SELECT pg_drop_replication_slot('nested')")
+
+
 def large_values_and_transactions_fit_their_limits(lab):
     cluster = lab.new_cluster(1, TRANDB_TXN__OPS_MAX="3000", TRANDB_TXN__BYTES_MAX=str(16 << 20))
     database = cluster.admin
@@ -262,6 +306,7 @@ def large_values_and_transactions_fit_their_limits(lab):
     assert [sum(length for *_, length in rows) >> 20 for rows in found] == [12, 24, 48, 0, 19]
     lsns = [lsn for rows in found for lsn, kind, _ in rows if kind in b"IUC"]
     assert len(lsns) == 21404 + 5 and lsns == sorted(set(lsns))
+    database.fails("54000", "SELECT pg_logical_emit_message(true, 'p', repeat('x', 1 << 20)) FROM generate_series(1, 20)")
     cluster.kill()
 
 
@@ -269,6 +314,7 @@ def monitoring_queries_show_the_backlog(lab):
     database = lab.new_cluster(1).admin
     current = "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END"
     forms = ["pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn)", "pg_current_wal_flush_lsn() - confirmed_flush_lsn", f"{current} - restart_lsn"]
+    forms[1] = f"least({forms[1]}, -(confirmed_flush_lsn - pg_current_wal_lsn()))"
     query = "SELECT {} AS a, {} AS b, {} AS c FROM pg_replication_slots".format(*forms)
     database.sql("CREATE TABLE t (id int, body text)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("watched"), f"CREATE VIEW backlog AS {query}")
     assert database.sql("SELECT pg_sleep(1)", query) == [(0, 0, 0)]
@@ -279,6 +325,7 @@ def monitoring_queries_show_the_backlog(lab):
     assert "trandb_" not in database.value("SELECT pg_get_viewdef('backlog')")
     assert database.sql(changes("watched", limit=1), query)[0][0] // 10**6 == 6
     assert database.sql("SELECT pg_replication_slot_advance('watched', pg_current_wal_lsn())", query) == [(0, 0, 0)]
+    assert database.value("SELECT pg_current_wal_lsn() - later < 0 FROM (VALUES ('FFFFFFFF/0'::pg_lsn)) v (later)")
     assert database.value("SELECT pg_current_wal_lsn() - '0/0' > 2::numeric ^ 60")
     database.server.kill()
 
@@ -322,6 +369,8 @@ if __name__ == "__main__":
             a_publication_may_be_widened_after_writes,
             a_newly_published_table_is_rewritten,
             writes_from_before_a_publication_reach_a_new_subscriber,
+            an_open_transaction_fails_unless_its_records_are_right,
+            a_statement_publishes_its_target_and_drops_a_type,
             large_values_and_transactions_fit_their_limits,
             monitoring_queries_show_the_backlog,
             records_follow_their_rows,

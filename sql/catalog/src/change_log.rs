@@ -3,7 +3,7 @@
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 
 use crate::catalog::{Object, ObjectId, Table};
-use crate::store::Put;
+use crate::store::{CATALOG, Put};
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
@@ -11,6 +11,9 @@ use trandb_sql_types::error::{Result, SqlError};
 
 /// The keyspace of the puts that write records. It cannot be read.
 pub static CHANGES: LazyLock<Arc<str>> = LazyLock::new(|| "sql-changes".into());
+
+/// The [keyspace and key](Place) of messages. Unlike other records, they count toward the limits of a transaction and of the disk.
+pub const MESSAGES: (&str, &[u8]) = (CATALOG, b"messages");
 
 /// A longer record is stored in several values, each after a byte that says whether it is the last.
 const PIECE_BYTES: usize = 512 << 10;

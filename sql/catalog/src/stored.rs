@@ -327,8 +327,10 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         if id == VERSION_CELL {
             return Some((table.columns.len(), Type::Int8));
         }
-        let dropped = || table.columns.iter().position(|column| column.id == id);
-        table.place(id).or_else(dropped).map(|place| (place, table.columns[place].ty()))
+        // The type of a dropped column may be gone too.
+        let dropped = || Some((table.columns.iter().position(|column| column.id == id)?, Type::Bytea));
+        let live = table.place(id).filter(|place| !table.columns[*place].is_dropped);
+        live.map(|place| (place, table.columns[place].ty())).or_else(dropped)
     };
     let large = pointers(&value)?;
     let mut others = decode_row(value, &mut values, place)?;
@@ -349,6 +351,6 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
             }
         })?;
     }
-    debug_assert!(table.columns.iter().all(|column| column.ty() != Type::Unknown));
+    debug_assert!(table.columns.iter().all(|column| column.is_dropped || column.ty() != Type::Unknown));
     Ok(StoredRow { key, values, others, version, large })
 }

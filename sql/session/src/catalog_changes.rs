@@ -75,7 +75,7 @@ impl Session {
         if open.changes_schema() && open.catalog.semantics() != merged.semantics() {
             return Err(concurrent_change());
         }
-        open.require_logged_keyspaces(&merged)?;
+        open.require_complete_log(committed, &merged)?;
         merged.version += i64::from(open.changes_schema());
         open.catalog = Arc::new(merged);
         self.follow(committed).await

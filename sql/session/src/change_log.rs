@@ -2,10 +2,11 @@
 
 use crate::catalog_changes::concurrent_change;
 use crate::{Open, Session};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::ChangeLog;
 use trandb_sql_catalog::catalog::{AccessData, AccessRecord, Catalog, DatabaseAccess, ObjectId, Table};
-use trandb_sql_catalog::change_log::{Change, ChangeRecord, Place, definition};
+use trandb_sql_catalog::change_log::{Change, ChangeRecord, MESSAGES, Place, definition};
 use trandb_sql_catalog::store::{Begin, CATALOG};
 use trandb_sql_exec::exec::dml::log_written_rows;
 use trandb_sql_exec::kv::catalog::VERSION;
@@ -20,14 +21,28 @@ pub(crate) struct Logged {
     pub(crate) catalog: Option<Arc<Catalog>>,
     /// A materialized view is a plain table while it is filled, but must not be published.
     pub(crate) filled_view: Option<ObjectId>,
-    /// A table that it has logged has stopped being published.
-    has_gap: bool,
+    /// The tables that it has logged, and that have stopped being published.
+    gaps: BTreeSet<ObjectId>,
 }
 
 /// Records without a row are stored beside the catalog's version, which every schema change writes.
 const BESIDE_CATALOG: (&str, &[u8]) = (CATALOG, VERSION);
 
+fn home_of(change: &Change) -> (&'static str, &'static [u8]) {
+    if matches!(change, Change::Message { .. }) { MESSAGES } else { BESIDE_CATALOG }
+}
+
+/// A transaction goes on logging a table that it stops publishing, so that a slot notices a change between dropping and creating a publication.
+fn is_logged(table: &Arc<Table>, [own, committed]: [&Catalog; 2]) -> bool {
+    own.logs_changes(own.table(table.id).unwrap_or(table))
+        || committed.with_own_definition(table).any(|table| committed.logs_changes(table))
+}
+
 impl Open {
+    pub(crate) fn logs_changes(&self, table: &Arc<Table>) -> bool {
+        is_logged(table, [&self.catalog, &self.written_by])
+    }
+
     async fn append_to_log(&mut self, (keyspace, key): (&str, &[u8]), change: Change) -> Result<()> {
         for value in (ChangeRecord { database: self.catalog.own_database_key(), change }).encode()? {
             let number = self.logged.next;
@@ -50,18 +65,28 @@ impl Open {
             self.append_to_log(BESIDE_CATALOG, Change::Definitions(definitions)).await?;
             self.logged.catalog = Some(self.catalog.clone());
         }
-        let home = row.map_or(BESIDE_CATALOG, |(table, key)| (&*table.rows.keyspace, key));
+        let home = row.map_or_else(|| home_of(&change), |(table, key)| (&*table.rows.keyspace, key));
         self.append_to_log(home, change).await
     }
 
-    /// Fails if others have published a table that it has created, truncated or rewritten. Its changes can no longer be logged.
-    pub(crate) fn require_logged_keyspaces(&self, merged: &Catalog) -> Result<()> {
-        let is_missed = |table: &Arc<Table>| {
-            merged.logs_changes(table)
-                && !self.catalog.logs_changes(table)
-                && self.written_by.table(table.id).is_none_or(|old| old.rows.keyspace != table.rows.keyspace)
+    /// Fails unless [`Session::follow_publications`] will log exactly the earlier changes that `merged` needs. It cannot for a table that
+    /// the transaction has created, truncated or rewritten, or whose publications depend on its own schema changes.
+    pub(crate) fn require_complete_log(&self, committed: &Catalog, merged: &Catalog) -> Result<()> {
+        let (base, written) = (&self.written_by, self.store.written_keyspaces());
+        let is_wrong = |table: &Arc<Table>| {
+            let starts = is_logged(table, [merged, committed]) && !self.logs_changes(table);
+            let Some((old, later)) = base.table(table.id).zip(committed.table(table.id)) else {
+                return starts;
+            };
+            let is_written = written.contains(&old.rows.keyspace);
+            let is_followed = is_written && !base.logs_changes(old) && committed.logs_changes(later);
+            match old.rows.keyspace == table.rows.keyspace {
+                true => is_written && starts != is_followed,
+                false => starts || is_followed,
+            }
         };
-        match self.changed.iter().filter_map(|id| merged.table(*id)).any(is_missed) {
+        let changed = self.changed.iter().filter_map(|id| merged.table(*id));
+        match changed.chain(merged.tables_in(&written)).any(is_wrong) {
             true => Err(concurrent_change()),
             false => Ok(()),
         }
@@ -72,14 +97,20 @@ impl Session {
     /// After others have changed the catalog: logs the transaction's earlier writes to a table that they have published.
     pub(crate) async fn follow_publications(
         &mut self,
-        was_logged: bool,
-        table: &Arc<Table>,
+        [old, table]: [&Arc<Table>; 2],
+        then: &Catalog,
         now: &Arc<Catalog>,
     ) -> Result<()> {
-        let logged = &mut self.transaction().logged;
-        match (was_logged, now.logs_changes(table)) {
-            (true, false) => logged.has_gap = true,
-            (false, true) if logged.has_gap => return Err(concurrent_change()),
+        let gaps = &mut self.transaction().logged.gaps;
+        match (then.logs_changes(old), now.logs_changes(table)) {
+            (true, false) => {
+                gaps.insert(table.id);
+            }
+            (true, true) if then.logs_too_little_for(old, table) => return Err(concurrent_change()),
+            // Net changes would repeat what it has logged, or hide what its legacy records have.
+            (false, true) if gaps.contains(&table.id) || then.needs_legacy_records(table.id) => {
+                return Err(concurrent_change());
+            }
             (false, true) => {
                 let environment = self.environment(now.clone());
                 log_written_rows(table, &mut self.exec(&environment, &[])).await?;
@@ -91,8 +122,8 @@ impl Session {
 
     /// Logs a change in a transaction of its own.
     pub(crate) async fn log_at_once(&self, change: Change) -> Result<()> {
+        let (keyspace, key) = home_of(&change);
         let record = ChangeRecord { database: self.open_catalog()?.own_database_key(), change };
-        let (keyspace, key) = BESIDE_CATALOG;
         let mut store = self.shared.database.begin(Begin::default()).await?;
         for (value, number) in record.encode()?.into_iter().zip(0..) {
             store.write_all(vec![Place { number, keyspace, key }.put(value)]).await?;

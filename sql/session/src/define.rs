@@ -67,11 +67,7 @@ impl Session {
             }
             (_, Definition::Statement(Ddl::Truncate(ast::Truncate { cascade, restarts_identity, .. }))) => {
                 let open = self.transaction();
-                if truncated
-                    .iter()
-                    .filter_map(|id| open.catalog.table(*id))
-                    .any(|it| open.catalog.logs_changes(it))
-                {
+                if truncated.iter().filter_map(|id| open.catalog.table(*id)).any(|it| open.logs_changes(it)) {
                     let (tables, cascade, restarts_identity) =
                         (truncated.clone(), *cascade, *restarts_identity);
                     Box::pin(open.log(None, Change::Truncate { tables, cascade, restarts_identity })).await?;

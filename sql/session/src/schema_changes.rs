@@ -51,6 +51,7 @@ pub(super) fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Cat
             && !now.has_new_triggers(later, then)
             && table.writes_as_declared(later)
             && (then.logs_changes(table) || !now.logs_changes(later))
+            && !then.logs_too_little_for(table, later)
             && now.aggregates_not_in(then, table.id).next().is_none()
             && is_permanent(then, table.id) == is_permanent(now, table.id)
             && references(now, later).is_subset(&references(then, table))
@@ -150,7 +151,7 @@ impl Session {
         }
         for (table, later) in tables {
             Box::pin(async {
-                self.follow_publications(then.logs_changes(table), later, now).await?;
+                self.follow_publications([table, later], &then, now).await?;
                 let usable = self.without_later_indexes(now).unwrap_or_else(|| now.clone());
                 let environment = self.environment(usable);
                 catch_up(&then, table, later, &mut self.exec(&environment, &[])).await

@@ -60,9 +60,15 @@ pub(super) async fn run(
             let (mut encoded, mut names) = (Vec::with_capacity(writes.len()), Names::default());
             for write in writes {
                 let mut key = encode_in(names.resolve(storage, &write.keyspace)?, &write.key)?;
-                if let Some(number) = write.record {
-                    key = record_key(core.txn(), number, &key);
-                    core.allow_record(&key, write.value.as_ref());
+                if let Some(record) = write.record {
+                    let home = key;
+                    key = record_key(core.txn(), record.number, &home);
+                    match &write.value {
+                        Some(value) if !record.is_exempt => {
+                            storage.admit(&home, value, core.has_spilled()).await?
+                        }
+                        value => core.allow_record(&key, value.as_ref()),
+                    }
                 }
                 encoded.push((key, write.value.clone(), write.condition, write.lifetime));
             }

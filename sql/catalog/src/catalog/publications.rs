@@ -147,7 +147,13 @@ impl Table {
         }
     }
 
-    /// The columns of that index. None of them if it has no such index.
+    /// The index that identifies old rows in the change log. None if subscribers may need other columns too, as when an ancestor's
+    /// identity applies.
+    pub fn logged_identity(&self) -> Option<&Index> {
+        self.identity_index().filter(|_| !self.is_partition())
+    }
+
+    /// The columns of the identity index. None of them if it has no such index.
     pub fn identity_columns(&self) -> Vec<&Column> {
         self.identity_index()
             .into_iter()
@@ -196,6 +202,24 @@ impl Catalog {
         })
     }
 
+    /// A table of another catalog, and its definition in this one.
+    pub fn with_own_definition<'a>(&'a self, table: &'a Arc<Table>) -> impl Iterator<Item = &'a Arc<Table>> {
+        [table].into_iter().chain(self.table(table.id))
+    }
+
+    /// Whether the changes that are logged for a table lack old values that its later definition needs.
+    pub fn logs_too_little_for(&self, table: &Arc<Table>, later: &Table) -> bool {
+        let is_outdated =
+            |old: &Index| later.logged_identity().is_none_or(|new| !new.needs().eq(old.needs()));
+        self.logs_changes(table) && table.logged_identity().is_some_and(is_outdated)
+    }
+
+    /// Whether a [partial](Publication::is_partial) publication includes a table.
+    pub fn publishes_partially(&self, table: ObjectId) -> bool {
+        let includes = |known| self.table(table).is_some_and(|table| self.publishing(known, table).is_some());
+        self.publications().iter().filter(|known| known.is_partial()).any(includes)
+    }
+
     /// Whether slots reconstruct changes from the committed rows, as before cluster version 12.
     #[inline]
     pub fn has_legacy_decoding(&self) -> bool {
@@ -228,12 +252,10 @@ impl Catalog {
         Some(Publishing { publication, as_table, membership })
     }
 
-    /// Whether a [partial](Publication::is_partial) publication includes a table, so that writers log all its changes.
+    /// Whether writers log all changes of a table for legacy decoding.
     #[inline]
     pub fn needs_legacy_records(&self, table: ObjectId) -> bool {
-        let includes = |known| self.table(table).is_some_and(|table| self.publishing(known, table).is_some());
-        self.has_legacy_decoding()
-            && self.publications().iter().filter(|known| known.is_partial()).any(includes)
+        self.has_legacy_decoding() && self.publishes_partially(table)
     }
 
     /// The tables under whose names a publication sends changes.

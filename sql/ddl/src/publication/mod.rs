@@ -179,7 +179,7 @@ impl Editor<'_> {
         let key = self.catalog.own_database_key();
         let mut database = self.database_access(key);
         database.change_log = match database.change_log {
-            _ if !self.database.has_version_12() => ChangeLog::Off,
+            ChangeLog::Off if !self.database.has_version_12() => ChangeLog::Off,
             // Slots may be decoding the rows of writers that log nothing.
             ChangeLog::Off if !database.publications.is_empty() => ChangeLog::Starting,
             ChangeLog::Starting => ChangeLog::Starting,

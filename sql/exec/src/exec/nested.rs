@@ -77,6 +77,9 @@ pub trait Host: Send + Sync {
     /// Whether its transaction has changed permanent objects.
     fn changes_schema(&self) -> bool;
 
+    /// Whether its transaction's schema changes make it log a table that the statement's catalog may not publish.
+    fn logs_changes(&self, table: &Arc<Table>) -> bool;
+
     /// Appends the change of the row with this key to the change log.
     fn log_change<'a>(
         &'a mut self,
@@ -139,6 +142,10 @@ impl Exec<'_> {
 
     pub(super) fn changes_schema(&self) -> bool {
         self.store.0.changes_schema()
+    }
+
+    pub(super) fn logs_changes(&self, table: &Arc<Table>) -> bool {
+        self.store.0.logs_changes(table)
     }
 
     pub(super) async fn log_change(&mut self, table: &Table, key: &[u8], change: Change) -> Result<()> {

@@ -79,7 +79,7 @@ impl Session {
     }
 }
 
-/// Without a change log for that time, it is the difference of the two numbers.
+/// Without a change log for all of that time, it is the difference of the two numbers.
 async fn log_bytes(call: Call<'_>) -> Result<Value> {
     let [Some(upto), Some(since)] =
         ["upto_lsn", "since_lsn"].map(|name| call.arg(name).as_scalar::<Lsn>().map(|lsn| lsn.0))
@@ -89,10 +89,12 @@ async fn log_bytes(call: Call<'_>) -> Result<Value> {
     let session = call.session;
     let mut bytes = i128::from(upto) - i128::from(since);
     if session.shared.database.has_version_12() {
-        let end = lsn::timestamp(upto).min(session.replication()?.position().await?);
-        match session.count_log(lsn::timestamp(since), end).await {
-            Err(error) if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
-            counted => bytes = counted?.into(),
+        let (first, last) = (lsn::timestamp(upto.min(since)), lsn::timestamp(upto.max(since)));
+        if last <= session.replication()?.position().await? {
+            match session.count_log(first, last).await {
+                Err(error) if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
+                counted => bytes = bytes.signum() * i128::from(counted?),
+            }
         }
     }
     Ok(Value::numeric(Decimal::wide(bytes, 0)))

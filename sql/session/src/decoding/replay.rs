@@ -42,6 +42,7 @@ struct Tables<'a> {
     catalog: &'a Arc<Catalog>,
     committed: &'a PublishedTables,
     own: Option<OwnCatalog>,
+    at: u64,
 }
 
 impl Tables<'_> {
@@ -69,6 +70,9 @@ impl Tables<'_> {
         let table = environment.catalog.table(id);
         let published =
             table.map(|table| self.subscribed.present((table, 0), environment)).transpose()?.flatten();
+        if let Some(table) = table {
+            self.subscribed.require_not_dropped(table, [self.catalog, &environment.catalog], self.at)?;
+        }
         Ok(tables.entry(id).or_insert(published).clone())
     }
 }
@@ -158,6 +162,7 @@ impl Decoder {
             catalog: &self.catalog,
             committed: &self.tables,
             own: None,
+            at,
         };
         let mut output = Output::new(sink, &mut self.described, at, history.time_of(at), origin);
         while let Some(stored) = reader.next(history).await? {

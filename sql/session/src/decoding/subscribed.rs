@@ -22,6 +22,16 @@ fn with_id(catalog: &Catalog, id: ObjectId) -> Option<&Publication> {
     catalog.publications().iter().find(|known| known.id == id)
 }
 
+/// `upto`: the last transaction that may have changed them.
+fn gap(name: &str, upto: u64) -> SqlError {
+    let message = format!("tables were changed while publication \"{name}\" did not exist");
+    let hint = format!(
+        "Create the slot again, and copy the tables again. To skip the changes instead, advance the slot to {}.",
+        Lsn(lsn::end(upto))
+    );
+    SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint)
+}
+
 impl Subscribed {
     pub(super) fn new(names: &[String], is_binary: bool) -> Self {
         Self { names: names.iter().map(|name| (name.clone(), None)).collect(), is_binary }
@@ -61,7 +71,27 @@ impl Subscribed {
         (!all.is_empty()).then(published).transpose()
     }
 
+    /// Fails with `55000` if the transaction `at` has changed a table after dropping its publication. `own` is its catalog of that moment.
+    pub(super) fn require_not_dropped(
+        &self,
+        table: &Arc<Table>,
+        [before, own]: [&Catalog; 2],
+        at: u64,
+    ) -> Result<()> {
+        for (name, _) in self.names.iter().filter(|(name, _)| own.publication(name).is_err()) {
+            let Ok(dropped) = before.publication(name) else { continue };
+            let is_renamed = self.publications(own).any(|known| known.id == dropped.id);
+            if !is_renamed
+                && before.with_own_definition(table).any(|it| before.publishing(dropped, it).is_some())
+            {
+                return Err(gap(name, at));
+            }
+        }
+        Ok(())
+    }
+
     /// Lets a slot pass the transaction that drops one of the publications only if it misses no change until the name exists again.
+    /// The writes of the transaction that creates it count as missed, because those before the statement are not logged.
     ///
     /// # Errors
     /// `42704` while it does not, and `55000` if it would.
@@ -103,13 +133,8 @@ impl Subscribed {
                     keyspaces.push(history.keyspace_at(&name, created_at).await?);
                 }
             }
-            if is_replaced || !history.row_versions(&keyspaces, at, created_at - 1).await?.0.is_empty() {
-                let message = format!("tables were changed while publication \"{name}\" did not exist");
-                let hint = format!(
-                    "Create the slot again, and copy the tables again. To skip the changes instead, advance the slot to {}.",
-                    Lsn(lsn::end(created_at))
-                );
-                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+            if is_replaced || !history.row_versions(&keyspaces, at, created_at).await?.0.is_empty() {
+                return Err(gap(name, created_at));
             }
         }
         Ok(())

@@ -101,6 +101,7 @@ impl Session {
                 || !open.store.locks.tables.has_used(old.id, LockMode::AccessShare))
                 && !is_replaced(old, new, before, after)
                 && !after.has_new_triggers(new, before)
+                && !before.logs_too_little_for(old, new)
                 && (has_hidden || dropped_indexes(old, new).all(|index| index.is_automatic))
                 && (!has_deferred || can_stage())
         })

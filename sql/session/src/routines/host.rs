@@ -46,6 +46,10 @@ impl Host for Session {
         self.open.as_ref().is_some_and(Open::changes_schema)
     }
 
+    fn logs_changes(&self, table: &Arc<Table>) -> bool {
+        self.open.as_ref().is_some_and(|open| open.changes_schema() && open.logs_changes(table))
+    }
+
     fn log_change<'a>(
         &'a mut self,
         table: &'a Table,

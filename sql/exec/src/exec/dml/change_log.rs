@@ -15,12 +15,12 @@ use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Begin, Once};
 use trandb_sql_catalog::stored::{StoredRow, row_key, row_value};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 #[inline]
 pub(in crate::exec) fn is_logged(table: &Arc<Table>, exec: &Exec<'_>) -> bool {
-    exec.environment.catalog.logs_changes(table)
+    exec.environment.catalog.logs_changes(table) || exec.logs_changes(table)
 }
 
 /// A version of the row `before`. It points to the large values that it keeps, and has the others inline.
@@ -32,18 +32,15 @@ fn logged(table: &Table, before: &StoredRow, key: Bytes, values: &[Value]) -> Re
     Ok((key, row))
 }
 
-/// The index that identifies old rows. None if subscribers may need other columns too, as when an ancestor's identity applies.
-fn identity(table: &Table) -> Option<&Index> {
-    table.identity_index().filter(|_| !table.is_partition())
-}
-
 fn differs(table: &Table, index: &Index, old: &[Value], new: &[Value]) -> bool {
     index.needs().filter_map(|column| table.place(column)).any(|place| old[place] != new[place])
 }
 
 /// As much of an old row as identifies it.
 fn old_row(table: &Table, row: &StoredRow) -> Result<LoggedRow> {
-    let Some(index) = identity(table) else { return logged(table, row, row.key.clone(), &row.values) };
+    let Some(index) = table.logged_identity() else {
+        return logged(table, row, row.key.clone(), &row.values);
+    };
     let mut values = vec![Value::Null; row.values.len()];
     for place in index.needs().filter_map(|column| table.place(column)) {
         values[place] = row.values[place].clone();
@@ -58,7 +55,7 @@ async fn with_own_values<'r>(
     exec: &mut Exec<'_>,
 ) -> Result<Cow<'r, StoredRow>> {
     let is_needed = !row.large.is_empty()
-        && (new.is_some() || identity(table).is_none())
+        && (new.is_some() || table.logged_identity().is_none())
         && (row.version.xmin() == own_version(exec).xmin() || exec.changes_schema());
     if !is_needed {
         return Ok(Cow::Borrowed(row));
@@ -85,7 +82,7 @@ pub(super) async fn update(
 }
 
 async fn log_update(table: &Table, old: &StoredRow, new: &[Value], exec: &mut Exec<'_>) -> Result<()> {
-    let needs_old = identity(table).is_none_or(|index| differs(table, index, &old.values, new));
+    let needs_old = table.logged_identity().is_none_or(|index| differs(table, index, &old.values, new));
     let key = row_key(table, new);
     let change = Change::Update {
         table: table.id,
@@ -105,6 +102,9 @@ pub(in crate::exec) async fn delete(table: &Table, row: &mut StoredRow, exec: &m
 /// neither in its snapshot.
 ///
 /// Their order is not known any more. So deletes come first, and an update that could conflict in an index is a delete and an insert.
+///
+/// # Errors
+/// `40001` for a delete in a partial publication, which could send only one half of such an update.
 pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<()>> {
     Box::pin(async move {
         let is_update = |old: &StoredRow, new: &StoredRow| {
@@ -133,6 +133,11 @@ pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFutu
                     }
                 }
                 for old in before.values().filter(|_| logs_deletes) {
+                    if exec.environment.catalog.publishes_partially(table.id) {
+                        let message =
+                            "could not serialize access due to a concurrent change of a publication";
+                        return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+                    }
                     let change = Change::Delete { table: table.id, old: old_row(table, old)? };
                     exec.log_change(table, &old.key, change).await?;
                 }

@@ -19,11 +19,14 @@ fn is_current_lsn(expr: &Expr) -> bool {
 impl Binder<'_> {
     /// Monitoring queries subtract a slot's position from the current LSN, and expect its backlog in bytes. None for any other call.
     pub(in crate::bind) fn backlog(&self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
-        let [current, position] = args else { return Ok(None) };
-        let is_backlog = [current.ty, position.ty] == [Type::PgLsn; 2]
+        let [left, right] = args else { return Ok(None) };
+        let is_position =
+            |expr: &Expr| expr.any(&mut |part| matches!(part.kind, Kind::Column { .. } | Kind::Subplan(_)));
+        let is_backlog = [left.ty, right.ty] == [Type::PgLsn; 2]
             && matches!(name, "-" | "pg_wal_lsn_diff")
-            && current.any(&mut is_current_lsn)
-            && position.any(&mut |part| matches!(part.kind, Kind::Column { .. } | Kind::Subplan(_)));
+            && (left.any(&mut is_current_lsn) || right.any(&mut is_current_lsn))
+            && is_position(left)
+            && is_position(right);
         let natives = &self.environment.calls.natives;
         let Some(routine) =
             is_backlog.then(|| natives.iter().find(|native| native.name == LOG_BYTES)).flatten()
