@@ -290,7 +290,10 @@ def a_statement_publishes_its_target_and_drops_a_type(lab):
         CREATE PUBLICATION p;
         CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN IF n = 2 THEN ALTER PUBLICATION p ADD TABLE t; END IF; RETURN n; END'"""
     pair = Pair(lab, "nested", schema)
-    pair.both(create_slot("nested"), "INSERT INTO t SELECT f(2)", "DROP TYPE e CASCADE", "UPDATE t SET n = 1 RETURNING *")
+    pair.both(create_slot("nested"), "INSERT INTO t SELECT f(2)")
+    # The OIDs of the type differ.
+    assert kinds(pair.source.sql(changes("nested"))) == kinds(pair.target.sql(changes("nested"))) == "BYRIC"
+    pair.both("DROP TYPE e CASCADE", "UPDATE t SET n = 1 RETURNING *")
     compare(pair, "p")
     pair.both("SELECT pg_drop_replication_slot('nested')")
 
