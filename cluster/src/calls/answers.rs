@@ -71,7 +71,7 @@ pub enum LockAnswer {
         count: usize,
         /// The leader's term.
         term: u64,
-        /// See [`trandb_cluster::txn::Grant`].
+        /// See [`crate::txn::Grant`].
         #[serde(default)]
         serial: u64,
     },

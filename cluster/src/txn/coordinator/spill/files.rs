@@ -1,4 +1,4 @@
-//! The files of a spilled transaction. Each is a [run](crate::run) that no manifest lists, with one entry for each key.
+//! The files of a spilled transaction. Each is a [run] that no manifest lists, with one entry for each key.
 //!
 //! Reads and writes block on the storage, so the coordinator describes them and another thread runs them.
 
