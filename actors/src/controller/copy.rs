@@ -132,12 +132,11 @@ impl Copier<'_> {
             }
             None => key,
         };
-        let is_wanted =
-            |key: &EncodedKey| keyspaces.is_none_or(|wanted| wanted.contains(&key.home().keyspace()));
+        let is_wanted = |key: &EncodedKey| {
+            keyspaces.is_none_or(|wanted| wanted.contains(&key.home().keyspace()))
+                && !(is_planted(Planted::RecordsStayBehind) && key.is_change_record())
+        };
         let start = first_wanted(start);
-        if start.keyspace() == KeyspaceId::CHANGES && is_planted(Planted::RecordsStayBehind) {
-            return Ok(None);
-        }
 
         let end = HistoryScan::all_keys().1;
         let mut page = self.read(source, ScanPosition::at(start.clone()), &end, window).await?;
