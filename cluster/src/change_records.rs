@@ -18,6 +18,9 @@ use std::borrow::Cow;
 /// Where the home begins.
 const HOME: usize = EncodedKey::KEYSPACE_BYTES + size_of::<u64>() + size_of::<NodeId>() + size_of::<u64>();
 
+/// The first key above all records.
+pub(crate) const AFTER_RECORDS: [u8; EncodedKey::KEYSPACE_BYTES] = (KeyspaceId::CHANGES.0 + 1).to_be_bytes();
+
 /// The key of a transaction's record, in the partition of `home`.
 pub fn record_key(txn: TxnId, number: u64, home: &EncodedKey) -> EncodedKey {
     let whole = &home.as_bytes()[..];
