@@ -60,12 +60,12 @@ type Excess = Option<(Duration, Instant)>;
 impl CpuUsage {
     /// Runs the owner's work: on a worker while its polls are short, and otherwise on another thread, in turn with other heavy work.
     pub fn run<F: Future + Unpin>(&self, mut work: F) -> impl Future<Output = F::Output> + Unpin {
-        let (mut queued, mut excess) = (None, Duration::ZERO);
+        // The time between its polls is not idle time: under load, most of that is spent waiting for a worker.
+        let (mut queued, mut excess) = (None, self.excess());
         poll_fn(move |context| {
             if queued.is_none() {
-                excess = self.excess();
                 if excess < EXCESS_HEAVY || !has_threads() {
-                    return self.poll(excess, &mut work, context);
+                    return self.poll(&mut excess, &mut work, context);
                 }
                 queued = (excess >= EXCESS_SUSTAINED).then(|| Box::pin(turns().acquire()));
             }
@@ -74,7 +74,7 @@ impl CpuUsage {
                 None => None,
             };
             queued = None;
-            off_the_workers(permit, || self.poll(excess, &mut work, context))
+            off_the_workers(permit, || self.poll(&mut excess, &mut work, context))
         })
     }
 
@@ -91,7 +91,7 @@ impl CpuUsage {
 
     fn poll<F: Future + Unpin>(
         &self,
-        excess: Duration,
+        excess: &mut Duration,
         work: &mut F,
         context: &mut Context<'_>,
     ) -> Poll<F::Output> {
@@ -106,12 +106,12 @@ impl CpuUsage {
             _ => thread_cpu_time().saturating_sub(cpu_before),
         };
 
-        let excess = match used.checked_sub(POLL_ALLOWANCE) {
-            Some(more) => (excess + more).min(EXCESS_MAX),
+        *excess = match used.checked_sub(POLL_ALLOWANCE) {
+            Some(more) => (*excess + more).min(EXCESS_MAX),
             None => excess.saturating_sub(SHORT_POLL_CREDIT),
         };
         self.has_excess.store(!excess.is_zero(), Relaxed);
-        *self.lock() = (!excess.is_zero()).then_some((excess, ended));
+        *self.lock() = (!excess.is_zero()).then_some((*excess, ended));
         result
     }
 }
@@ -232,6 +232,16 @@ mod tests {
         let mut waited_for = tokio::spawn(hops).await.unwrap();
         waited_for.sort_unstable();
         assert!(waited_for[10] <= 1, "{waited_for:?}");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn work_stays_heavy_while_it_waits() {
+        let work = Box::pin(async {
+            compute_for(2 * EXCESS_HEAVY);
+            tokio::time::sleep(2 * EXCESS_HEAVY * IDLE_DIVISOR).await;
+            HEAVY_POLL.with_borrow(Option::is_some)
+        });
+        assert!(CpuUsage::default().run(work).await);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
