@@ -12,7 +12,8 @@ use trandb_sql_types::error::{Result, SqlError};
 /// The keyspace of the puts that write records. It cannot be read.
 pub static CHANGES: LazyLock<Arc<str>> = LazyLock::new(|| "sql-changes".into());
 
-/// The [keyspace and key](Place) of messages. Unlike other records, they count toward the limits of a transaction and of the disk.
+/// The [place](Place) that marks a message, which is stored beside the catalog's version. Unlike other records, messages
+/// count toward the limits of a transaction and of the disk.
 pub const MESSAGES: (&str, &[u8]) = (CATALOG, b"messages");
 
 /// A longer record is stored in several values, each after a byte that says whether it is the last.

@@ -14,8 +14,8 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use trandb_backend::{
-    BeginSession, CATALOG_LEASE_MS, CatalogLease, RecordWrite, SessionOp, SessionReply, SessionTransaction,
-    SessionWrite,
+    BeginSession, CATALOG_LEASE_MS, CATALOG_VERSION, CatalogLease, RecordWrite, SessionOp, SessionReply,
+    SessionTransaction, SessionWrite,
 };
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
@@ -271,8 +271,12 @@ impl Transaction {
         let write = |put: Put| match Place::of(&put) {
             Some(Place { number, keyspace, key }) => {
                 self.logged = self.logged.max(number + 1);
-                let record = Some(RecordWrite { number, is_exempt: (keyspace, key) != MESSAGES });
-                let (keyspace, key, condition) = (keyspace.into(), put.key.slice_ref(key), Condition::Any);
+                let is_message = (keyspace, key) == MESSAGES;
+                // Of the catalog's partitions, slots read only that of its version.
+                let key =
+                    if is_message { Bytes::from_static(CATALOG_VERSION) } else { put.key.slice_ref(key) };
+                let record = Some(RecordWrite { number, is_exempt: !is_message });
+                let (keyspace, condition) = (keyspace.into(), Condition::Any);
                 SessionWrite { keyspace, key, value: put.value, condition, lifetime: None, record }
             }
             None => plain_write(put),
