@@ -298,6 +298,14 @@ def a_statement_publishes_its_target_and_drops_a_type(lab):
     pair.both("SELECT pg_drop_replication_slot('nested')")
 
 
+def messages_need_no_published_table(lab):
+    database = lab.cluster.create_database("messages")
+    database.sql("CREATE PUBLICATION p", create_slot("messages"), *(f"SELECT pg_logical_emit_message({kind}, 'p', 'x')" for kind in (False, True)))
+    options = "'proto_version', '1', 'publication_names', 'p', 'messages', 'true'"
+    assert kinds(database.sql(f"SELECT data FROM pg_logical_slot_get_binary_changes('messages', NULL, NULL, {options})")) == "MBMC"
+    database.sql("SELECT pg_drop_replication_slot('messages')")
+
+
 def large_values_and_transactions_fit_their_limits(lab):
     cluster = lab.new_cluster(1, TRANDB_TXN__OPS_MAX="3000", TRANDB_TXN__BYTES_MAX=str(16 << 20))
     database = cluster.admin
@@ -374,6 +382,7 @@ if __name__ == "__main__":
             writes_from_before_a_publication_reach_a_new_subscriber,
             an_open_transaction_fails_unless_its_records_are_right,
             a_statement_publishes_its_target_and_drops_a_type,
+            messages_need_no_published_table,
             large_values_and_transactions_fit_their_limits,
             monitoring_queries_show_the_backlog,
             records_follow_their_rows,
