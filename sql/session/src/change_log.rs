@@ -12,7 +12,7 @@ use trandb_sql_exec::exec::dml::log_written_rows;
 use trandb_sql_exec::kv::catalog::VERSION;
 use trandb_sql_types::error::Result;
 
-/// What an open transaction has logged.
+/// The state of an open transaction's change log.
 #[derive(Default)]
 pub(crate) struct Logged {
     /// The number of the next value. A rollback does not lower it.

@@ -22,7 +22,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::pgoutput::Message;
 use trandb_sql_types::value::Row;
 
-/// What must be known of a transaction before its first change is sent.
+/// A summary of a transaction's records, which is needed before its first change is sent.
 #[derive(Default)]
 struct Survey {
     records: u64,
