@@ -4,10 +4,11 @@ The measure is a node's anonymous resident memory, which excludes the program's 
 
 - The mean of all nodes in the last quarter of the run, against the second quarter. This finds growth that survives a restart.
 - The second half of a process's life against the first, after its warm-up, as the median of all processes. This finds leaks that the kills would hide.
-  A process's first hoarding round raises its peak, and with that the allocator's metadata and fragmentation. So its times before and after that
-  round are judged apart. Later rounds count as growth.
 
-Both leave out the samples of a node while the hoarder uses it, and shortly afterwards. Those count only for the peak.
+A process's first hoarding round raises its peak, and with that the allocator's metadata and fragmentation. How many processes have had one depends
+on the elections. So its times before and after that round are judged apart. Later rounds count as growth.
+
+Both comparisons leave out the samples of a node while the hoarder uses it, and shortly afterwards. Those count only for the peak.
 
 History need not fill `storage.history_ms` first: it leaves memory at each checkpoint.
 """
@@ -42,6 +43,10 @@ class Sample(NamedTuple):
     resident_mib: float
 
 
+# The samples of each process, apart by whether it has had a hoarding round.
+Lives = dict[tuple[int, bool], list[Sample]]
+
+
 class Growth(NamedTuple):
     before_mib: float
     after_mib: float
@@ -67,19 +72,30 @@ def mean_between(samples: list[Sample], start: float, end: float) -> float:
     return statistics.fmean(sample.anonymous_mib for sample in samples if start <= sample.time <= end)
 
 
-def growth_of_run(samples: list[Sample], start: float, end: float) -> Growth:
-    quarter = (end - start) / 4
-    return Growth(mean_between(samples, start + quarter, start + 2 * quarter), mean_between(samples, end - quarter, end))
-
-
-def growth_of_median_process(samples: list[Sample], hoarding: list[Fault]) -> Growth | None:
+def lives(samples: list[Sample], hoarding: list[Fault]) -> Lives:
     born: dict[int, float] = {}
-    processes = defaultdict(list)
+    found = defaultdict(list)
     for sample in samples:
         start = born.setdefault(sample.pid, sample.time)
         was_hoarded = any(fault.node == sample.node and start < fault.end < sample.time for fault in hoarding)
-        processes[sample.pid, was_hoarded].append(sample)
+        found[sample.pid, was_hoarded].append(sample)
+    return found
 
+
+def growth_of_run(processes: Lives, start: float, end: float) -> Growth:
+    """Weights the samples before and after a first hoarding round alike in both quarters."""
+    quarter = (end - start) / 4
+    means, weights = [], []
+    for kind in False, True:
+        samples = [sample for (_, was_hoarded), life in processes.items() if was_hoarded == kind for sample in life]
+        quarters = [[one.anonymous_mib for one in samples if 0 <= one.time - first <= quarter] for first in (start + quarter, end - quarter)]
+        if all(quarters):
+            means.append(Growth(*map(statistics.fmean, quarters)))
+            weights.append(min(map(len, quarters)))
+    return Growth(*(statistics.fmean(column, weights) for column in zip(*means, strict=True)))
+
+
+def growth_of_median_process(processes: Lives) -> Growth | None:
     growths = []
     for life in processes.values():
         if life[-1].time - life[0].time >= PROCESS_SECONDS_MIN:
@@ -96,7 +112,8 @@ def figures(samples: list[Sample], cluster: Cluster, start: float, end: float) -
         for sample in samples
         if not any(fault.node == sample.node and fault.start <= sample.time <= fault.end + RELEASE_SECONDS for fault in hoarding)
     ]
-    run, process = growth_of_run(calm, start, end), growth_of_median_process(calm, hoarding)
+    processes = lives(calm, hoarding)
+    run, process = growth_of_run(processes, start, end), growth_of_median_process(processes)
     peak = max(sample.anonymous_mib for sample in samples)
     level = run.excess() <= 0 and (process is None or process.excess() <= 0)
     return {

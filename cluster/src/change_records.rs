@@ -14,12 +14,14 @@ use crate::key::{EncodedKey, keyspace_of, same_token_prefix};
 use crate::keyspace::Placement;
 use crate::txn::TxnId;
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// Where the home begins.
 const HOME: usize = EncodedKey::KEYSPACE_BYTES + size_of::<u64>() + size_of::<NodeId>() + size_of::<u64>();
 
-/// The first key above all records.
-pub(crate) const AFTER_RECORDS: [u8; EncodedKey::KEYSPACE_BYTES] = (KeyspaceId::CHANGES.0 + 1).to_be_bytes();
+/// The encoded keys between which all records lie.
+pub(crate) const RECORDS: Range<[u8; EncodedKey::KEYSPACE_BYTES]> =
+    KeyspaceId::CHANGES.0.to_be_bytes()..(KeyspaceId::CHANGES.0 + 1).to_be_bytes();
 
 /// The key of a transaction's record, in the partition of `home`.
 pub fn record_key(txn: TxnId, number: u64, home: &EncodedKey) -> EncodedKey {

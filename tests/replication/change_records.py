@@ -3,7 +3,10 @@
 
 import contextlib
 import itertools
+import os
+import random
 import re
+import threading
 
 import psycopg
 from harness import eventually, main
@@ -209,6 +212,34 @@ def a_slot_passes_a_dropped_publication_only_without_changes(lab):
     database.sql("SELECT pg_drop_replication_slot('gaps')")
 
 
+def a_commit_beside_the_creation_of_a_publication_is_sent_or_reported(lab):
+    database, dice = lab.cluster.create_database("races"), random.Random(1)
+    database.sql("CREATE TABLE t (id int)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("races"))
+    with database.connect() as creator, database.through(lab.size - 1).connect() as writer:
+        for _ in range(int(os.environ.get("ROUNDS", "20"))):
+            creator.execute("DROP PUBLICATION p")
+            writer.execute("BEGIN; INSERT INTO t VALUES (1)")
+            creator.execute("BEGIN; CREATE PUBLICATION p FOR ALL TABLES")
+            commit = threading.Timer(dice.uniform(0, 0.005), writer.execute, ["COMMIT"])
+            commit.start()
+            creator.execute("COMMIT")
+            commit.join()
+            try:
+                assert kinds(creator.execute(changes("races")).fetchall()) == "BRIC"
+            except psycopg.errors.ObjectNotInPrerequisiteState:
+                creator.execute("SELECT pg_replication_slot_advance('races', pg_current_wal_lsn())")
+    database.sql("SELECT pg_drop_replication_slot('races')")
+
+
+def a_key_that_changes_to_an_equal_value_is_sent(lab):
+    pair = Pair(lab, "equal_keys", "CREATE TABLE t (f float8, n numeric, v int, PRIMARY KEY (f, n))")
+    updates = [f"UPDATE t SET {change}" for change in ("f = '-0'", "n = 1.00", "v = 1", "f = f, n = n")]
+    for database in pair.source, pair.target:
+        messages = database.sql("CREATE PUBLICATION p FOR TABLE t", create_slot("equal_keys"), "INSERT INTO t VALUES (0, 1.0)", *updates, changes("equal_keys"))
+        assert bytes(data[5] for (data,) in messages if data.startswith(b"U")) == b"KKNN"
+        database.sql("SELECT pg_drop_replication_slot('equal_keys')")
+
+
 def a_publication_may_be_widened_after_writes(lab):
     schema = "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE PUBLICATION p FOR TABLE t WHERE (id < 5) WITH (publish = 'insert')"
     pair = Pair(lab, "widened", schema)
@@ -326,6 +357,7 @@ def monitoring_queries_show_the_backlog(lab):
     current = "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END"
     forms = ["pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn)", "pg_current_wal_flush_lsn() - confirmed_flush_lsn", f"{current} - restart_lsn"]
     forms[1] = f"least({forms[1]}, -(confirmed_flush_lsn - pg_current_wal_lsn()))"
+    forms[2] = f"greatest({forms[2]}, (SELECT pg_current_wal_lsn()) - restart_lsn)"
     query = "SELECT {} AS a, {} AS b, {} AS c FROM pg_replication_slots".format(*forms)
     database.sql("CREATE TABLE t (id int, body text)", "CREATE PUBLICATION p FOR ALL TABLES", create_slot("watched"), f"CREATE VIEW backlog AS {query}")
     assert database.sql("SELECT pg_sleep(1)", query) == [(0, 0, 0)]
@@ -333,6 +365,7 @@ def monitoring_queries_show_the_backlog(lab):
         database.sql("INSERT INTO t SELECT n, repeat('x', 1000) FROM generate_series(1, 6000) n")
         [sizes] = database.sql("TABLE backlog")
         assert {size // 10**6 for size in sizes} == {megabytes}, sizes
+    assert database.value("WITH now AS (SELECT pg_current_wal_lsn() lsn) SELECT lsn - restart_lsn FROM now, pg_replication_slots") // 10**6 == 12
     assert "trandb_" not in database.value("SELECT pg_get_viewdef('backlog')")
     assert database.sql(changes("watched", limit=1), query)[0][0] // 10**6 == 6
     assert database.sql("SELECT pg_replication_slot_advance('watched', pg_current_wal_lsn())", query) == [(0, 0, 0)]
@@ -377,6 +410,8 @@ if __name__ == "__main__":
             materialized_views_are_not_published,
             changes_survive_the_replacement_of_a_publication,
             a_slot_passes_a_dropped_publication_only_without_changes,
+            a_commit_beside_the_creation_of_a_publication_is_sent_or_reported,
+            a_key_that_changes_to_an_equal_value_is_sent,
             a_publication_may_be_widened_after_writes,
             a_newly_published_table_is_rewritten,
             writes_from_before_a_publication_reach_a_new_subscriber,

@@ -5,9 +5,11 @@ import contextlib
 import json
 import os
 import re
+import shutil
 import subprocess
 import threading
 import time
+import types
 from unittest.mock import patch
 
 import psycopg
@@ -117,18 +119,113 @@ def reverts_to_postgres_without_loss(lab):
     assert_clean(lab, target)
 
 
-def refuses_to_revert_after_an_interrupted_abort(lab):
-    source, target = lab.postgres.create_database("undecided"), Database(lab.cluster, "undecided")
-    source.sql("CREATE TABLE t (id serial PRIMARY KEY)")
+def moved_with_a_way_back(lab, name, schema):
+    source, target = lab.postgres.create_database(name), Database(lab.cluster, name)
+    source.sql(schema)
     run(lab, "import", source, "--follow", "--detach")
-    run(lab, "cutover", source, "--way-back", target.url)
+    return source, target, run(lab, "cutover", source, "--way-back", target.url).stderr
+
+
+def abort_does_not_bypass_the_way_back(lab):
+    source, target, _ = moved_with_a_way_back(lab, "undecided", "CREATE TABLE t (id serial PRIMARY KEY)")
+    name = source.value("SELECT subname FROM pg_subscription s JOIN pg_database d ON d.oid = subdbid WHERE datname = 'undecided'")
+    # A cutover that is killed after its commit point leaves this state.
+    source.sql(f"ALTER SUBSCRIPTION {name} DISABLE")
+    run(lab, "cutover", source, fails="already taken place")
     target.sql("INSERT INTO t DEFAULT VALUES")
-    with source.connect() as reader:
-        reader.execute("BEGIN; LOCK t IN ACCESS SHARE MODE")
-        run(lab, "abort", source, fails="PostgreSQL accepts writes; repeat the command")
+    source.wait_for("TABLE t", [(1,)])
+
+    run(lab, "abort", source, fails="run `trandb postgres revert`")
+    source.sql(f"DROP SCHEMA {name.removesuffix('_back')} CASCADE")
     run(lab, "revert", source, fails="may lack changes of TranDB")
     run(lab, "abort", source)
     assert_clean(lab, source)
+
+
+def a_revert_names_what_it_would_lose(lab):
+    function = "CREATE OR REPLACE FUNCTION price() RETURNS int LANGUAGE sql AS 'SELECT {}'"
+    source, target, _ = moved_with_a_way_back(lab, "drifted", f"{SHOP}; {function.format(1)}; GRANT SELECT ON cache TO PUBLIC")
+    migration = [function.format(2), "CREATE UNIQUE INDEX one ON cache (n)", "REVOKE SELECT ON cache FROM PUBLIC", "DROP TABLE early_sales"]
+    target.sql(*migration)
+    report = run(lab, "revert", source, fails="the schemas differ").stderr
+    for finding in "public.price(), kind", "public.cache, unique indexes", "public.cache, privileges", "public.sales, partitions":
+        assert finding in report, report
+
+    source.sql(*migration, "CREATE TABLE later (n int); INSERT INTO later VALUES (1); SELECT lo_create(7)")
+    target.sql("CREATE TABLE later (n int); INSERT INTO later VALUES (2)")
+    run(lab, "revert", source, fails="since the cutover:\n  public.later\n  large objects\n")
+    source.sql("DELETE FROM later; SELECT lo_unlink(7)")
+    with target.connect() as writer, writer.transaction():
+        writer.execute("SELECT lo_create(8)")
+        run(lab, "revert", source, "--wait", "10s", fails=f"process {writer.info.backend_pid} is still open in TranDB")
+    target.sql("DROP TABLE cache; CREATE TABLE cache (n int CONSTRAINT one UNIQUE); INSERT INTO cache VALUES (5)")
+    run(lab, "revert", source, "--allow-schema-differences")
+    assert source.sql("SELECT * FROM later, cache, lo_get(8)") == [(2, 5, b"")]
+
+
+def a_revert_can_overwrite_what_postgres_cannot_apply(lab):
+    schema = "CREATE TABLE log (n int, doc json); ALTER TABLE log REPLICA IDENTITY FULL; INSERT INTO log VALUES (1, '{}')"
+    source, target, report = moved_with_a_way_back(lab, "stuck", schema)
+    assert "public.log would stop the way back" in report, report
+    target.sql("UPDATE log SET n = 2")
+    run(lab, "revert", source, "--wait", "3s", fails="--overwrite")
+    run(lab, "revert", source, "--overwrite")
+    assert source.sql("SELECT n FROM log") == [(2,)]
+    assert_clean(lab, target)
+
+
+def a_move_continues_after_switchovers(lab):
+    first, second = lab.new_cluster(1), lab.new_cluster(1)
+    on = {cluster: types.SimpleNamespace(cluster=cluster) for cluster in (first, second)}
+    source = lab.postgres.create_database("switched")
+    source.sql("CREATE TABLE t (id serial PRIMARY KEY)")
+    run(on[first], "import", source, "--follow", "--detach")
+    second.trandb("standby", "start", f"127.0.0.1:{first.native[0]}", "--plaintext", "--primary-user", "admin", "--primary-password-file", first.folder / "password")
+    second.trandb("standby", "switchover", "--yes")
+    target = Database(second, "switched")
+    assert Database(first, "switched").value("SELECT state FROM trandb_subscriptions") == "suspended"
+    target.sql(f"ALTER SUBSCRIPTION {target.value('SELECT subname FROM trandb_subscriptions')} ENABLE")
+    run(on[second], "cutover", source, "--way-back", target.url)
+
+    first.trandb("standby", "switchover", "--yes")
+    Database(first, "switched").sql("INSERT INTO t DEFAULT VALUES")
+    run(on[first], "revert", source, fails="has lost the slot")
+    run(on[first], "revert", source, "--overwrite")
+    assert source.sql("INSERT INTO t DEFAULT VALUES", "SELECT count(*) FROM t") == [(2,)]
+    for cluster in on:
+        cluster.kill()
+
+
+def a_copy_of_the_source_is_not_taken_for_it(lab):
+    postgres, copy = lab.new_postgres(), lab.new_postgres()
+    source = postgres.create_database("cloned")
+    run(lab, "import", source, "--follow", "--detach")
+    copy.kill()
+    shutil.rmtree(copy.data)
+    subprocess.run([POSTGRES_BIN / "pg_basebackup", "-d", source.url, "-D", copy.data, "-c", "fast"], check=True, user=copy.OWNER, cwd=copy.folder)
+    copy.start()
+    Database(lab.cluster, "cloned").wait_for("SELECT state FROM trandb_subscriptions", [("streaming",)])
+    for action in "cutover", "abort":
+        run(lab, action, Database(copy, "cloned"), fails="this one is a copy")
+    run(lab, "cutover", source)
+    for server in postgres, copy:
+        server.kill()
+
+
+def indexes_are_built_under_the_settings_of_the_database(lab):
+    source, target = lab.postgres.create_database("zoned"), Database(lab.cluster, "zoned")
+    source.sql("ALTER DATABASE zoned SET timezone = 'Asia/Tokyo'", "ALTER DATABASE zoned SET app.days = 10")
+    source.sql("""CREATE FUNCTION due(timestamptz) RETURNS date IMMUTABLE LANGUAGE sql AS $$SELECT $1::date + coalesce(current_setting('app.days', true), '0')::int$$;
+        CREATE TABLE t (at timestamptz PRIMARY KEY); CREATE INDEX ON t (due(at)); INSERT INTO t VALUES ('2024-01-01 20:00+00');
+        CREATE ROLE first; CREATE ROLE second; SELECT lo_create(9); GRANT SELECT ON LARGE OBJECT 9 TO first WITH GRANT OPTION;
+        SET ROLE first; GRANT SELECT ON LARGE OBJECT 9 TO second""")
+    lab.cluster.admin.sql("ALTER ROLE admin SET timezone = 'America/Lima'")
+    run(lab, "import", source, "--follow", "--detach")
+    lab.cluster.admin.sql("ALTER ROLE admin RESET timezone")
+    source.sql("INSERT INTO t VALUES ('2024-01-01 21:00+00')")
+    run(lab, "cutover", source)
+    assert target.sql("SET enable_seqscan = off", "SELECT count(*) FROM t WHERE due(at) = '2024-01-12'") == [(2,)]
+    assert "second=r/first" in target.value("SELECT lomacl::text FROM pg_largeobject_metadata")
 
 
 def keeps_the_settings_of_the_server(lab):
@@ -165,7 +262,9 @@ def a_cutover_names_differing_rows_and_copies_a_recreated_table(lab):
     source, target = owned_database(lab, "mistakes"), Database(lab.cluster, "mistakes")
     source.sql(*(f"CREATE TABLE {table} (id int PRIMARY KEY, n int); INSERT INTO {table} VALUES (1), (2)" for table in "ab"))
     run(lab, "import", source, "--follow", "--detach")
-    target.sql("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY, n int)", "UPDATE b SET n = 0", "UPDATE b SET id = 3 WHERE id = 1")
+    target.sql("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY, n int)")
+    run(lab, "cutover", source, fails="public.a, owner: only PostgreSQL has mistakes")
+    target.sql("ALTER TABLE a OWNER TO mistakes", "UPDATE b SET n = 0", "UPDATE b SET id = 3 WHERE id = 1")
     report = run(lab, "cutover", source, fails="checksums differ\ntrandb: no cutover took place").stderr
     assert "stopping writes" not in report, report
     for finding in "(id)=(1) is missing in TranDB", "(id)=(2) differs", "(id)=(3) is only in TranDB":
@@ -174,6 +273,30 @@ def a_cutover_names_differing_rows_and_copies_a_recreated_table(lab):
     target.sql("DELETE FROM b", "INSERT INTO b VALUES (1), (2)", f"ALTER SUBSCRIPTION {target.value('SELECT subname FROM trandb_subscriptions')} DISABLE")
     assert "warning" not in run(lab, "cutover", source).stderr
     assert target.sql("SELECT id FROM a ORDER BY 1") == [(1,), (2,)]
+
+
+def a_change_after_the_comparison_stops_the_cutover(lab):
+    def cutover_beside(change):
+        with source.connect() as blocker:
+            # The fence waits for this lock, and the comparison does not.
+            blocker.execute("BEGIN; LOCK t IN ROW EXCLUSIVE MODE")
+            cutover = subprocess.Popen(command(lab.cluster, "cutover", source), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            source.wait_for("SELECT count(*) > 0 FROM pg_locks WHERE relation = 't'::regclass AND NOT granted")
+            change(blocker)
+            blocker.execute("COMMIT")
+        report = cutover.communicate()[0]
+        assert cutover.returncode and "no cutover took place" in report, report
+        return report
+
+    source, target = owned_database(lab, "strays"), Database(lab.cluster, "strays")
+    source.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    run(lab, "import", source, "--follow", "--detach")
+    assert "(id)=(1) is missing in TranDB" in cutover_beside(lambda _: target.sql("DELETE FROM t"))
+    target.sql("INSERT INTO t VALUES (1)")
+    assert "has changed during the cutover" in cutover_beside(lambda blocker: blocker.execute("ALTER TABLE t ALTER id TYPE int USING id * 100"))
+    target.sql("UPDATE t SET id = 100")
+    assert "warning" not in run(lab, "cutover", source, "--allow-schema-changes").stderr
+    assert not target.sql("TABLE pg_publication")
 
 
 def keeps_literals_grantors_floats_and_results_in_the_time_zone(lab):
@@ -309,7 +432,7 @@ def a_failed_cutover_leaves_postgres_writable(lab):
     source.sql("CREATE TABLE c (n int); INSERT INTO c VALUES (3)")
     run(lab, "cutover", source, fails="since the import:\n  ALTER TABLE public.c OWNER TO busy\n  CREATE TABLE public.c\n  columns of public.c\ntrandb:")
     run(lab, "cutover", source, "--allow-schema-changes", fails="public.c is not imported")
-    target.sql("CREATE TABLE c (n int); INSERT INTO a VALUES (2)")
+    target.sql("CREATE TABLE c (n int); ALTER TABLE c OWNER TO busy; INSERT INTO a VALUES (2)")
     run(lab, "cutover", source, "--allow-schema-changes", "--verify-first", fails="differ\ntrandb: no cutover took place")
     with source.connect() as writer, writer.transaction():
         writer.execute("INSERT INTO b VALUES (2)")
@@ -409,7 +532,13 @@ def moves_in_and_out_under_load_and_kills(lab):
 if __name__ == "__main__":
     main([follows_until_a_cutover, lists_problems_before_it_changes_anything, a_failed_cutover_leaves_postgres_writable,
           keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_names_differing_rows_and_copies_a_recreated_table,
+            a_change_after_the_comparison_stops_the_cutover,
           keeps_literals_grantors_floats_and_results_in_the_time_zone, reverts_to_postgres_without_loss,
-          refuses_to_revert_after_an_interrupted_abort,
+          abort_does_not_bypass_the_way_back,
+            a_revert_names_what_it_would_lose,
+            a_revert_can_overwrite_what_postgres_cannot_apply,
+            a_move_continues_after_switchovers,
+            a_copy_of_the_source_is_not_taken_for_it,
+            indexes_are_built_under_the_settings_of_the_database,
           a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb, refuses_a_privileged_namesake_and_a_generated_key,
           compares_the_schema, follows_a_truncation_that_cascades_to_partitions, refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

@@ -172,7 +172,8 @@ class Chain:
             for folder in folders:
                 shutil.rmtree(folder)
                 os.rename(f"{folder}.copy", folder)
-            writer.known = known
+            if server is not self.sink:
+                writer.known = known
             server.start()
 
     def node_folders(self):
@@ -200,6 +201,12 @@ def roll_back_upstream(chain, _dice):
 
 def roll_back_trandb(chain, _dice):
     chain.roll_back(chain.cluster, chain.notes, chain.node_folders())
+
+
+def roll_back_downstream(chain, _dice):
+    """PostgreSQL goes on, but its log has the warning and the remedy."""
+    chain.settle()
+    chain.roll_back(chain.sink, chain.notes, [chain.sink.data])
 
 
 def restore(chain, _dice):
@@ -255,7 +262,8 @@ def loop(chain, _dice):
     chain.upstream.sql("TRUNCATE notes")
 
 
-ACTIONS = [kill, kill, add_column, roll_back_upstream, roll_back_trandb, restore, switch_over_and_back, recreate_upstream_slot, recreate_publication, loop]
+ACTIONS = [kill, kill, add_column, roll_back_upstream, roll_back_trandb, roll_back_downstream, restore, switch_over_and_back]
+ACTIONS += [recreate_upstream_slot, recreate_publication, loop]
 
 
 def subscribers_agree_or_say_why_not(lab):

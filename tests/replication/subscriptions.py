@@ -345,11 +345,12 @@ def another_server_stops_it_until_the_connection_is_corrected(lab):
 
 def a_publisher_that_returns_to_a_copy_stops_it(lab):
     """The subscription reconnects only when the log has grown past its position again."""
-    for is_promoted, loses_rows, reason in (False, True, "differ from those"), (True, True, "timeline 2"), (True, False, None):
+    cases = [(False, True, "", "differ from those"), (True, True, "", "timeline 2"), (True, False, "", None)]
+    for is_promoted, loses_rows, change, reason in [*cases, (False, True, "ADD PUBLICATION other WITH (refresh = false)", "whether it was restored")]:
         postgres = lab.new_postgres()
         pair, copy = Pair(lab, ITEMS, "CREATE TABLE filler (n int)", postgres=postgres), postgres.folder / "copy"
         pair.target.sql(pair.create("copy_data = false"))
-        pair.source.sql("INSERT INTO items VALUES (1)")
+        pair.source.sql("CREATE PUBLICATION other", "INSERT INTO items VALUES (1)")
         pair.agree("items")
         if not loses_rows:
             pair.alter("DISABLE")
@@ -360,7 +361,7 @@ def a_publisher_that_returns_to_a_copy_stops_it(lab):
             postgres.start()
             pair.source.sql("INSERT INTO items VALUES (2)")
             pair.agree("items", may_fail=True)
-            pair.alter("DISABLE")
+            pair.alter("DISABLE", *filter(None, [change]))
             postgres.kill()
         shutil.rmtree(postgres.data)
         copy.rename(postgres.data)
@@ -379,6 +380,43 @@ def a_publisher_that_returns_to_a_copy_stops_it(lab):
         pair.agree("items", "filler", may_fail=True)
         pair.target.sql(f"DROP SUBSCRIPTION {pair.name}")
         postgres.kill()
+
+
+def a_publisher_that_returns_to_a_copy_between_two_initial_copies_stops_it(lab):
+    postgres = lab.new_postgres()
+    pair, copy = Pair(lab, ITEMS, "CREATE TABLE slow (n int)", postgres=postgres), postgres.folder / "copy"
+    pair.target.sql(pair.create("enabled = false"))
+    pair.source.sql("INSERT INTO slow VALUES (1)")
+    postgres.kill()
+    subprocess.run(["cp", "-a", postgres.data, copy], check=True)
+    postgres.start()
+    pair.source.sql("INSERT INTO items VALUES (1)")
+    with pair.target.connect() as blocker, blocker.transaction():
+        blocker.execute("LOCK slow")
+        pair.alter("ENABLE")
+        pair.target.wait_for("SELECT id FROM items", [(1,)])
+        postgres.kill()
+        shutil.rmtree(postgres.data)
+        copy.rename(postgres.data)
+        postgres.start()
+        pair.source.sql("INSERT INTO slow SELECT generate_series(1, 3000)")
+    wait_until_stopped(pair, "create the subscription again")
+    pair.target.sql(f"DROP SUBSCRIPTION {pair.name}")
+    postgres.kill()
+
+
+def the_slot_of_another_server_is_applied_from_its_start(lab):
+    pair, other = Pair(lab, ITEMS), lab.new_postgres()
+    pair.source.sql("SELECT pg_switch_wal()", "INSERT INTO items VALUES (1)")
+    new = other.create_database(pair.name)
+    new.sql(ITEMS, "CREATE PUBLICATION everything FOR ALL TABLES", f"SELECT pg_create_logical_replication_slot('{pair.name}', 'pgoutput')", "INSERT INTO items VALUES (2)")
+    pair.target.sql(pair.create())
+    pair.agree("items")
+    pair.alter(f"CONNECTION '{new.url}'", f"SET (slot_name = {pair.name})")
+    pair.target.wait_for("SELECT id FROM items ORDER BY 1", [(1,), (2,)])
+    pair.target.sql(f"DROP SUBSCRIPTION {pair.name}")
+    pair.source.sql(f"SELECT pg_drop_replication_slot('{pair.name}')")
+    other.kill()
 
 
 def disables_itself_at_a_position(lab):
@@ -420,6 +458,38 @@ def no_change_returns_to_its_source(lab):
         assert re.fullmatch("BRIC(BOR?U+C)+BOR?TC", kinds()), kinds()
         assert kinds(", 'origin', 'none'") == "BRIC"
     pair.source.sql("DROP SUBSCRIPTION back")
+    pair.target.sql("SELECT pg_drop_replication_slot('reader')")
+
+
+def a_loop_stays_refused_when_one_side_is_dropped(lab):
+    pair = Pair(lab, ITEMS)
+    pair.target.sql("CREATE PUBLICATION back FOR TABLE items", "INSERT INTO items VALUES (1)")
+    back = f"CREATE SUBSCRIPTION back CONNECTION '{pair.target.url}' PUBLICATION back"
+    with pair.subscribed("copy_data = false"):
+        pair.source.sql(back)
+        eventually("the refusal", lambda: 'the initial copy of table "items" would return' in lab.postgres.logs())
+        pair.source.sql("DROP SUBSCRIPTION back", f"{back} WITH (copy_data = false)")
+        pair.target.sql("INSERT INTO items VALUES (2)")
+        pair.wait_for_error("has received from this database")
+        pair.source.sql("DROP SUBSCRIPTION back")
+        pair.target.sql("DELETE FROM items WHERE id = 2")
+        errors = pair.status("apply_error_count")[0]
+        eventually("two more attempts", lambda: pair.status("apply_error_count")[0] > errors + 1)
+        assert pair.target.sql("SELECT id FROM items") == [(1,)]
+
+
+def a_slot_asks_a_publisher_with_the_latest_connection(lab):
+    pair = Pair(lab, ITEMS)
+    peek = "SELECT count(*) > 0 FROM pg_logical_slot_peek_binary_changes('reader', NULL, NULL, 'proto_version', '1', 'publication_names', 'p')"
+    pair.source.sql(f"CREATE USER temporary REPLICATION PASSWORD '{PASSWORD}'")
+    pair.target.sql("CREATE PUBLICATION p FOR TABLE items", "SELECT pg_create_logical_replication_slot('reader', 'pgoutput')")
+    with pair.subscribed("copy_data = false", connection=pair.source.as_user("temporary").url):
+        pair.source.sql("INSERT INTO items VALUES (1)")
+        pair.agree("items")
+        pair.alter(f"CONNECTION '{pair.source.url}'")
+        pair.source.sql("DROP USER temporary")
+        assert pair.target.value(peek)
+    pair.target.fails("08006", peek)
     pair.target.sql("SELECT pg_drop_replication_slot('reader')")
 
 
@@ -508,6 +578,10 @@ if __name__ == "__main__":
             a_slot_that_advances_before_its_first_use_is_a_gap,
             another_server_stops_it_until_the_connection_is_corrected,
             a_publisher_that_returns_to_a_copy_stops_it,
+            a_publisher_that_returns_to_a_copy_between_two_initial_copies_stops_it,
+            the_slot_of_another_server_is_applied_from_its_start,
+            a_loop_stays_refused_when_one_side_is_dropped,
+            a_slot_asks_a_publisher_with_the_latest_connection,
             disables_itself_at_a_position,
             no_change_returns_to_its_source,
             two_databases_exchange_changes_with_origin_none,

@@ -91,5 +91,21 @@ def a_subscription_continues_with_a_backlog(lab):
     cluster.kill()
 
 
+def a_switchover_before_finalize_invalidates_slots(lab):
+    primary, standby = previous_cluster(lab, 3), previous_cluster(lab, 3)
+    primary.admin.sql("CREATE TABLE t (id int)", "CREATE PUBLICATION p FOR TABLE t", create_slot("left_behind"))
+    for cluster in primary, standby:
+        upgrade_nodes(lab, cluster)
+    primary.admin.fails("0A000", "CREATE VIEW v AS SELECT pg_logical_emit_message(true, 'a', 'b')")
+    credentials = ["--primary-user", "admin", "--primary-password-file", primary.folder / "password"]
+    standby.trandb("standby", "start", f"127.0.0.1:{primary.native[0]}", "--plaintext", *credentials)
+    assert "left_behind" in standby.trandb("standby", "switchover", "--yes")
+    standby.admin.sql("INSERT INTO t VALUES (1)")
+    primary.trandb("standby", "switchover", "--yes")
+    primary.admin.fails("55000", changes("left_behind"))
+    for cluster in primary, standby:
+        cluster.kill()
+
+
 if __name__ == "__main__":
-    main([slots_continue_under_load, a_subscription_continues_with_a_backlog])
+    main([slots_continue_under_load, a_subscription_continues_with_a_backlog, a_switchover_before_finalize_invalidates_slots])

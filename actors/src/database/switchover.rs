@@ -62,7 +62,7 @@ impl Database {
             fenced_ms: roles.fence.as_ref().map_or(0, |fence| now.millis().saturating_sub(fence.at.millis())),
             is_pending: roles.pending().is_some_and(|promotion| promotion.token == token),
             others: state.members().map(|(node, _)| node).filter(is_other).collect(),
-            lost_slots: state.jobs.slots_lost_for(trandb_cluster::jobs::LossReason::Standby),
+            lost_slots: state.jobs.slots_lost_to_standby(),
         })
     }
 

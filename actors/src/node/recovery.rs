@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use trandb_cluster::recovery::Survivor;
 use trandb_cluster::system::SystemCommand;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, PartitionId, wire};
 use trandb_runtime::raft::{last_entry, survive};
 use trandb_runtime::wal::RecoveredGroup;
@@ -28,6 +29,8 @@ pub struct Recovery {
     storage: Storage,
     survivor: Survivor,
     groups: BTreeMap<PartitionId, RecoveredGroup>,
+    /// They precede the recovery, after which the slots could skip transactions.
+    invalidations: Vec<SystemCommand>,
     options: NodeOptions,
 }
 
@@ -93,7 +96,9 @@ impl Recovery {
         let others = expected.members().filter(|(other, _)| *other != node);
         let others = others.map(|(other, info)| (other, info.addresses.peer.clone())).collect();
         let survivor = Survivor { node, cluster, others, groups };
-        Ok(Self { storage, survivor, groups: recovered, options })
+        let slots = expected.jobs.slot_invalidations().into_iter().map(SystemCommand::Job);
+        let invalidations = slots.filter(|_| expected.version() < ClusterVersion::V12).collect();
+        Ok(Self { storage, survivor, groups: recovered, invalidations, options })
     }
 
     /// What is there.
@@ -124,8 +129,9 @@ impl Recovery {
         let command = SystemCommand::Recover { cluster_id, survivor: me, lost };
         let mut records = Vec::new();
         for (&id, group) in &self.groups {
-            let command = id.is_system().then(|| wire::encode(&command).into());
-            records.extend(survive(id, group, me, command).map_err(StartError::Checkpoint)?);
+            let commands = self.invalidations.iter().chain([&command]).filter(|_| id.is_system());
+            let commands = commands.map(|command| wire::encode(command).into()).collect();
+            records.extend(survive(id, group, me, commands).map_err(StartError::Checkpoint)?);
         }
         let writer = self.storage.take_writer();
         let written = writer.write(records).await;

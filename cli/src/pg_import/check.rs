@@ -108,7 +108,7 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
             false,
         ));
     }
-    settings::warn_of_locales(source)?;
+    settings::warn_of_omissions(source)?;
 
     let configuration =
         "SELECT format('SELECT %L FROM (SELECT FROM %s %s) t LIMIT 1', id::regclass, id::regclass, condition)

@@ -66,9 +66,17 @@ impl Connection {
         self.client.batch_execute(sql).map_err(|error| self.server.failure(&error))
     }
 
-    /// Runs work that computes stored values, under the [`STYLES`] that the session began with. After an error the session keeps them.
+    /// Runs work that computes stored values, under the database's own [`STYLES`] and custom settings. After an error the session keeps them.
     pub(super) fn with_own_styles(&mut self, work: impl FnOnce(&mut Self) -> Result) -> Result {
         self.execute(&STYLES.map(|name| format!("RESET {name};")).concat())?;
+        // The user's settings must not count.
+        let names = STYLES.map(|name| literal(&name.to_lowercase())).join(", ");
+        self.execute(&format!(
+            "SELECT set_config(name, boot_val, false) FROM pg_settings WHERE lower(name) IN ({names}) AND source IN ('user', 'database user');
+             SELECT set_config(name, substr(setting, length(name) + 2), false)
+             FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) setting, split_part(setting, '=', 1) name
+             WHERE datname = current_database() AND setrole = 0 AND (lower(name) IN ({names}) OR name LIKE '%.%')"
+        ))?;
         work(self)?;
         self.execute(SETTINGS)
     }

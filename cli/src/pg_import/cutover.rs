@@ -8,7 +8,10 @@ use super::connection::{Connection, Result, literal, retry};
 use super::dump::Dump;
 use super::migration::{Endpoints, Migration};
 use super::tables::{self, Table};
-use super::{copy, fence, fingerprint, follow, import, large_objects, late_writes, way_back};
+use super::{
+    copy, fence, fingerprint, follow, import, large_objects, late_writes, schema_comparison, stray_writes,
+    way_back,
+};
 use crate::args::Global;
 use crate::confirm::Confirm;
 use crate::failure::{FAILED, Failure};
@@ -28,8 +31,8 @@ pub(crate) struct Args {
     /// Continue although the schema in PostgreSQL has changed, because you have made the same changes in TranDB.
     #[arg(long)]
     allow_schema_changes: bool,
-    /// After schema changes, continue although TranDB lacks some tables or sequences.
-    #[arg(long, requires = "allow_schema_changes")]
+    /// Continue although TranDB lacks some objects, or its schema or privileges differ otherwise.
+    #[arg(long)]
     skip_missing: bool,
     /// Compare all rows while writes are paused, instead of just before.
     #[arg(long)]
@@ -47,12 +50,14 @@ struct Cutover<'a> {
     target: Connection,
     tables: Vec<Table>,
     sequences: Vec<Table>,
-    /// The OIDs of all tables and sequences of the source, from before the check of its schema.
-    relations: Vec<String>,
+    /// That of the source, from before the check of its schema.
+    schema_version: String,
     dump: Dump,
     /// The fingerprint of the sequences, from just before they were copied.
     sequence_values: String,
     wait: Duration,
+    /// The replicated tables were compared before the pause, and only the subscription has written them since.
+    are_replicated_verified: bool,
     /// The comparison of all rows, if it was made within the pause.
     verified: Option<Comparison>,
 }
@@ -61,7 +66,7 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     let migration = Migration::open(&args.endpoints, global)?;
     args.confirm.ask("Stop all writes to the PostgreSQL database?")?;
     let mut cutover = Cutover::prepare(args, &migration)?;
-    let is_verified = cutover.get_ready(args, &migration).map_err(|failure| {
+    cutover.get_ready(args, &migration).map_err(|failure| {
         explain(failure, "no cutover took place: PostgreSQL accepts writes; if TranDB does not follow it, repeat the cutover")
     })?;
 
@@ -70,9 +75,7 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
     );
     let paused = Instant::now();
     let drained =
-        cutover.drain().and_then(|()| cutover.verify_in_pause(is_verified, global)).and_then(|()| match args
-            .way_back
-        {
+        cutover.drain().and_then(|()| cutover.verify_in_pause(global)).and_then(|()| match args.way_back {
             Some(_) => way_back::create_slot(&migration, &mut migration.target()?),
             None => Ok(()),
         });
@@ -107,15 +110,14 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
 
     let enable = |_| retry(|| way_back::enable(&migration, &mut migration.source.connect()?));
     args.way_back.iter().try_for_each(enable).and_then(|()| cutover.finish(&migration)).map_err(|failure| {
+        let command = if args.way_back.is_some() { "revert" } else { "abort" };
         explain(
             failure,
-            "the cutover took place; `trandb postgres abort` would let PostgreSQL accept writes again",
+            &format!(
+                "the cutover took place; `trandb postgres {command}` would let PostgreSQL accept writes again"
+            ),
         )
     })
-}
-
-fn relation_ids() -> String {
-    format!("SELECT c.oid FROM {} AND relkind IN ('r', 'S') ORDER BY 1", tables::RELATIONS)
 }
 
 fn explain(failure: Failure, consequence: &str) -> Failure {
@@ -125,11 +127,14 @@ fn explain(failure: Failure, consequence: &str) -> Failure {
 fn require_following(migration: &Migration<'_>) -> Result {
     let Migration { name, database, .. } = migration;
     let subscriber = follow::subscriber(name, &mut migration.cluster()?)?;
-    if subscriber.as_ref() == Some(database) {
-        return Ok(());
-    }
     let mut source = migration.source.connect()?;
+    if subscriber.as_ref() == Some(database) {
+        return follow::require_own_publisher(migration, &mut source);
+    }
     if subscriber.is_none() && fence::is_raised(name, &mut source)? {
+        if way_back::is_subscribed(migration, &mut source)? {
+            way_back::enable(migration, &mut source)?;
+        }
         follow::unpublish(name, &mut source)?;
         let message = "the cutover has already taken place";
         late_writes::check(migration, &mut source).map_err(|failure| explain(failure, message))?;
@@ -147,7 +152,7 @@ impl<'a> Cutover<'a> {
         require_following(migration)?;
         let mut target = migration.target()?;
 
-        let relations = source.column(&relation_ids())?;
+        let schema_version = schema_comparison::version(&mut source)?;
         let imported = source.value(&format!(
             "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = '{name}'"
         ))?;
@@ -163,20 +168,16 @@ impl<'a> Cutover<'a> {
         // A table that was created later on either server is not replicated, and is copied like an unlogged one.
         let mut tables = tables::imported('r', &mut source, &mut target)?;
         for table in &mut tables {
-            table.is_replicated = source.exists(&format!(
-                "pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '{name}' AND prrelid = {}::regclass",
-                literal(&table.name)
-            ))? && target.exists(&format!(
-                "pg_subscription_rel JOIN pg_subscription s ON s.oid = srsubid WHERE subname = '{name}' AND srrelid = {}::regclass",
-                literal(&table.name)
-            ))?;
+            table.is_replicated = tables::is_replicated(table, name, &mut source, &mut target)?;
         }
         let sequences = tables::imported('S', &mut source, &mut target)?;
-        if !changes.is_empty() && tables.len() + sequences.len() < relations.len() && !args.skip_missing {
-            return Err(Failure::new(
-                FAILED,
-                "create the missing relations in TranDB, or use --skip-missing",
-            ));
+        let differences = schema_comparison::differences(dump.has_owners, &mut source, &mut target)?;
+        if !differences.is_empty() {
+            let message = fingerprint::listed("the schemas differ", &differences);
+            if !args.skip_missing && (imported.starts_with(follow::COMPLETE) || !changes.is_empty()) {
+                return Err(explain(Failure::new(FAILED, message), "make them equal, or use --skip-missing"));
+            }
+            eprintln!("trandb: warning: {message}");
         }
 
         source.execute(&format!("SET lock_timeout = {}", args.wait_ms.max(1)))?;
@@ -186,16 +187,17 @@ impl<'a> Cutover<'a> {
             target,
             tables,
             sequences,
-            relations,
+            schema_version,
             dump,
             sequence_values: String::new(),
             wait: Duration::from_millis(args.wait_ms),
+            are_replicated_verified: false,
             verified: None,
         })
     }
 
-    /// Catches up, and returns whether the replicated tables have been compared.
-    fn get_ready(&mut self, args: &Args, migration: &Migration<'_>) -> Result<bool> {
+    /// Catches up, and compares the replicated tables if it can.
+    fn get_ready(&mut self, args: &Args, migration: &Migration<'_>) -> Result {
         // An interrupted cutover may have left the subscription disabled, or a part of the way back.
         follow::resume(migration)?;
         way_back::remove(migration, &mut self.source)?;
@@ -203,15 +205,27 @@ impl<'a> Cutover<'a> {
             way_back::prepare(migration, url, &self.tables, &mut self.source)?;
         }
         self.catch_up()?;
+        if !self.dump.refreshes.is_empty() {
+            // A view may depend on an unlogged table, which is copied later.
+            if let Err(failure) = self.refresh_views(migration) {
+                eprintln!(
+                    "trandb: warning: materialized views are stale until after the pause: {}",
+                    failure.message
+                );
+            }
+            self.catch_up()?;
+        }
         if args.verify_first {
-            return Ok(false);
+            return Ok(());
         }
 
         eprintln!("trandb: comparing the rows, after the open transactions in PostgreSQL have ended");
         let replicated: Vec<Table> =
             self.tables.iter().filter(|table| table.is_replicated).cloned().collect();
         let Self { source, target, .. } = self;
-        let begun = follow::begin_common_snapshot(migration, self.wait, source, target);
+        let begun = stray_writes::watch(&migration.name, &replicated, target)
+            .and_then(|()| follow::begin_common_snapshot(migration, self.wait, source, target));
+        let has_snapshots = begun.is_ok();
         retry(|| follow::resume(migration))?;
         let comparison = match begun.and_then(|()| tables::lock(&replicated, source)) {
             Ok(()) => Some(Comparison::of(&replicated, source, target)?),
@@ -224,9 +238,23 @@ impl<'a> Cutover<'a> {
             }
         };
         source.execute("ROLLBACK")?;
-        target.execute("ROLLBACK")?;
+        if has_snapshots {
+            target.execute("ROLLBACK")?;
+        }
         comparison.iter().try_for_each(|comparison| comparison.require_agreement(migration.global.output))?;
-        self.catch_up().map(|()| comparison.is_some())
+        self.are_replicated_verified = comparison.is_some();
+        self.notice_stray_writes()?;
+        self.catch_up()
+    }
+
+    fn notice_stray_writes(&mut self) -> Result {
+        if self.are_replicated_verified && stray_writes::have_occurred(self.name, &mut self.target)? {
+            eprintln!(
+                "trandb: warning: a client has written to TranDB, so the rows are compared again while writes are paused"
+            );
+            self.are_replicated_verified = false;
+        }
+        Ok(())
     }
 
     fn catch_up(&mut self) -> Result {
@@ -244,12 +272,12 @@ impl<'a> Cutover<'a> {
     fn drain(&mut self) -> Result {
         let Self { source, target, .. } = self;
         let end = fence::raise(self.name, fence::MOVED_TO_TRANDB, source)?;
-        fence::wait_for_other_writers(Instant::now() + self.wait, source)?;
+        fence::wait_for(fence::WRITERS_IN_POSTGRES, self.wait, source)?;
         follow::wait_for(self.name, &end, Instant::now() + self.wait, source, target)?;
 
         source.begin_snapshot()?;
-        if source.column(&relation_ids())? != self.relations {
-            return Err(Failure::new(FAILED, "a table or sequence was created or dropped in PostgreSQL"));
+        if schema_comparison::version(source)? != self.schema_version {
+            return Err(Failure::new(FAILED, "the schema in PostgreSQL has changed during the cutover"));
         }
         for table in self.tables.iter().filter(|table| !table.is_replicated) {
             copy::replace(table, source, target)?;
@@ -257,8 +285,9 @@ impl<'a> Cutover<'a> {
         large_objects::copy(source, target, self.dump.has_owners)?;
         self.sequence_values = late_writes::sequences(source)?;
         copy::sequences(&self.sequences, source, target)?;
-        source.execute("SELECT 1")?;
-        target.begin_snapshot()
+        self.notice_stray_writes()?;
+        self.source.execute("SELECT 1")?;
+        self.target.begin_snapshot()
     }
 
     fn compare(&mut self) -> Result<Comparison> {
@@ -266,8 +295,8 @@ impl<'a> Cutover<'a> {
     }
 
     /// Compares what has not been compared before the pause.
-    fn verify_in_pause(&mut self, are_replicated_verified: bool, global: &Global) -> Result {
-        let is_due = |table: &&Table| !(are_replicated_verified && table.is_replicated);
+    fn verify_in_pause(&mut self, global: &Global) -> Result {
+        let is_due = |table: &&Table| !(self.are_replicated_verified && table.is_replicated);
         let tables: Vec<Table> = self.tables.iter().filter(is_due).cloned().collect();
         let comparison = Comparison::of_all(&tables, &mut self.source, &mut self.target)?;
         comparison.require_agreement(global.output)?;
@@ -275,12 +304,7 @@ impl<'a> Cutover<'a> {
         Ok(())
     }
 
-    /// The steps that run beside the applications.
-    fn finish(&mut self, migration: &Migration<'_>) -> Result {
-        retry(|| follow::unpublish(self.name, &mut migration.source.connect()?))?;
-        let comparison = self.verified.take().map_or_else(|| self.compare(), Ok)?;
-        self.target.execute("COMMIT")?;
-
+    fn refresh_views(&mut self, migration: &Migration<'_>) -> Result {
         for view in self
             .dump
             .refreshes
@@ -292,6 +316,16 @@ impl<'a> Cutover<'a> {
                 retry(|| migration.target()?.with_own_styles(|target| target.execute(&refresh)))?;
             }
         }
+        Ok(())
+    }
+
+    /// The steps that run beside the applications.
+    fn finish(&mut self, migration: &Migration<'_>) -> Result {
+        retry(|| follow::unpublish(self.name, &mut migration.source.connect()?))?;
+        let comparison = self.verified.take().map_or_else(|| self.compare(), Ok)?;
+        self.target.execute("COMMIT")?;
+
+        self.refresh_views(migration)?;
         // Without this record, a repeated command reports the cutover as unverified.
         if comparison.agrees() {
             late_writes::record(self.name, &self.sequence_values, &self.dump, &mut self.source)?;
@@ -313,6 +347,18 @@ pub(super) fn abort(migration: &Migration<'_>) -> Result {
             FAILED,
             format!("there is no import from this source into {}", migration.database),
         ));
+    }
+    follow::require_own_publisher(migration, &mut source)?;
+    let is_following = follow::subscriber(name, &mut migration.cluster()?)?.is_some();
+    if !is_following
+        && fence::is_raised(name, &mut source)?
+        && way_back::is_subscribed(migration, &mut source)?
+    {
+        let message = format!(
+            "the cutover has taken place with a way back: run `trandb postgres revert`, or first drop the subscription {} in PostgreSQL",
+            way_back::name(migration)
+        );
+        return Err(Failure::new(FAILED, message));
     }
 
     fence::lift(name, &mut source)?;

@@ -8,6 +8,7 @@ use super::connection::{Connection, Result, sleep};
 use super::follow::POLL;
 use super::tables::RELATIONS;
 use crate::failure::{FAILED, Failure};
+use std::time::Duration;
 use tokio::time::Instant;
 
 fn define(name: &str, body: &str) -> String {
@@ -43,13 +44,8 @@ pub(super) fn admit_session(name: &str, source: &mut Connection) -> Result {
         .execute(&format!("SET {name}.admitted = 'on'; {}", refuse_unless(name, &condition, MOVED_TO_TRANDB)))
 }
 
-/// Returns a WAL position that follows every write to the tables.
-pub(super) fn raise(name: &str, message: &str, source: &mut Connection) -> Result<String> {
-    source.execute(&format!(
-        "SET synchronous_commit = off; CREATE SCHEMA IF NOT EXISTS {name}; {}",
-        refuse_unless(name, IS_SUBSCRIPTION, message)
-    ))?;
-
+/// Extends the fence to all tables, and waits for their writers.
+pub(super) fn add_triggers(name: &str, source: &mut Connection) -> Result {
     let tables = format!(
         "SELECT c.oid::regclass, EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{name}')
          FROM {RELATIONS} AND relkind IN ('r', 'p')"
@@ -67,6 +63,17 @@ pub(super) fn raise(name: &str, message: &str, source: &mut Connection) -> Resul
             Failure::new(failure.exit, format!("cannot stop the writers of {table}: {}", failure.message))
         })?;
     }
+    Ok(())
+}
+
+/// Returns a WAL position that follows every write to the tables.
+pub(super) fn raise(name: &str, message: &str, source: &mut Connection) -> Result<String> {
+    source.execute(&format!(
+        "SET synchronous_commit = off; CREATE SCHEMA IF NOT EXISTS {name}; {}",
+        refuse_unless(name, IS_SUBSCRIPTION, message)
+    ))?;
+
+    add_triggers(name, source)?;
 
     // This commit also flushes the triggers, and the application's asynchronous commits.
     source.execute(&format!(
@@ -75,18 +82,26 @@ pub(super) fn raise(name: &str, message: &str, source: &mut Connection) -> Resul
     source.value("SELECT pg_current_wal_flush_lsn()")
 }
 
-/// Waits for the open transactions that have written something else than a table, such as a large object.
-pub(super) fn wait_for_other_writers(deadline: Instant, source: &mut Connection) -> Result {
-    // Autovacuum has no user.
-    let query =
-        "SELECT format('transaction %s of process %s', backend_xid, pid), backend_xid FROM pg_stat_activity
-        WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL
-        UNION ALL SELECT format('prepared transaction %s', transaction), transaction FROM pg_prepared_xacts
-        WHERE database = current_database()";
+/// The open transactions that have written, with their descriptions. Autovacuum has no user.
+pub(super) const WRITERS_IN_POSTGRES: &str =
+    "SELECT format('transaction %s of process %s', backend_xid, pid), backend_xid FROM pg_stat_activity
+    WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL
+    UNION ALL SELECT format('prepared transaction %s', transaction), transaction FROM pg_prepared_xacts
+    WHERE database = current_database()";
+
+/// The same for TranDB, which does not show whether a transaction has written.
+pub(super) const WRITERS_IN_TRANDB: &str =
+    "SELECT format('a transaction of process %s', pid), (pid, xact_start) FROM pg_stat_activity
+    WHERE datname = current_database() AND xact_start IS NOT NULL AND pid <> pg_backend_pid()
+    AND pid NOT IN (SELECT pid FROM pg_stat_replication)";
+
+/// Waits for the transactions that a query lists. A trigger does not wait for those that have written no table, but a large object.
+pub(super) fn wait_for(query: &str, wait: Duration, source: &mut Connection) -> Result {
+    let deadline = Instant::now() + wait;
     let mut writers = source.rows::<2>(query)?;
     while let Some([writer, _]) = writers.first() {
         if Instant::now() >= deadline {
-            return Err(Failure::new(FAILED, format!("{writer} is still open in PostgreSQL")));
+            return Err(Failure::new(FAILED, format!("{writer} is still open in {}", source.server.0)));
         }
         sleep(POLL);
         let open = source.rows::<2>(query)?;

@@ -3,6 +3,7 @@
 use super::connection::{Connection, Result, literal, sleep};
 use super::migration::Migration;
 use super::source::finish;
+use super::stray_writes;
 use super::tables::Table;
 use crate::failure::{FAILED, Failure, UNAVAILABLE};
 use std::io::{BufRead, BufReader, Write};
@@ -10,6 +11,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub(super) const POLL: Duration = Duration::from_millis(20);
+
+/// The first line of the publication's comment, if the import has left nothing out. The fingerprint of the schema follows.
+pub(super) const COMPLETE: &str = "complete\n";
 
 /// Creating the import's slot fails if a transaction that it waits for stays open for longer.
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(600);
@@ -140,12 +144,29 @@ pub(super) fn subscriber(name: &str, cluster: &mut Connection) -> Result<Option<
     Ok(cluster.column(&query)?.pop())
 }
 
+/// Fails if the subscription streams from another server than `source`, which is then a copy of that one.
+pub(super) fn require_own_publisher(migration: &Migration<'_>, source: &mut Connection) -> Result {
+    let name = &migration.name;
+    let Some(database) = subscriber(name, &mut migration.cluster()?)? else { return Ok(()) };
+    let streaming = format!("trandb_subscriptions WHERE subname = '{name}' AND state = 'streaming'");
+    if !source.exists(&format!("pg_replication_slots WHERE slot_name = '{name}'"))?
+        && migration.connect(&database)?.exists(&streaming)?
+    {
+        return Err(Failure::new(
+            FAILED,
+            "TranDB follows another server, of which this one is a copy: check the URL",
+        ));
+    }
+    Ok(())
+}
+
 /// Drops the subscription in one transaction, and leaves its slot.
 pub(super) fn unsubscribe(migration: &Migration<'_>) -> Result {
     let name = &migration.name;
     let Some(database) = subscriber(name, &mut migration.cluster()?)? else { return Ok(()) };
     migration.connect(&database)?.execute(&format!(
-        "ALTER SUBSCRIPTION {name} DISABLE; ALTER SUBSCRIPTION {name} SET (slot_name = NONE); DROP SUBSCRIPTION {name}"
+        "ALTER SUBSCRIPTION {name} DISABLE; ALTER SUBSCRIPTION {name} SET (slot_name = NONE); DROP SUBSCRIPTION {name}; {}",
+        stray_writes::drop_publication(name)
     ))
 }
 

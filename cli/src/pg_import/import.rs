@@ -155,7 +155,8 @@ fn fill(
 
     let tables = tables::imported('r', source, target)?;
     if args.follow {
-        follow::publish(migration, &tables, fingerprint, source)?;
+        let mark = if args.skip_unsupported { "" } else { follow::COMPLETE };
+        follow::publish(migration, &tables, &format!("{mark}{fingerprint}"), source)?;
         follow::subscribe(migration, target)?;
     } else {
         source.begin_snapshot()?;

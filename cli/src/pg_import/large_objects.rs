@@ -75,8 +75,9 @@ fn properties(oid: u32, with_owners: bool) -> String {
     format!(
         "SELECT concat_ws(';', 'COMMENT ON LARGE OBJECT {oid} IS ' || quote_literal(obj_description(oid, 'pg_largeobject')),
             CASE WHEN {with_owners} THEN 'ALTER LARGE OBJECT {oid} OWNER TO ' || lomowner::regrole END,
-            (SELECT string_agg(format('GRANT %s ON LARGE OBJECT {oid} TO %s %s', privilege_type,
-                coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'), CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END), ';')
+            (SELECT string_agg(format(CASE WHEN grantor = lomowner THEN '%2$s' ELSE 'SET ROLE %s; %s; RESET ROLE' END, grantor::regrole,
+                format('GRANT %s ON LARGE OBJECT {oid} TO %s %s', privilege_type,
+                    coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'), CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END)), ';')
              FROM aclexplode(lomacl) WHERE {with_owners}))
          FROM pg_largeobject_metadata WHERE oid = '{oid}'"
     )

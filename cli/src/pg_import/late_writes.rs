@@ -9,6 +9,7 @@ use super::{checksums, fingerprint};
 use crate::failure::{FAILED, Failure};
 
 const SEQUENCE: &str = "sequence ";
+const LARGE_OBJECTS: &str = "large objects";
 
 /// The fingerprint of the sequences. They ignore snapshots.
 pub(super) fn sequences(source: &mut Connection) -> Result<String> {
@@ -18,9 +19,13 @@ pub(super) fn sequences(source: &mut Connection) -> Result<String> {
     Ok(rows.iter().map(|[name, value]| fingerprint::line(name, value)).collect())
 }
 
+/// The fingerprint of the large objects.
+pub(super) fn large_objects(database: &mut Connection) -> Result<String> {
+    Ok(fingerprint::line(LARGE_OBJECTS, &checksums::of_large_objects(database)?.to_string()))
+}
+
 fn state(sequences: &str, dump: &Dump, source: &mut Connection) -> Result<String> {
-    let large_objects = fingerprint::line("large objects", &checksums::of_large_objects(source)?.to_string());
-    Ok(format!("{sequences}{large_objects}{}", dump.fingerprint()))
+    Ok(format!("{sequences}{}{}", large_objects(source)?, dump.fingerprint()))
 }
 
 /// Stores the state that the target has received, and ends the snapshot from which it was copied.
@@ -28,6 +33,15 @@ pub(super) fn record(name: &str, sequences: &str, dump: &Dump, source: &mut Conn
     let comment = format!("The state at the cutover to TranDB\n{}", state(sequences, dump, source)?);
     source.execute("COMMIT")?;
     source.execute(&format!("COMMENT ON SCHEMA {name} IS {}", literal(&comment)))
+}
+
+/// Replaces the recorded state of the large objects, which a revert has copied.
+pub(super) fn record_large_objects(name: &str, recorded: &str, source: &mut Connection) -> Result {
+    let current = large_objects(source)?;
+    let lines = recorded
+        .split_inclusive('\n')
+        .map(|line| if line.starts_with(LARGE_OBJECTS) { &current } else { line });
+    source.execute(&format!("COMMENT ON SCHEMA {name} IS {}", literal(&lines.collect::<String>())))
 }
 
 pub(super) fn recorded(name: &str, source: &mut Connection) -> Result<String> {

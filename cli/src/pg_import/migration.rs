@@ -58,7 +58,23 @@ impl<'a> Migration<'a> {
         ];
         migration.name =
             format!("{NAME_PREFIX}{:016x}", xxhash_rust::xxh3::xxh3_64(parts.join("\0").as_bytes()));
+        if !has_import(&migration.name, &mut connection)? {
+            for name in migration.inherited_names() {
+                if has_import(&name, &mut connection)? {
+                    migration.name = name;
+                }
+            }
+        }
         Ok(migration)
+    }
+
+    /// The imports that the target has taken over from another cluster, by a switchover or a restore. None if it does not exist yet.
+    fn inherited_names(&self) -> Vec<String> {
+        let query = format!(
+            "SELECT name FROM (SELECT subname::text FROM trandb_subscriptions WHERE state NOT IN ('suspended', 'disabled')
+             UNION SELECT left(pubname, -5) FROM pg_publication WHERE pubname ~ '_back$') n (name) WHERE name ~ '^{NAME_PREFIX}[0-9a-f]{{16}}$'"
+        );
+        self.target().and_then(|mut target| target.column(&query)).unwrap_or_default()
     }
 
     /// Connects to PostgreSQL, and excludes other commands on this import until that session ends.
@@ -105,6 +121,12 @@ impl<'a> Migration<'a> {
         Ok(name == "postgres"
             || self.cluster()?.exists(&format!("pg_database WHERE datname = {}", literal(name)))?)
     }
+}
+
+fn has_import(name: &str, source: &mut Connection) -> Result<bool> {
+    source.exists(&format!(
+        "pg_publication WHERE pubname = '{name}' UNION SELECT 1 FROM pg_namespace WHERE nspname = '{name}'"
+    ))
 }
 
 /// Whether a statement names an object of any import.

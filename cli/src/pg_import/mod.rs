@@ -16,11 +16,13 @@ mod import;
 mod large_objects;
 mod late_writes;
 mod migration;
+mod revert;
 mod roles;
 mod row_hashes;
 mod schema_comparison;
 mod settings;
 mod source;
+mod stray_writes;
 mod tables;
 mod way_back;
 
@@ -37,7 +39,7 @@ pub(crate) enum Command {
     /// End an import that follows: stop writes in PostgreSQL, apply the last changes, and set the sequences.
     Cutover(cutover::Args),
     /// After a cutover with --way-back: stop writes in TranDB, apply the last changes in PostgreSQL, and let that accept writes again.
-    Revert(way_back::Args),
+    Revert(revert::Args),
     /// Compare the checksums of all rows in two idle databases; exit 1 if they differ.
     Verify(Endpoints),
     /// Stop following, remove the import's objects from PostgreSQL, and let it accept writes again.
@@ -53,7 +55,7 @@ pub(crate) fn run(command: Command, global: &Global) -> Result<ExitCode, Failure
     match command {
         Command::Import(args) => import::run(&args, global)?,
         Command::Cutover(args) => cutover::run(&args, global)?,
-        Command::Revert(args) => way_back::revert(&args, global)?,
+        Command::Revert(args) => revert::run(&args, global)?,
         Command::Verify(endpoints) => checksums::verify(&Migration::open(&endpoints, global)?)?,
         Command::Abort { endpoints, confirm } => {
             let migration = Migration::open(&endpoints, global)?;

@@ -1,7 +1,7 @@
-//! Compares the catalogs of the source and the target, because a statement of the dump may succeed with another meaning.
+//! Compares the catalogs of two servers. A statement of the dump may succeed with another meaning, and a later change may reach only one server.
 
 use super::connection::{Connection, Result};
-use super::migration::names_import_object;
+use super::migration::{NAME_PREFIX, names_import_object};
 use super::tables::RELATIONS;
 use crate::output::escaped;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +54,14 @@ fn definitions() -> Vec<String> {
             of_relations("pg_index", "indisvalid AND indrelid")
         ),
         format!(
+            "SELECT indrelid::regclass, 'unique indexes', indexrelid::regclass FROM {}",
+            of_relations("pg_index", "indisvalid AND indisunique AND indrelid")
+        ),
+        format!(
+            "SELECT inhparent::regclass, 'partitions and children', inhrelid::regclass FROM {}",
+            of_relations("pg_inherits", "inhparent")
+        ),
+        format!(
             "SELECT tgrelid::regclass, 'triggers', (tgname, tgenabled, tgtype) FROM {}",
             of_relations("pg_trigger", "NOT tgisinternal AND tgparentid = 0 AND tgrelid")
         ),
@@ -63,14 +71,26 @@ fn definitions() -> Vec<String> {
             of_relations("pg_policy", "polrelid")
         ),
         format!(
-            "SELECT o.oid::regprocedure, 'kind and security', (prokind, prosecdef) FROM {}",
+            "SELECT o.oid::regprocedure, 'kind, security and body', (prokind, prosecdef, CASE WHEN prokind <> 'a' THEN md5(prosrc) END) FROM {}",
             of_users("pg_proc", "pronamespace")
         ),
         "SELECT enumtypid::regtype, 'labels', array_agg(enumlabel ORDER BY enumsortorder) FROM pg_enum GROUP BY enumtypid".to_owned(),
     ]
 }
 
+/// The name of a role. Superusers are alike, and the two servers have different ones.
+fn role(oid: &str) -> String {
+    format!(
+        "coalesce((SELECT CASE WHEN rolsuper THEN 'a superuser' ELSE rolname::text END FROM pg_roles r WHERE r.oid = {oid}), 'PUBLIC')"
+    )
+}
+
 fn privileges() -> Vec<String> {
+    let grant = format!(
+        "format('%s for %s from %s%s;', privilege_type, {}, {}, CASE WHEN is_grantable THEN ' with grant option' END)",
+        role("grantee"),
+        role("grantor")
+    );
     let tables = format!("{RELATIONS} AND relkind IN ('r', 'p', 'v', 'm')");
     let objects = [
         ("c.oid::regclass", "relowner", "relacl", 'r', tables),
@@ -86,15 +106,15 @@ fn privileges() -> Vec<String> {
     ];
     let of_object = |(name, owner, acl, kind, from): (&str, &str, &str, char, String)| {
         [
-            format!("SELECT {name}, 'owner', pg_get_userbyid({owner}) FROM {from}"),
+            format!("SELECT {name}, 'owner', {} FROM {from}", role(owner)),
             format!(
-                "SELECT {name}, 'privileges', unnest(coalesce({acl}, acldefault('{kind}', {owner}))) FROM {from}"
+                "SELECT name, 'privileges', {grant} FROM (SELECT {name}, coalesce({acl}, acldefault('{kind}', {owner})) FROM {from}) o (name, acl), aclexplode(acl)"
             ),
         ]
     };
     let of_columns = format!(
-        "SELECT attrelid::regclass || '.' || quote_ident(attname), 'privileges', unnest(attacl)
-         FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped AND attrelid IN (SELECT c.oid FROM {RELATIONS})"
+        "SELECT attrelid::regclass || '.' || quote_ident(attname), 'privileges', {grant}
+         FROM pg_attribute, aclexplode(attacl) WHERE attnum > 0 AND NOT attisdropped AND attrelid IN (SELECT c.oid FROM {RELATIONS})"
     );
     objects.into_iter().flat_map(of_object).chain([of_columns]).collect()
 }
@@ -122,15 +142,45 @@ pub(super) fn differences(
     let objects = BTreeSet::from_iter(expected.keys().map(|(object, _)| object));
     let keys = expected.keys().chain(found.keys()).filter(|(object, _)| objects.contains(object));
 
-    let none = BTreeSet::new();
+    let (none, own, other) = (BTreeSet::new(), source.server.0, target.server.0);
     let difference = |key @ (object, property): &(String, String)| {
         let [expected, found] = [&expected, &found].map(|facts| facts.get(key).unwrap_or(&none));
         let [lacking, further] = [expected - found, found - expected].map(|values| match values.is_empty() {
             true => "nothing".to_owned(),
             false => Vec::from_iter(values).join(" "),
         });
-        let line = format!("{object}, {property}: only PostgreSQL has {lacking}, only TranDB has {further}");
+        let line = format!("{object}, {property}: only {own} has {lacking}, only {other} has {further}");
         (expected != found).then(|| escaped(&line, 400))
     };
     Ok(BTreeSet::from_iter(keys).into_iter().filter_map(difference).collect())
+}
+
+/// A value that changes with PostgreSQL's schema, but not with a fence. Unlike a dump, it is quick to read.
+pub(super) fn version(postgres: &mut Connection) -> Result<String> {
+    let of_relations = [
+        ("pg_attribute", "attrelid"),
+        ("pg_attrdef", "adrelid"),
+        ("pg_constraint", "conrelid"),
+        ("pg_inherits", "inhrelid"),
+        ("pg_policy", "polrelid"),
+        ("pg_rewrite", "ev_class"),
+        ("pg_sequence", "seqrelid"),
+        ("pg_trigger", &format!("tgname !~ '^{NAME_PREFIX}' AND tgrelid")),
+    ]
+    .map(|(catalog, relation)| {
+        format!("SELECT xmin::text FROM {catalog} WHERE {relation} IN (SELECT c.oid FROM {RELATIONS})")
+    });
+    let of_schemas =
+        [("pg_proc", "pronamespace"), ("pg_type", "typnamespace")].map(|(catalog, namespace)| {
+            format!(
+                "SELECT o.xmin::text FROM {} AND nspname !~ '^{NAME_PREFIX}'",
+                of_users(catalog, namespace)
+            )
+        });
+    postgres.value(&format!(
+        "SELECT sum(hashtextextended(part, 0)) FROM ({} UNION ALL {} UNION ALL SELECT xmin::text FROM pg_enum UNION ALL
+         SELECT (c.oid, relname, relnamespace, relowner, relacl, relpersistence, relrowsecurity, relforcerowsecurity)::text FROM {RELATIONS}) parts (part)",
+        of_relations.join(" UNION ALL "),
+        of_schemas.join(" UNION ALL ")
+    ))
 }

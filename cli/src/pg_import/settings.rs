@@ -13,12 +13,16 @@ const CARRIED: &str = "'TimeZone', 'DateStyle', 'IntervalStyle', 'extra_float_di
     'default_text_search_config', 'default_transaction_isolation', 'standard_conforming_strings', 'transform_null_equals',
     'array_nulls', 'timezone_abbreviations', 'xmloption', 'xmlbinary'";
 
+/// Each setting, with the origin of the value that the session began with.
+fn origins(session: &mut Connection) -> Result<Vec<[String; 2]>> {
+    // `pg_settings` shows the origin only of a current value. This query runs under the user's search path, so it has no operator.
+    session.rows("BEGIN; RESET ALL; SELECT name, source FROM pg_catalog.pg_settings; ROLLBACK")
+}
+
 /// The statements that give a database the server's settings.
 pub(super) fn of_server(source: &Source, database: &str) -> Result<Vec<String>> {
     let mut session = source.connect()?;
-    // `pg_settings` shows the origin only of a current value. This query runs under the user's search path, so it has no operator.
-    let origins =
-        session.rows::<2>("BEGIN; RESET ALL; SELECT name, source FROM pg_catalog.pg_settings; ROLLBACK")?;
+    let origins = origins(&mut session)?;
     let is_of_server = |name: &String| {
         let origin = origins.iter().find(|[known, _]| known == name).map(|[_, origin]| origin.as_str());
         matches!(origin, Some("configuration file" | "command line" | "environment variable" | "global"))
@@ -33,12 +37,12 @@ pub(super) fn of_server(source: &Source, database: &str) -> Result<Vec<String>> 
         .collect())
 }
 
-/// Whether a statement gives the database one of the [`STYLES`].
+/// Whether a statement gives the database one of the [`STYLES`] or a custom setting.
 pub(super) fn sets_style(statement: &str, database: &str) -> bool {
     let setting = statement.strip_prefix(&format!("ALTER DATABASE {database} SET "));
     setting
         .and_then(|rest| rest.split(' ').next())
-        .is_some_and(|name| STYLES.contains(&name.trim_matches('"')))
+        .is_some_and(|name| name.contains('.') || STYLES.contains(&name.trim_matches('"')))
 }
 
 /// The source with the settings under which `pg_dump` writes literals as the import reads them. A pooler may refuse any, so each is set only
@@ -59,8 +63,15 @@ pub(super) fn holds_for_currency(condition: &str, source: &mut Connection) -> Re
     Ok(source.value(&format!("RESET lc_monetary; SELECT {condition}; SET lc_monetary = 'C'"))? == "t")
 }
 
-/// Warns of the locales that TranDB replaces with that of C.
-pub(super) fn warn_of_locales(source: &mut Connection) -> Result {
+/// Warns of the server's styles that the user's own hide, and of the locales that TranDB replaces with that of C.
+pub(super) fn warn_of_omissions(source: &mut Connection) -> Result {
+    for [name, origin] in origins(source)? {
+        if STYLES.contains(&name.as_str()) && ["user", "database user", "client"].contains(&origin.as_str()) {
+            eprintln!(
+                "trandb: warning: the server's {name} is not imported, because this user has its own: if the database does not set it, use another user"
+            );
+        }
+    }
     let query = "SELECT name FROM pg_settings WHERE name IN ('lc_monetary', 'lc_numeric', 'lc_time')
         AND reset_val !~ '^(C|POSIX|en_US)([.].*)?$' ORDER BY 1";
     for name in source.column(query)? {

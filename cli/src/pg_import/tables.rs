@@ -1,6 +1,6 @@
 //! Lists the relations of the source.
 
-use super::connection::{Connection, Result, identifier};
+use super::connection::{Connection, Result, identifier, literal};
 use crate::failure::{Failure, UNAVAILABLE};
 use std::collections::BTreeSet;
 
@@ -66,4 +66,26 @@ pub(super) fn lock(tables: &[Table], source: &mut Connection) -> Result {
         true => Err(Failure::new(UNAVAILABLE, "a table was truncated or rewritten in PostgreSQL")),
         false => Ok(()),
     }
+}
+
+/// The clause of `CREATE PUBLICATION` for the replicated tables.
+pub(super) fn publication_clause(tables: &[Table]) -> String {
+    let replicated = tables.iter().filter(|table| table.is_replicated);
+    let names: Vec<String> = replicated.map(|table| format!("ONLY {}", table.name)).collect();
+    if names.is_empty() { String::new() } else { format!("FOR TABLE {}", names.join(", ")) }
+}
+
+/// Whether a table is in the publication and in the subscription of this name.
+pub(super) fn is_replicated(
+    table: &Table,
+    name: &str,
+    publisher: &mut Connection,
+    subscriber: &mut Connection,
+) -> Result<bool> {
+    let table = literal(&table.name);
+    Ok(publisher.exists(&format!(
+        "pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '{name}' AND prrelid = {table}::regclass"
+    ))? && subscriber.exists(&format!(
+        "pg_subscription_rel JOIN pg_subscription s ON s.oid = srsubid WHERE subname = '{name}' AND srrelid = {table}::regclass"
+    ))?)
 }

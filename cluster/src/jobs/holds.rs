@@ -29,7 +29,7 @@ pub enum LossReason {
     Replicas,
     /// It is a slot's, and the cluster has become a standby, which merges transactions. Needs cluster version 12.
     Standby,
-    /// It is a slot's, and the cluster was recovered from a minority, which may lack transactions. Needs cluster version 12.
+    /// It is a slot's, and the cluster was restored or recovered from a minority, so it may lack transactions. Needs cluster version 12.
     Recovery,
 }
 
@@ -60,7 +60,7 @@ impl LossReason {
             Self::Limit => "was released because it covered too many changes of keyspaces and users",
             Self::Replicas => "was released because a dropped keyspace has lost its replicas",
             Self::Standby => "was released because the cluster became a standby",
-            Self::Recovery => "was released because the cluster was recovered from a minority",
+            Self::Recovery => "was released because the cluster was restored, or recovered from a minority",
         }
     }
 }

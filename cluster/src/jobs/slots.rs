@@ -2,7 +2,7 @@
 //!
 //! One session at a time owns a slot, under a lease. Once another session has taken the slot, the commands of the first are refused.
 
-use super::{Jobs, LossReason};
+use super::{JobCommand, Jobs, LossReason};
 use crate::ids::KeyspaceId;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -149,10 +149,16 @@ impl Jobs {
         self.slots.by_name.keys().filter(|name| self.is_slot_held(name)).cloned().collect()
     }
 
-    /// The names of the slots that were lost for a reason.
-    pub fn slots_lost_for(&self, reason: LossReason) -> Vec<String> {
-        let lost = self.slots.by_name.iter().filter(|(_, slot)| slot.loss == Some(reason));
-        lost.map(|(name, _)| name.clone()).collect()
+    /// The commands that invalidate those slots. Below cluster version 12, a standby and a recovery do not do so by themselves.
+    pub fn slot_invalidations(&self) -> Vec<JobCommand> {
+        let release = |slot: String| JobCommand::Hold { name: slot_hold(&slot), from: None, lasts_ms: 0 };
+        self.held_slots().into_iter().map(release).collect()
+    }
+
+    /// The names of the slots that a standby has lost, or is about to lose.
+    pub fn slots_lost_to_standby(&self) -> Vec<String> {
+        let lost = self.slots.by_name.iter().filter(|(_, slot)| slot.loss == Some(LossReason::Standby));
+        lost.map(|(name, _)| name.clone()).chain(self.held_slots()).collect()
     }
 }
 

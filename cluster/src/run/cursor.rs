@@ -4,7 +4,7 @@
 use super::block::{Block, Child, Entry, Position};
 use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
-use crate::change_records::all_records;
+use crate::change_records::RECORDS;
 use crate::key::after_prefix;
 use crate::timestamp::Timestamp;
 use std::cmp::Reverse;
@@ -111,8 +111,8 @@ impl Cursor {
         {
             let target = match slice.hides(entry.key) {
                 None if entry.timestamp <= slice.upto => break,
-                Some(Hidden::After) if slice.has_records && *entry.key < **all_records().0.as_bytes() => {
-                    Some(all_records().0.as_bytes().to_vec())
+                Some(Hidden::After) if slice.has_records && *entry.key < RECORDS.start[..] => {
+                    Some(RECORDS.start.to_vec())
                 }
                 Some(Hidden::After) => {
                     self.block = None;

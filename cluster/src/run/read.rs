@@ -4,7 +4,7 @@ use super::cursor::Cursor;
 use super::gaps::{self, Gap};
 use super::slice::Hidden;
 use super::{Access, Run, RunError, filter};
-use crate::change_records::AFTER_RECORDS;
+use crate::change_records::RECORDS;
 use crate::key::EncodedKey;
 use crate::mvcc::{StoredVersion, Version};
 use crate::timestamp::Timestamp;
@@ -254,10 +254,8 @@ impl Visible {
             let hidden = run.hides(oldest.key);
             let passed: &[u8] = match (hidden, run.slice()) {
                 (Some(Hidden::Before), _) => &[],
-                (Some(Hidden::After), Some(slice))
-                    if slice.has_records && *oldest.key >= AFTER_RECORDS[..] =>
-                {
-                    &AFTER_RECORDS
+                (Some(Hidden::After), Some(slice)) if slice.has_records && *oldest.key >= RECORDS.end[..] => {
+                    &RECORDS.end
                 }
                 (Some(Hidden::After), Some(slice)) => slice.end.as_bytes(),
                 (Some(Hidden::Prefix(prefix)), _) => prefix,

@@ -4,8 +4,8 @@ use super::SystemState;
 use super::apply::Refusal;
 use crate::ids::{Epoch, NodeId};
 use crate::jobs::{
-    Attempt, Destination, JOB_HOLD_MS, Job, JobCommand, JobSpec, JobState, JobStep, Progress, Publication,
-    StandbyState, job_hold, replicated_name, staged_prefix,
+    Attempt, Destination, JOB_HOLD_MS, Job, JobCommand, JobSpec, JobState, JobStep, LossReason, Progress,
+    Publication, StandbyState, job_hold, replicated_name, staged_prefix,
 };
 use crate::keyspace::{NewKeyspace, is_hidden};
 use crate::metadata::MetadataChange;
@@ -101,8 +101,9 @@ impl SystemState {
                 ));
             }
         }
-        if matches!(spec, JobSpec::Standby(_)) {
-            self.lose_slots(crate::jobs::LossReason::Standby);
+        if spec.read_only_reason().is_some() {
+            let is_standby = matches!(spec, JobSpec::Standby(_));
+            self.lose_slots(if is_standby { LossReason::Standby } else { LossReason::Recovery });
         }
         let job = Job {
             token,

@@ -26,7 +26,7 @@ pub fn last_entry(group: &RecoveredGroup) -> io::Result<Option<LastEntry>> {
     Ok(Some(LastEntry { term: id.term, index: id.index }))
 }
 
-/// Records after which `me` is the group's only member, with `command` as the first thing that it proposes. Without a last entry
+/// Records after which `me` is the group's only member, with `commands` as its first entries. Without a last entry
 /// there is nothing to go on with: then the group's log is forgotten.
 ///
 /// # Errors
@@ -35,7 +35,7 @@ pub fn survive(
     group: PartitionId,
     recovered: &RecoveredGroup,
     me: NodeId,
-    command: Option<Bytes>,
+    commands: Vec<Bytes>,
 ) -> io::Result<Vec<Record>> {
     let record = |kind, term, index, payload| Record { group, kind, term, index, payload };
     let Some(last) = last_entry(recovered)? else {
@@ -45,9 +45,9 @@ pub fn survive(
     let term = voted.map_or(0, |stored| stored.vote.term).max(last.term) + 1;
     let vote = StoredVote { vote: Vote { term, node: Some(me) }, alone_since: Some(last.index) };
     let mut records = vec![record(RecordKind::HardState, term, 0, wire::encode(&vote).into())];
-    if let Some(command) = command {
+    for (command, index) in commands.into_iter().zip(last.index + 1..) {
         let payload = encode_payload(&Payload::Command(command), usize::MAX);
-        records.push(record(RecordKind::Entry, term, last.index + 1, payload));
+        records.push(record(RecordKind::Entry, term, index, payload));
     }
     Ok(records)
 }

@@ -3,7 +3,7 @@
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 
 use crate::catalog::{Object, ObjectId, Table};
-use crate::store::{CATALOG, Put};
+use crate::store::Put;
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
@@ -11,10 +11,6 @@ use trandb_sql_types::error::{Result, SqlError};
 
 /// The keyspace of the puts that write records. It cannot be read.
 pub static CHANGES: LazyLock<Arc<str>> = LazyLock::new(|| "sql-changes".into());
-
-/// The [place](Place) that marks a message, which is stored beside the catalog's version. Unlike other records, messages
-/// count toward the limits of a transaction and of the disk.
-pub const MESSAGES: (&str, &[u8]) = (CATALOG, b"messages");
 
 /// A longer record is stored in several values, each after a byte that says whether it is the last.
 const PIECE_BYTES: usize = 512 << 10;
@@ -40,6 +36,13 @@ pub enum Change {
     /// Of `pg_logical_emit_message`.
     #[serde(rename = "M")]
     Message { is_transactional: bool, prefix: String, content: Bytes },
+}
+
+impl Change {
+    /// Whether its record is [exempt](Place::is_exempt). Only a message comes without a write that is checked.
+    pub fn is_exempt(&self) -> bool {
+        !matches!(self, Self::Message { .. })
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +99,8 @@ impl ChangeRecord {
 pub struct Place<'a> {
     /// The values of a transaction have ascending numbers, from zero.
     pub number: u64,
+    /// It does not count toward the limits of its transaction and of the disk.
+    pub is_exempt: bool,
     /// The keyspace and the key whose partition stores it.
     pub keyspace: &'a str,
     pub key: &'a [u8],
@@ -103,16 +108,23 @@ pub struct Place<'a> {
 
 impl<'a> Place<'a> {
     pub fn put(&self, value: Bytes) -> Put {
-        let key = [&self.number.to_be_bytes()[..], self.keyspace.as_bytes(), &[0], self.key].concat();
+        let key = [
+            &self.number.to_be_bytes()[..],
+            &[self.is_exempt.into()],
+            self.keyspace.as_bytes(),
+            &[0],
+            self.key,
+        ]
+        .concat();
         Put { keyspace: CHANGES.clone(), key: key.into(), value: Some(value), is_new: false }
     }
 
     /// None for a put to another keyspace.
     pub fn of(put: &'a Put) -> Option<Self> {
         let mut rest = (put.keyspace == *CHANGES).then_some(&put.key[..])?;
-        let number = rest.try_get_u64().ok()?;
+        let (number, is_exempt) = (rest.try_get_u64().ok()?, rest.try_get_u8().ok()? != 0);
         let (keyspace, key) = rest.split_at(memchr::memchr(0, rest)?);
-        Some(Self { number, keyspace: str::from_utf8(keyspace).ok()?, key: &key[1..] })
+        Some(Self { number, is_exempt, keyspace: str::from_utf8(keyspace).ok()?, key: &key[1..] })
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::ChangeLog;
 use trandb_sql_catalog::catalog::{AccessData, AccessRecord, Catalog, DatabaseAccess, ObjectId, Table};
-use trandb_sql_catalog::change_log::{Change, ChangeRecord, MESSAGES, Place, definition};
+use trandb_sql_catalog::change_log::{Change, ChangeRecord, Place, definition};
 use trandb_sql_catalog::store::{Begin, CATALOG};
 use trandb_sql_exec::exec::dml::log_written_rows;
 use trandb_sql_exec::kv::catalog::VERSION;
@@ -28,10 +28,6 @@ pub(crate) struct Logged {
 /// Records without a row are stored beside the catalog's version, which every schema change writes.
 const BESIDE_CATALOG: (&str, &[u8]) = (CATALOG, VERSION);
 
-fn home_of(change: &Change) -> (&'static str, &'static [u8]) {
-    if matches!(change, Change::Message { .. }) { MESSAGES } else { BESIDE_CATALOG }
-}
-
 /// A transaction goes on logging a table that it stops publishing, so that a slot notices a change between dropping and creating a publication.
 fn is_logged(table: &Arc<Table>, [own, committed]: [&Catalog; 2]) -> bool {
     own.logs_changes(own.table(table.id).unwrap_or(table))
@@ -44,10 +40,11 @@ impl Open {
     }
 
     async fn append_to_log(&mut self, (keyspace, key): (&str, &[u8]), change: Change) -> Result<()> {
+        let is_exempt = change.is_exempt();
         for value in (ChangeRecord { database: self.catalog.own_database_key(), change }).encode()? {
             let number = self.logged.next;
             self.logged.next += 1;
-            self.store.put_record(Place { number, keyspace, key }.put(value)).await?;
+            self.store.put_record(Place { number, is_exempt, keyspace, key }.put(value)).await?;
         }
         Ok(())
     }
@@ -65,7 +62,7 @@ impl Open {
             self.append_to_log(BESIDE_CATALOG, Change::Definitions(definitions)).await?;
             self.logged.catalog = Some(self.catalog.clone());
         }
-        let home = row.map_or_else(|| home_of(&change), |(table, key)| (&*table.rows.keyspace, key));
+        let home = row.map_or(BESIDE_CATALOG, |(table, key)| (&*table.rows.keyspace, key));
         self.append_to_log(home, change).await
     }
 
@@ -122,11 +119,11 @@ impl Session {
 
     /// Logs a change in a transaction of its own.
     pub(crate) async fn log_at_once(&self, change: Change) -> Result<()> {
-        let (keyspace, key) = home_of(&change);
+        let ((keyspace, key), is_exempt) = (BESIDE_CATALOG, change.is_exempt());
         let record = ChangeRecord { database: self.open_catalog()?.own_database_key(), change };
         let mut store = self.shared.database.begin(Begin::default()).await?;
         for (value, number) in record.encode()?.into_iter().zip(0..) {
-            store.write_all(vec![Place { number, keyspace, key }.put(value)]).await?;
+            store.write_all(vec![Place { number, is_exempt, keyspace, key }.put(value)]).await?;
         }
         store.commit().await
     }

@@ -21,6 +21,7 @@ use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{
     later_built_in, version_7_function, version_8_forms, version_8_function, version_11_function,
+    version_12_function,
 };
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -333,6 +334,13 @@ impl Session {
             {
                 let feature = format!("{feature} in a stored definition below cluster version 8");
                 return Err(SqlError::unsupported(feature));
+            }
+            if !self.shared.database.has_version_12()
+                && let Some(name) = version_12_function(object, &catalog)
+            {
+                return Err(SqlError::unsupported(format!(
+                    "{name} in a stored definition below cluster version 12"
+                )));
             }
             if !self.shared.database.has_version_11() {
                 object.require_version_10(&catalog, version_11_function(object, &catalog))?;

@@ -110,10 +110,10 @@ fn relation(oid: u32) -> Message {
 fn transaction(number: u64) -> [Message; 4] {
     let insert = |relation| Message::Insert { relation, new: vec![Datum::Text(number.to_string().into())] };
     [
-        Message::Begin { commit_lsn: number, time: 0, xid: number as u32 },
+        Message::Begin { commit_lsn: number, time: 1, xid: number as u32 },
         insert(0),
         insert(1),
-        Message::Commit { commit_lsn: number, end_lsn: number + 1, time: 0 },
+        Message::Commit { commit_lsn: number, end_lsn: number + 1, time: 1 },
     ]
 }
 

@@ -119,6 +119,8 @@ pub trait Replication: Send + Sync {
     fn check_position(&self, at: u64) -> BoxFuture<'_, Result<()>>;
     /// The time of a position, in microseconds since 2000.
     fn time_of(&self, at: u64) -> i64;
+    /// A position after which no commit relies on a catalog from before `at`.
+    fn after_catalog_leases(&self, at: u64) -> u64;
 
     fn keyspace_at<'a>(&'a self, name: &'a str, at: u64) -> BoxFuture<'a, Result<u32>>;
     /// The first commit that changed the catalog after `since` and up to `upto`.

@@ -51,11 +51,22 @@ pub struct Timeline {
     pub number: u32,
 }
 
-/// A transaction of the publisher, by its commit LSN and time. The default precedes all.
+/// A transaction of the publisher, by its commit LSN and time. The default says that there was none.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedCommit {
     pub lsn: u64,
     pub time: i64,
+}
+
+impl AppliedCommit {
+    /// Stands for the unknown transactions before a position. They were sent by another slot, or for other publications.
+    pub fn unknown_before(lsn: u64) -> Self {
+        Self { lsn, time: 0 }
+    }
+
+    pub fn is_unknown(self) -> bool {
+        self.time == 0
+    }
 }
 
 /// The position and the statistics of a subscription.
@@ -90,6 +101,12 @@ pub struct Progress {
     /// The position at which it disables itself.
     #[serde(default)]
     pub disable_at_lsn: Option<u64>,
+    /// When the publisher was started, as of the last connection.
+    #[serde(default)]
+    pub publisher_started: Option<String>,
+    /// The commit LSN of the last transaction that was refused because it came from this database.
+    #[serde(default)]
+    pub returned_lsn: u64,
 }
 
 impl Progress {
@@ -123,7 +140,7 @@ impl Progress {
     }
 
     /// Its latest committed value.
-    pub(crate) async fn read(database: &dyn Database, id: ObjectId) -> Result<Self> {
+    pub async fn read(database: &dyn Database, id: ObjectId) -> Result<Self> {
         let value = read_committed(database, vec![progress_key(id)]).await?.pop().flatten();
         value.as_deref().map_or_else(|| Ok(Self::default()), Self::decode)
     }

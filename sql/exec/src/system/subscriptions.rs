@@ -158,7 +158,7 @@ impl<'a> Status<'a> {
             .await?
             .pop()
             .unwrap_or_default();
-        let is_scheduled = subscription.runs_on(&database.cluster_identity());
+        let is_scheduled = subscription.runs_on(&database.cluster_identity()) && !database.is_in_recovery();
         let is_running = is_scheduled && progress.pid != 0 && job.leased_until > Some(database.now());
         Ok(Self { subscription, progress, is_scheduled, is_running })
     }

@@ -4,7 +4,7 @@ mod version_gate;
 
 pub use version_gate::{
     later_built_in, names_function_by_id, version_7_function, version_8_forms, version_8_function,
-    version_11_function,
+    version_11_function, version_12_function,
 };
 
 use super::stored::Stored;

@@ -135,6 +135,8 @@ pub struct Binder<'a> {
     /// The text has got a meaning of release 7e9e899.
     has_legacy_form: Cell<bool>,
     reads_xmin: Cell<bool>,
+    /// The statement reads a view with the positions of replication slots.
+    reads_slots: Cell<bool>,
     row_markers: Cell<row_markers::RowMarkers>,
     /// The statement calls a function of gap filling.
     has_gapfill: Cell<bool>,
@@ -183,6 +185,7 @@ impl<'a> Binder<'a> {
             reading: Cell::default(),
             has_legacy_form: Cell::new(false),
             reads_xmin: Cell::new(false),
+            reads_slots: Cell::new(false),
             row_markers: Cell::default(),
             has_gapfill: Cell::new(false),
             is_materialized_only: false,

@@ -12,6 +12,8 @@ use trandb_sql_types::value::Value;
 
 impl Binder<'_> {
     pub(super) fn system_table(&self, table: &'static SystemTable) -> Result<Query> {
+        self.reads_slots
+            .update(|reads| reads || matches!(table.name, "pg_replication_slots" | "pg_stat_replication"));
         let fields = (1..).zip(table.declared_columns()).map(|(number, (name, ty, domain))| Field {
             source: Some((table.id, number)),
             origin: Origin::Derived,

@@ -107,6 +107,10 @@ impl Replication for Source {
         Timestamp(at).millis() as i64 * 1000 - TO_2000
     }
 
+    fn after_catalog_leases(&self, at: u64) -> u64 {
+        Timestamp(at).plus_millis(trandb_backend::CATALOG_LEASE_MS + trandb_backend::COPY_AGE_MS_MAX).0
+    }
+
     fn keyspace_at<'a>(&'a self, name: &'a str, at: u64) -> BoxFuture<'a, Result<u32>> {
         Box::pin(async move {
             let feeds = self.slot_feeds()?;

@@ -126,6 +126,7 @@ impl Runner {
             }
         };
         drop(running);
+        self.send_notices(client);
         match reply {
             Reply::Done(answer) => send(client, *answer).await,
             Reply::Stream(slot, decoder) => walsender::stream(client, &self.session, &*slot, decoder).await,

@@ -78,6 +78,8 @@ struct Connection<'a> {
     sent: u64,
     /// The position of the last one, as far as this connection knows.
     last_commit: u64,
+    /// `sent` and `last_commit` as of the last keepalive.
+    announced: (u64, u64),
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
     heard_at: Instant,
@@ -92,6 +94,7 @@ impl Connection<'_> {
 
     fn push_keepalive(&mut self) -> Result<()> {
         let reply_requested = self.heard_at.elapsed() >= SILENCE_MAX / 2;
+        self.announced = (self.sent, self.last_commit);
         self.push(&Frame::Keepalive {
             end_lsn: lsn::end(self.sent),
             time: self.session.clock_time(),
@@ -123,7 +126,9 @@ impl Connection<'_> {
                 return Err(SqlError::new(state::PROTOCOL_VIOLATION, "expected a standby status update"));
             };
             self.reported = [written_lsn, flushed_lsn, applied_lsn];
-            self.progress.confirm(lsn::timestamp(flushed_lsn).min(self.sent), self.last_commit);
+            let position = lsn::timestamp(flushed_lsn).min(self.sent);
+            let last_commit = if position <= self.announced.0 { self.announced.1 } else { self.last_commit };
+            self.progress.confirm(position, last_commit);
             if reply_requested {
                 self.push_keepalive()?;
             }
@@ -186,6 +191,7 @@ pub(super) async fn stream(
         progress,
         sent,
         last_commit,
+        announced: (sent, last_commit),
         reported: [0; 3],
         heard_at: Instant::now(),
     };

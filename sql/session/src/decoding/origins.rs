@@ -8,9 +8,10 @@ use super::published::PublishedTables;
 use crate::Session;
 use futures_util::future::{Either, select};
 use std::collections::{BTreeMap, BTreeSet};
-use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_catalog::catalog::subscriptions::{OriginFilter, Subscription};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::store::CATALOG;
+use trandb_sql_exec::kv::TextRow;
 use trandb_sql_exec::kv::replication::Replication;
 use trandb_sql_exec::kv::subscriptions::{
     PROGRESS_KEYS, Progress, SUBSCRIBED_SLOTS, origin_name, progress_key,
@@ -80,30 +81,69 @@ impl Origins {
 
     /// The reason why the subscription's changes must not be sent through the slot.
     async fn refusal(&self, subscription: &Subscription, session: &Session) -> Result<Option<SqlError>> {
-        let (database, name) = (&session.shared.database, &subscription.name);
-        let ask = Box::pin(async {
-            database.connect_to_publisher(&subscription.connection, name).await?.query(SUBSCRIBED_SLOTS).await
-        });
-        let rows = match select(ask, database.sleep(ANSWER_MICROS_MAX)).await {
-            Either::Left((rows, _)) => rows.ok(),
-            Either::Right(_) => None,
-        };
-
-        let Some(rows) = rows else {
-            // The publisher of a dropped subscription may be gone for good.
-            let catalog = session.committed_catalog(false).await?;
-            let exists = catalog.subscriptions().iter().any(|current| current.id == subscription.id);
-            let message = format!(
-                "cannot ask the publisher of subscription \"{name}\" whether its changes would return to it"
-            );
-            let hint = "Retry when it is reachable, or give the pgoutput option origin.";
-            return Ok(exists.then(|| SqlError::new(state::CONNECTION_FAILURE, message).hint(hint)));
+        let (name, catalog) = (&subscription.name, session.committed_catalog(false).await?);
+        let current = catalog.subscriptions().iter().find(|current| current.id == subscription.id);
+        let rows = match ask_publisher(current.unwrap_or(subscription), SUBSCRIBED_SLOTS, session).await {
+            Ok(rows) => rows,
+            Err(error) => return Ok(Some(error)),
         };
         let is_consumer = rows.iter().any(|row| row.get(1).and_then(Option::as_ref) == Some(&self.slot));
         let message = format!("the changes of subscription \"{name}\" would return to their publisher");
         let hint = "Drop one of the two subscriptions, and create the other one again. A consumer that can should set origin = none.";
         Ok(is_consumer.then(|| SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint)))
     }
+}
+
+async fn ask_publisher(subscription: &Subscription, query: &str, session: &Session) -> Result<Vec<TextRow>> {
+    let (database, name) = (&session.shared.database, &subscription.name);
+    let ask = Box::pin(async {
+        database.connect_to_publisher(&subscription.connection, name).await?.query(query).await
+    });
+    if let Either::Left((Ok(rows), _)) = select(ask, database.sleep(ANSWER_MICROS_MAX)).await {
+        return Ok(rows);
+    }
+    let message =
+        format!("cannot ask the publisher of subscription \"{name}\" whether its changes would return to it");
+    let hint = "Retry when it is reachable. If it is gone, give the pgoutput option origin, or create the slot again and copy the tables again.";
+    Err(SqlError::new(state::CONNECTION_FAILURE, message).hint(hint))
+}
+
+/// Refuses the slot with which a publisher copies a table that this database takes from it. The publisher forgets the origin of that copy, so
+/// its rows would return as new ones. It names such a slot after its subscription, the table and its system identifier.
+pub(super) async fn check_table_copy(slot: &str, session: &Session) -> Result<()> {
+    let ["pg", subscriber, "sync", table, system] = slot.split('_').collect::<Vec<_>>()[..] else {
+        return Ok(());
+    };
+    let (Ok(subscriber), Ok(table)) = (subscriber.parse::<u32>(), table.parse::<u32>()) else {
+        return Ok(());
+    };
+    let query = format!(
+        "SELECT nspname, relname, pg_catalog.current_setting('server_version_num')::int >= 160000 FROM pg_catalog.pg_subscription_rel \
+         JOIN pg_catalog.pg_class c ON c.oid = srrelid JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
+         WHERE srsubid = {subscriber} AND srrelid = {table}"
+    );
+    let catalog = session.committed_catalog(false).await?;
+    for own in catalog.subscriptions().iter().filter(|own| own.origin != Some(OriginFilter::Any)) {
+        let timeline = Progress::read(&*session.shared.database, own.id).await?.timeline;
+        if timeline.is_none_or(|timeline| timeline.system != system) {
+            continue;
+        }
+        for row in ask_publisher(own, &query, session).await? {
+            let [Some(schema), Some(name), Some(filters_origins)] = &row[..] else { continue };
+            let mut tables = own.tables.keys().flat_map(|id| catalog.descendants(*id));
+            let is_subscribed =
+                tables.any(|table| table.name == *name && catalog.schema_name(table.schema) == *schema);
+            if is_subscribed && (own.origin.is_none() || filters_origins != "t") {
+                let message = format!(
+                    "the initial copy of table \"{name}\" would return through subscription \"{}\"",
+                    own.name
+                );
+                let hint = "Subscribe with copy_data = false, or let the copy finish before you subscribe in the other direction.";
+                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The subscription whose worker has committed at a position, and how far that has brought it.

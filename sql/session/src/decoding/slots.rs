@@ -2,6 +2,7 @@
 
 use super::command::{Command, PluginOption, SnapshotAction};
 use super::decoder::Decoder;
+use super::origins::check_table_copy;
 use crate::{Answer, Open, Session, Status, failed};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId};
 use trandb_sql_catalog::store::Snapshot;
 use trandb_sql_exec::kv::lsn;
-use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication};
+use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Progress, Replication};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
@@ -127,6 +128,8 @@ impl Session {
             let message = "cannot create logical replication slot in transaction that has performed writes";
             return Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message));
         }
+
+        Box::pin(check_table_copy(name, self)).await?;
 
         // A commit that began before its table was published has logged nothing, so it must be in the slot's snapshot.
         if copy_of.is_none() && !self.committed_catalog(false).await?.publications().is_empty() {
@@ -272,7 +275,7 @@ impl Session {
         Ok(single_row("CREATE_REPLICATION_SLOT", columns))
     }
 
-    async fn start_replication(&self, name: &str, start: u64, options: &[PluginOption]) -> Result<Reply> {
+    async fn start_replication(&mut self, name: &str, start: u64, options: &[PluginOption]) -> Result<Reply> {
         if self.status() != Status::Idle {
             return Err(SqlError::new(
                 state::ACTIVE_SQL_TRANSACTION,
@@ -283,7 +286,17 @@ impl Session {
             return Err(SqlError::unsupported("logical replication with a client encoding other than UTF8"));
         }
         let owned = self.use_slot(name).await?;
-        let (confirmed, start) = (owned.slot().progress.confirmed, lsn::timestamp(start));
+        let (Progress { confirmed, restart, transactions, .. }, start) =
+            (owned.slot().progress, lsn::timestamp(start));
+        // This is no error, because a subscriber does not record a transaction that has changed none of its rows.
+        if transactions > 0 && (1..restart).contains(&start) {
+            let warning = format!(
+                "replication slot \"{name}\" does not send the confirmed transactions between {} and {} again; if its consumer was restored, copy the tables again",
+                Lsn(lsn::end(start)),
+                Lsn(lsn::end(restart))
+            );
+            self.notices.push(("WARNING", warning));
+        }
         let opened = async {
             if start > confirmed {
                 self.replication()?.check_position(start).await?;

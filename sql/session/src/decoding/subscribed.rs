@@ -3,11 +3,12 @@
 use super::history::read_catalog;
 use super::published::PublishedTable;
 use crate::Session;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::{Publication, missing_publication};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_exec::kv::lsn;
+use trandb_sql_exec::kv::replication::LogPosition;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
@@ -30,6 +31,40 @@ fn gap(name: &str, upto: u64) -> SqlError {
         Lsn(lsn::end(upto))
     );
     SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint)
+}
+
+/// Finds the writers that have committed after the creation of a publication, but had checked the catalog before it.
+async fn last_unlogged_commit(
+    (catalog, publication): (&Catalog, &Publication),
+    created_at: u64,
+    session: &Session,
+) -> Result<Option<u64>> {
+    if catalog.has_legacy_decoding() {
+        return Ok(None);
+    }
+    let (history, mut tables) = (session.replication()?, Vec::new());
+    for table in catalog.permanent_tables().filter(|table| catalog.publishing(publication, table).is_some()) {
+        tables.push(history.keyspace_at(&table.rows.keyspace, created_at).await?);
+    }
+    session.wait_for_writers().await?;
+    let upto = history.position().await?.min(history.after_catalog_leases(created_at));
+    let upto = history.next_schema_change(created_at, upto).await?.map_or(upto, |at| at - 1);
+
+    let (mut since, mut unlogged) = (created_at, BTreeSet::new());
+    while since < upto {
+        let (versions, end) = history.row_versions(&tables, since, upto).await?;
+        unlogged.extend(versions.iter().map(|(key, _)| key.at));
+        since = end.or(versions.last().map(|(key, _)| key.at)).unwrap_or(upto);
+    }
+    let mut position = LogPosition::after(created_at);
+    while !unlogged.is_empty() && (position.at < upto || position.key.is_some()) {
+        let (values, end) = history.change_log(Some(&tables), position, upto).await?;
+        for value in values.iter().filter(|value| value.keyspace.is_some()) {
+            unlogged.remove(&value.at);
+        }
+        position = end;
+    }
+    Ok(unlogged.pop_last())
 }
 
 impl Subscribed {
@@ -135,6 +170,11 @@ impl Subscribed {
             }
             if is_replaced || !history.row_versions(&keyspaces, at, created_at).await?.0.is_empty() {
                 return Err(gap(name, created_at));
+            }
+            if let Some(at) =
+                last_unlogged_commit((&later, later.publication(name)?), created_at, session).await?
+            {
+                return Err(gap(name, at));
             }
         }
         Ok(())

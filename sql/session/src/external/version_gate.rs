@@ -9,7 +9,7 @@ use trandb_sql_catalog::catalog::{AccessData, Object};
 use trandb_sql_exec::kv::catalog::key_of;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{
-    names_function_by_id, version_8_forms, version_8_function, version_11_function,
+    names_function_by_id, version_8_forms, version_8_function, version_11_function, version_12_function,
 };
 
 impl CatalogSnapshot {
@@ -44,7 +44,8 @@ impl CatalogSnapshot {
             _ if object.as_table().is_some_and(|table| table.hidden.is_some()) => {
                 Some("an online schema change".to_owned())
             }
-            _ => Some(format!("the correction of {}", self.0.needed_correction(object)?.name())),
+            _ => version_12_function(object, &self.0)
+                .or_else(|| Some(format!("the correction of {}", self.0.needed_correction(object)?.name()))),
         })
     }
 

@@ -48,7 +48,7 @@ impl Pending {
 pub(super) struct Applier {
     /// The publisher has received the current transaction from this database.
     pub(super) has_local_origin: bool,
-    start_positions: StartPositions,
+    pub(super) start_positions: StartPositions,
     relations: BTreeMap<u32, Relation>,
     pending: BTreeMap<u32, Pending>,
     values: usize,

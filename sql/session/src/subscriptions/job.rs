@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, PUBLIC_ROLE};
 use trandb_sql_ddl::SubscriptionChange;
-use trandb_sql_exec::kv::subscriptions::{Progress, StartPositions, start_positions};
+use trandb_sql_exec::kv::subscriptions::{Progress, start_positions};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
 
@@ -41,7 +41,8 @@ impl Session {
     fn take_styles_of_database(&mut self, catalog: &Catalog) -> Result<()> {
         let database = catalog.database_access(catalog.find_database(catalog.database_name())?);
         for (name, value) in database.settings.get(&PUBLIC_ROLE).into_iter().flatten() {
-            if STYLES.iter().any(|style| style.eq_ignore_ascii_case(name)) {
+            let is_custom = name.contains('.') && !name.starts_with("trandb.");
+            if is_custom || STYLES.iter().any(|style| style.eq_ignore_ascii_case(name)) {
                 self.settings.set(name, Some(value))?;
             }
         }
@@ -83,9 +84,20 @@ impl Worker<'_> {
             return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, reason));
         }
         if !self.progress.is_due_to_disable() {
-            let mut stream = Stream::new(Box::pin(self.copy_tables()).await?);
-            if let Err(error) = Box::pin(stream.run(self)).await {
-                return Box::pin(self.stream_failed(error, &stream.position)).await;
+            let catalog = self.session.cached_catalog();
+            let tables = start_positions(&*self.session.shared.database, self.subscription, &catalog).await?;
+            let mut stream = Stream::new(tables);
+            let streamed = match Box::pin(self.copy_tables(&mut stream, &catalog)).await? {
+                Ok(()) => Box::pin(stream.run(self, None)).await,
+                failed => failed,
+            };
+            if let Err(error) = streamed {
+                return Box::pin(self.stream_failed(
+                    error,
+                    &stream.position,
+                    stream.applier.has_local_origin,
+                ))
+                .await;
             }
         }
 
@@ -103,18 +115,22 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Copies the tables that need it. One that fails does not hold up the others.
-    async fn copy_tables(&mut self) -> Result<StartPositions> {
-        let catalog = self.session.cached_catalog();
-        let mut positions =
-            start_positions(&*self.session.shared.database, self.subscription, &catalog).await?;
-        for (id, position) in &mut positions {
-            let (None, Some(table)) = (*position, catalog.table(*id)) else { continue };
-            match self.copy_table(table, &catalog).await {
-                Ok(lsn) => *position = Some(lsn),
+    /// Copies the tables that need it. One that fails does not hold up the others. The inner error is the stream's.
+    async fn copy_tables(&mut self, stream: &mut Stream, catalog: &Catalog) -> Result<Result<()>> {
+        for (id, position) in stream.applier.start_positions.clone() {
+            let (None, Some(table)) = (position, catalog.table(id)) else { continue };
+            let copied = match self.begin_copy(table).await {
+                Ok(snapshot) => match Box::pin(stream.run(self, Some(snapshot.1))).await {
+                    Ok(()) => self.copy_table(snapshot, table, catalog).await,
+                    failed => return Ok(failed),
+                },
+                Err(error) => Err(error),
+            };
+            match copied {
+                Ok(lsn) => drop(stream.applier.start_positions.insert(id, Some(lsn))),
                 Err(error) => {
                     let error = error
-                        .in_function(&format!("the initial copy of table {}", quoted_name(table, &catalog)));
+                        .in_function(&format!("the initial copy of table {}", quoted_name(table, catalog)));
                     self.record(&error, &|progress| progress.sync_errors += 1).await?;
                     if is_transient(&error) || self.subscription.disables_on_error || self.progress.is_stopped
                     {
@@ -123,10 +139,15 @@ impl Worker<'_> {
                 }
             }
         }
-        Ok(positions)
+        Ok(Ok(()))
     }
 
-    async fn stream_failed(&mut self, mut error: SqlError, position: &Position) -> Result<()> {
+    async fn stream_failed(
+        &mut self,
+        mut error: SqlError,
+        position: &Position,
+        has_returned: bool,
+    ) -> Result<()> {
         let lsn = position.commit_lsn;
         if position.transactions > 1 && !is_transient(&error) {
             // The next run commits the transactions of this group one by one, up to the one that fails.
@@ -140,6 +161,9 @@ impl Worker<'_> {
         let count = |progress: &mut Progress| {
             progress.apply_errors += 1;
             progress.failed_lsn = if position.transactions == 1 { lsn } else { 0 };
+            if has_returned {
+                progress.returned_lsn = lsn;
+            }
         };
         self.record(&error, &count).await?;
         Err(error)

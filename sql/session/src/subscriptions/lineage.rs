@@ -16,6 +16,8 @@ pub(super) struct Log {
     pub(super) end_lsn: u64,
     /// Where it has branched from the subscription's timeline. None if it is that one, or does not descend from it.
     pub(super) branch_lsn: Option<u64>,
+    /// When the publisher was started. Without a restart, it cannot have returned to a copy of its files.
+    pub(super) started: Option<String>,
 }
 
 fn diverged(reason: String) -> SqlError {
@@ -27,9 +29,11 @@ fn diverged(reason: String) -> SqlError {
 impl Log {
     /// The reason why the subscription cannot continue with this log.
     pub(super) fn gap(&self, progress: &Progress) -> Option<SqlError> {
-        let (own, stored) = (Lsn(progress.lsn), progress.timeline.as_ref().unwrap_or(&self.timeline));
-        let Timeline { system, number } = &self.timeline;
-        if *system != stored.system {
+        let stored = progress.timeline.as_ref().filter(|_| progress.has_used_slot).unwrap_or(&self.timeline);
+        let (own, Timeline { system, number }) = (Lsn(progress.lsn), &self.timeline);
+        if self.is_of_other_server(progress) && !progress.has_used_slot {
+            None
+        } else if *system != stored.system {
             Some(diverged(format!(
                 "the publisher's system identifier has changed from {} to {system}",
                 stored.system
@@ -52,22 +56,40 @@ impl Log {
             let hint =
                 "Copy the data again, or accept the gap with ALTER SUBSCRIPTION ... SET (slot_name = ...).";
             Some(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint))
+        } else if progress.last_commit.is_some_and(|last| last.is_unknown() && self.slot_lsn < last.lsn)
+            && progress.publisher_started.is_some()
+            && progress.publisher_started != self.started
+        {
+            let message = format!(
+                "the publisher has restarted with its slot before {own}, and no transaction since the last change of the subscription can tell whether it was restored"
+            );
+            let hint = "If it was, empty the tables and create the subscription again. Otherwise run ALTER SUBSCRIPTION ... SET (slot_name = ...).";
+            Some(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint))
         } else {
             None
         }
     }
 
+    /// Whether the subscription's positions mean nothing in it.
+    pub(super) fn is_of_other_server(&self, progress: &Progress) -> bool {
+        progress.timeline.as_ref().is_some_and(|stored| stored.system != self.timeline.system)
+    }
+
     /// Whether [`Self::adopt`] would change nothing.
     pub(super) fn is_adopted(&self, progress: &Progress) -> bool {
-        progress.has_used_slot && progress.timeline.as_ref() == Some(&self.timeline)
+        progress.has_used_slot
+            && progress.timeline.as_ref() == Some(&self.timeline)
+            && progress.publisher_started == self.started
     }
 
     /// Binds a subscription to this log and its slot.
     pub(super) fn adopt(&self, progress: &mut Progress) {
-        if self.slot_lsn > progress.lsn {
+        if self.slot_lsn > progress.lsn || self.is_of_other_server(progress) {
             (progress.lsn, progress.last_commit) = (self.slot_lsn, Some(AppliedCommit::default()));
         }
+        progress.last_commit.get_or_insert(AppliedCommit::unknown_before(progress.lsn));
         (progress.has_used_slot, progress.timeline) = (true, Some(self.timeline.clone()));
+        progress.publisher_started.clone_from(&self.started);
     }
 }
 
@@ -96,7 +118,7 @@ impl Replay {
     /// None if there is nothing to compare.
     pub(super) fn of(progress: &Progress, slot_lsn: u64) -> Option<Self> {
         let last = progress.last_commit.filter(|_| slot_lsn < progress.lsn)?;
-        Some(Self { last, expects_last: last.lsn != 0 && last.lsn >= slot_lsn, end_lsn: progress.lsn })
+        Some(Self { last, expects_last: !last.is_unknown() && last.lsn >= slot_lsn, end_lsn: progress.lsn })
     }
 
     /// Takes the position of a keepalive, or the commit LSN and time of a transaction. Returns whether that lies beyond the replay.
@@ -145,10 +167,25 @@ mod tests {
             ("a", 2, 30, 49, None, "log ends"),
             ("a", 2, 51, 90, None, "slot has advanced"),
         ] {
-            let log = Log { timeline: timeline(system, number), slot_lsn, end_lsn, branch_lsn };
+            let log =
+                Log { timeline: timeline(system, number), slot_lsn, end_lsn, branch_lsn, started: None };
             let found = log.gap(&progress()).map(|error| error.to_string()).unwrap_or_default();
             assert!(found.contains(gap) && found.is_empty() == gap.is_empty(), "{log:?}: {found}");
         }
+    }
+
+    #[test]
+    fn unknown_transactions_must_not_come_again_after_a_restart() {
+        let (last_commit, publisher_started) =
+            (Some(AppliedCommit::unknown_before(40)), Some("1".to_owned()));
+        let progress = Progress { last_commit, publisher_started, ..progress() };
+        for (slot_lsn, started, is_gap) in [(39, "1", false), (40, "2", false), (39, "2", true)] {
+            let (timeline, started) = (timeline("a", 2), Some(started.to_owned()));
+            let log = Log { timeline, slot_lsn, end_lsn: 90, branch_lsn: None, started };
+            assert_eq!(log.gap(&progress).is_some(), is_gap, "{log:?}");
+        }
+        let mut replay = Replay::of(&progress, 30).unwrap();
+        assert_eq!([39, 45].map(|lsn| replay.take(lsn, Some(9)).ok()), [Some(false), None]);
     }
 
     #[test]

@@ -50,7 +50,8 @@ pub(super) fn check_returned_change(table: &Table, catalog: &Catalog) -> Result<
             "the publisher returns changes of table \"{}\" that it has received from this database",
             table.name
         );
-        let hint = "Leave them out with ALTER SUBSCRIPTION ... SET (origin = none).";
+        let hint = "Leave them out with ALTER SUBSCRIPTION ... SET (origin = none). \
+            If the publisher has dropped its own subscription since, empty the tables and create the subscription again.";
         return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
     }
     Ok(())

@@ -29,14 +29,14 @@ pub(super) struct Position {
     pub(super) transactions: usize,
     is_in_transaction: bool,
     /// No transaction that commits here or later is applied.
-    limit: Option<u64>,
+    pub(super) limit: Option<u64>,
     /// Since when there is something to commit.
     pending_since: Option<i64>,
 }
 
 impl Position {
-    pub(super) fn at(lsn: u64, limit: Option<u64>) -> Self {
-        Self { lsn, limit, ..Self::default() }
+    pub(super) fn at(lsn: u64) -> Self {
+        Self { lsn, ..Self::default() }
     }
 
     /// The stream must then commit and end.

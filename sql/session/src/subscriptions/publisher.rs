@@ -118,7 +118,7 @@ impl Publisher {
         session: &mut Session,
     ) -> Result<Option<Log>> {
         let query = format!(
-            "SELECT confirmed_flush_lsn FROM pg_catalog.pg_replication_slots \
+            "SELECT confirmed_flush_lsn, extract(epoch FROM pg_catalog.pg_postmaster_start_time()) FROM pg_catalog.pg_replication_slots \
              WHERE slot_name = {} AND plugin = 'pgoutput' AND confirmed_flush_lsn IS NOT NULL",
             quote_text(&self.slot)
         );
@@ -138,7 +138,9 @@ impl Publisher {
             }
             None => None,
         };
-        Ok(Some(Log { timeline, slot_lsn: first_lsn(&slots, 0)?, end_lsn: first_lsn(&rows, 2)?, branch_lsn }))
+        let (slot_lsn, end_lsn) = (first_lsn(&slots, 0)?, first_lsn(&rows, 2)?);
+        let started = optional(&slots[0], 1).map(str::to_owned);
+        Ok(Some(Log { timeline, slot_lsn, end_lsn, branch_lsn, started }))
     }
 
     /// The slot of the publisher's own subscription that has this origin.
@@ -148,7 +150,9 @@ impl Publisher {
         session: &mut Session,
     ) -> Result<Option<String>> {
         let rows = self.query(SUBSCRIBED_SLOTS, session).await?;
-        let row = rows.iter().find(|row| optional(row, 0).is_some_and(|oid| origin_name(oid) == origin));
+        // The origin of an initial copy ends with the OID of its table.
+        let has_origin = |oid| format!("{origin}_").starts_with(&format!("{}_", origin_name(oid)));
+        let row = rows.iter().find(|row| optional(row, 0).is_some_and(has_origin));
         Ok(row.and_then(|row| optional(row, 1)).map(str::to_owned))
     }
 

@@ -11,7 +11,7 @@ use trandb_sql_catalog::catalog::subscriptions::{SubscribedTables, Subscription}
 use trandb_sql_catalog::store::{CATALOG, Isolation};
 use trandb_sql_ddl::SubscriptionChange;
 use trandb_sql_exec::kv::KvTransaction;
-use trandb_sql_exec::kv::subscriptions::{Progress, copy_key, progress_key};
+use trandb_sql_exec::kv::subscriptions::{AppliedCommit, Progress, copy_key, progress_key};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::SubscriptionStatement;
@@ -190,10 +190,12 @@ impl Session {
         }
 
         if change.adopts_slot {
-            (progress.has_used_slot, progress.timeline) = (false, None);
+            (progress.has_used_slot, progress.publisher_started) = (false, None);
         }
-        if change.adopts_slot || old.is_some_and(|old| old.publications != new.publications) {
-            progress.last_commit = None;
+        if change.adopts_slot
+            || old.is_some_and(|old| (&old.publications, old.origin) != (&new.publications, new.origin))
+        {
+            progress.last_commit = Some(AppliedCommit::unknown_before(progress.lsn));
         }
         progress.is_stopped &= !change.adopts_slot && old.is_some_and(|old| old.connection == new.connection);
         log.iter().for_each(|log| log.adopt(&mut progress));

@@ -4,6 +4,7 @@ use super::apply::Applier;
 use super::lineage::Replay;
 use super::loops::Origins;
 use super::position::Position;
+use super::publisher::Publisher;
 use super::worker::Worker;
 use trandb_sql_catalog::catalog::subscriptions::OriginFilter;
 use trandb_sql_exec::kv::CopyOutput;
@@ -20,7 +21,11 @@ const COPY_RETRY_MICROS: u64 = 5_000_000;
 #[derive(Default)]
 pub(super) struct Stream {
     pub(super) position: Position,
-    applier: Applier,
+    pub(super) applier: Applier,
+    /// The connection, between two calls of [`Self::run`].
+    publisher: Option<Publisher>,
+    /// The beginning of the transaction before which the last call has stopped.
+    deferred: Option<Message>,
     /// Set while the slot sends transactions that have been applied.
     replay: Option<Replay>,
     /// The last transaction that has begun, in this run or an earlier one.
@@ -28,33 +33,58 @@ pub(super) struct Stream {
     origins: Origins,
     /// The current transaction is left out for its origin.
     is_omitted: bool,
-    has_failed_copy: bool,
+    /// A table has yet to be copied.
+    lacks_copy: bool,
     message_times: Option<(i64, i64)>,
     committed_at: i64,
 }
 
 impl Stream {
     pub(super) fn new(tables: StartPositions) -> Self {
-        Self {
-            has_failed_copy: tables.values().any(Option::is_none),
-            applier: Applier::new(tables),
-            ..Self::default()
-        }
+        Self { applier: Applier::new(tables), ..Self::default() }
     }
 
-    /// Returns when a failed copy is due again, when it has passed the transaction of `SKIP`, or at `disable_at_lsn`.
-    pub(super) async fn run(&mut self, worker: &mut Worker<'_>) -> Result<()> {
-        let (database, subscription) = (worker.session.shared.database.clone(), worker.subscription);
+    async fn start(&mut self, worker: &mut Worker<'_>) -> Result<Publisher> {
         let (mut publisher, slot_lsn) = Box::pin(worker.connect()).await?;
         let progress = &worker.progress;
         (self.replay, self.last_commit) = (Replay::of(progress, slot_lsn), progress.last_commit);
-        self.position = Position::at(progress.lsn, progress.disable_at_lsn);
+        self.position = Position::at(progress.lsn);
         let start = if self.replay.is_some() { slot_lsn } else { progress.lsn };
-        publisher.start_streaming(start, subscription, worker.session).await?;
+        publisher.start_streaming(start, worker.subscription, worker.session).await?;
+        Ok(publisher)
+    }
 
+    /// Returns at `until` or `disable_at_lsn`. Without the first, also when a failed copy is due again, or it has passed the transaction of `SKIP`.
+    pub(super) async fn run(&mut self, worker: &mut Worker<'_>, until: Option<u64>) -> Result<()> {
+        let mut publisher = match self.publisher.take() {
+            Some(publisher) => publisher,
+            None => self.start(worker).await?,
+        };
+        self.position.limit = until.into_iter().chain(worker.progress.disable_at_lsn).min();
+        self.lacks_copy = self.applier.start_positions.values().any(Option::is_none);
+        if !self.position.is_at_limit() {
+            self.receive(&mut publisher, worker, until.is_some()).await?;
+        }
+        self.publisher = Some(publisher);
+        Ok(())
+    }
+
+    async fn receive(
+        &mut self,
+        publisher: &mut Publisher,
+        worker: &mut Worker<'_>,
+        must_arrive: bool,
+    ) -> Result<()> {
+        let database = worker.session.shared.database.clone();
         let began = database.now();
+        if let Some(begin) = self.deferred.take() {
+            Box::pin(self.take_message(begin, began, worker)).await?;
+        }
         loop {
-            let output = publisher.connection.receive(self.position.wait_micros(database.now())).await?;
+            let output = match self.position.is_at_limit() {
+                true => CopyOutput::Idle,
+                false => publisher.connection.receive(self.position.wait_micros(database.now())).await?,
+            };
             let (now, is_idle) = (database.now(), matches!(output, CopyOutput::Idle));
             match output {
                 CopyOutput::Data(data) => self.take_frame(Frame::decode(data)?, now, worker).await?,
@@ -71,8 +101,8 @@ impl Stream {
             if self.position.should_commit(now, is_idle, worker.progress.failed_lsn) {
                 Box::pin(self.commit(worker, now)).await?;
                 publisher.connection.confirm(worker.progress.lsn);
-                let is_copy_due = self.has_failed_copy && now.abs_diff(began) >= COPY_RETRY_MICROS;
-                if worker.has_skipped() || is_copy_due || self.position.is_at_limit() {
+                let is_copy_due = self.lacks_copy && now.abs_diff(began) >= COPY_RETRY_MICROS;
+                if self.position.is_at_limit() || !must_arrive && (worker.has_skipped() || is_copy_due) {
                     return Ok(());
                 }
             } else if self.applier.is_full() {
@@ -104,7 +134,7 @@ impl Stream {
                 self.position.keepalive(
                     end_lsn,
                     now,
-                    self.has_failed_copy || now.abs_diff(self.committed_at) >= REPORT_MICROS,
+                    self.lacks_copy || now.abs_diff(self.committed_at) >= REPORT_MICROS,
                 );
                 Ok(())
             }
@@ -127,9 +157,15 @@ impl Stream {
     async fn take_message(&mut self, message: Message, now: i64, worker: &mut Worker<'_>) -> Result<()> {
         match message {
             Message::Begin { commit_lsn, time, .. } => {
-                (self.is_omitted, self.applier.has_local_origin) = (false, false);
+                // A transaction loses its origin when the publisher's own subscription is dropped.
+                let has_returned = commit_lsn == worker.progress.returned_lsn;
+                self.applier.has_local_origin =
+                    has_returned && worker.subscription.origin != Some(OriginFilter::Any);
+                self.is_omitted = false;
                 if self.position.begin(commit_lsn, now)? {
                     self.last_commit = Some(AppliedCommit { lsn: commit_lsn, time });
+                } else if self.position.is_at_limit() {
+                    self.deferred = Some(message);
                 }
                 Ok(())
             }
@@ -138,7 +174,7 @@ impl Stream {
             Message::Origin { name, .. } => {
                 let filter = worker.subscription.origin;
                 self.is_omitted = filter == Some(OriginFilter::None);
-                self.applier.has_local_origin =
+                self.applier.has_local_origin |=
                     filter.is_none() && Box::pin(self.origins.is_local(&name, worker)).await?;
                 Ok(())
             }
@@ -157,7 +193,7 @@ impl Stream {
         let advance = |progress: &mut Progress| {
             (progress.lsn, progress.last_commit, progress.message_times) =
                 (self.position.lsn, self.last_commit, self.message_times);
-            if progress.lsn > progress.failed_lsn && !self.has_failed_copy {
+            if progress.lsn > progress.failed_lsn && !self.lacks_copy {
                 (progress.failed_lsn, progress.last_error) = (0, None);
             }
         };

@@ -6,7 +6,7 @@ use super::publisher::Publisher;
 use crate::Session;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
 use trandb_sql_exec::kv::Fault;
-use trandb_sql_exec::kv::subscriptions::Progress;
+use trandb_sql_exec::kv::subscriptions::{Progress, start_positions};
 use trandb_sql_types::budget::yield_now;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -78,10 +78,27 @@ impl<'a> Worker<'a> {
         if let Some(gap) = log.gap(&self.progress) {
             return self.stop(gap).await;
         }
+        if log.is_of_other_server(&self.progress) {
+            Box::pin(self.forget_copy_positions()).await?;
+            self.commit(&|progress| log.adopt(progress)).await?;
+            return Err(superseded());
+        }
         if !log.is_adopted(&self.progress) {
             self.commit(&|progress| log.adopt(progress)).await?;
         }
         Ok((publisher, log.slot_lsn))
+    }
+
+    /// Lets all changes apply to the copied tables, from the next commit on.
+    async fn forget_copy_positions(&mut self) -> Result<()> {
+        let (catalog, database) = (self.session.cached_catalog(), self.session.shared.database.clone());
+        self.lock_progress().await?;
+        for (table, start) in start_positions(&*database, self.subscription, &catalog).await? {
+            if start.is_some_and(|lsn| lsn != 0) {
+                self.store_start(table, 0).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Stores a gap and fails with it. The publisher's log may grow over the gap, so a later check might miss it.

@@ -2,7 +2,7 @@
 
 use super::catch_up::{rows, written_keys};
 use super::large;
-use super::write::own_version;
+use super::write::{are_identical, own_version};
 use crate::exec::Exec;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -36,16 +36,21 @@ fn differs(table: &Table, index: &Index, old: &[Value], new: &[Value]) -> bool {
     index.needs().filter_map(|column| table.place(column)).any(|place| old[place] != new[place])
 }
 
+/// The stored form of a row that has only the columns of its replica identity.
+fn identity(table: &Table, index: &Index, row: &[Value]) -> Result<Bytes> {
+    let mut values = vec![Value::Null; row.len()];
+    for place in index.needs().filter_map(|column| table.place(column)) {
+        values[place] = row[place].clone();
+    }
+    row_value(table, &values, &[])
+}
+
 /// As much of an old row as identifies it.
 fn old_row(table: &Table, row: &StoredRow) -> Result<LoggedRow> {
-    let Some(index) = table.logged_identity() else {
-        return logged(table, row, row.key.clone(), &row.values);
-    };
-    let mut values = vec![Value::Null; row.values.len()];
-    for place in index.needs().filter_map(|column| table.place(column)) {
-        values[place] = row.values[place].clone();
+    match table.logged_identity() {
+        Some(index) => Ok((row.key.clone(), identity(table, index, &row.values)?)),
+        None => logged(table, row, row.key.clone(), &row.values),
     }
-    Ok((row.key.clone(), row_value(table, &values, &[])?))
 }
 
 /// The row, without pointers to large values that may never be committed under their keys.
@@ -82,7 +87,15 @@ pub(super) async fn update(
 }
 
 async fn log_update(table: &Table, old: &StoredRow, new: &[Value], exec: &mut Exec<'_>) -> Result<()> {
-    let needs_old = table.logged_identity().is_none_or(|index| differs(table, index, &old.values, new));
+    let needs_old = match table.logged_identity() {
+        Some(index) if are_identical(table, index.needs(), &old.values, new) => false,
+        // Equal values can differ, as 1.0 and 1.00 do.
+        Some(index) => {
+            differs(table, index, &old.values, new)
+                || identity(table, index, &old.values)? != identity(table, index, new)?
+        }
+        None => true,
+    };
     let key = row_key(table, new);
     let change = Change::Update {
         table: table.id,

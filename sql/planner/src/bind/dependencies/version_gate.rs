@@ -2,7 +2,7 @@
 
 use super::map_definitions;
 use crate::bind::stored::function_ids;
-use crate::bind::{Binder, Stored, of_row};
+use crate::bind::{Binder, LOG_BYTES, Stored, of_row};
 use regex::Regex;
 use std::sync::LazyLock;
 use trandb_sql_catalog::catalog::{Catalog, Dependent, Object, Routine, Table};
@@ -60,6 +60,11 @@ pub fn version_8_function(object: &Object, catalog: &Catalog) -> Option<String> 
 /// The same for cluster version 11.
 pub fn version_11_function(object: &Object, catalog: &Catalog) -> Option<String> {
     called_built_in(object, catalog, is_version_11_name)
+}
+
+/// The same for cluster version 12.
+pub fn version_12_function(object: &Object, catalog: &Catalog) -> Option<String> {
+    called_built_in(object, catalog, |name| matches!(name, "pg_logical_emit_message" | LOG_BYTES))
 }
 
 /// Whether one of its stored definitions names a function by OID, as those of cluster version 8 do.

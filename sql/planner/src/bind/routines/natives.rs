@@ -17,14 +17,14 @@ fn is_current_lsn(expr: &Expr) -> bool {
 }
 
 impl Binder<'_> {
-    /// Monitoring queries subtract a slot's position from the current LSN, and expect its backlog in bytes. None for any other call.
+    /// Monitoring queries subtract the positions of slots and the current LSN from each other, and expect bytes. None for any other call.
     pub(in crate::bind) fn backlog(&self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
         let [left, right] = args else { return Ok(None) };
         let is_position =
             |expr: &Expr| expr.any(&mut |part| matches!(part.kind, Kind::Column { .. } | Kind::Subplan(_)));
         let is_backlog = [left.ty, right.ty] == [Type::PgLsn; 2]
             && matches!(name, "-" | "pg_wal_lsn_diff")
-            && (left.any(&mut is_current_lsn) || right.any(&mut is_current_lsn))
+            && (self.reads_slots.get() || left.any(&mut is_current_lsn) || right.any(&mut is_current_lsn))
             && is_position(left)
             && is_position(right);
         let natives = &self.environment.calls.natives;

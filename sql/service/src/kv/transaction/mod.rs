@@ -14,8 +14,8 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use trandb_backend::{
-    BeginSession, CATALOG_LEASE_MS, CATALOG_VERSION, CatalogLease, RecordWrite, SessionOp, SessionReply,
-    SessionTransaction, SessionWrite,
+    BeginSession, CATALOG_LEASE_MS, CatalogLease, RecordWrite, SessionOp, SessionReply, SessionTransaction,
+    SessionWrite,
 };
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
@@ -23,7 +23,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_memory::Account;
-use trandb_sql::change_log::{MESSAGES, Place};
+use trandb_sql::change_log::Place;
 use trandb_sql::kv::{KvTransaction, Transactions};
 use trandb_sql::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql::store::{
@@ -269,13 +269,9 @@ impl Transaction {
             }
         }
         let write = |put: Put| match Place::of(&put) {
-            Some(Place { number, keyspace, key }) => {
+            Some(Place { number, is_exempt, keyspace, key }) => {
                 self.logged = self.logged.max(number + 1);
-                let is_message = (keyspace, key) == MESSAGES;
-                // Of the catalog's partitions, slots read only that of its version.
-                let key =
-                    if is_message { Bytes::from_static(CATALOG_VERSION) } else { put.key.slice_ref(key) };
-                let record = Some(RecordWrite { number, is_exempt: !is_message });
+                let (key, record) = (put.key.slice_ref(key), Some(RecordWrite { number, is_exempt }));
                 let (keyspace, condition) = (keyspace.into(), Condition::Any);
                 SessionWrite { keyspace, key, value: put.value, condition, lifetime: None, record }
             }
