@@ -21,7 +21,7 @@ from imports import run  # type: ignore[import-not-found]
 
 CLIENTS = (4, 8, 16)
 LAG_SECONDS_MAX = 2
-PAUSE_SECONDS_MAX = 5
+PAUSE_SECONDS_MAX = 1
 WAIT_SECONDS_MAX = 120
 
 

@@ -152,6 +152,8 @@ pub enum Planted {
     JobsRunUnclaimed,
     /// A subscription commits its position after the rows, in a transaction of its own.
     SubscriptionPositionApart,
+    /// A subscription continues at its position without comparing what its slot sends again.
+    SubscriptionSkipsReplay,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
     /// Deadlock detection does not know which transactions belong to the same SQL session.
@@ -260,6 +262,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("traversal-skips-last-level", Planted::TraversalSkipsLastLevel),
     ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
     ("subscription-position-apart", Planted::SubscriptionPositionApart),
+    ("subscription-skips-replay", Planted::SubscriptionSkipsReplay),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
     ("cached-snapshot", Planted::CachedSnapshot),

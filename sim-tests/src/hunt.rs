@@ -54,6 +54,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::TraversalSkipsLastLevel, "models"),
     (Planted::JobsRunUnclaimed, "models"),
     (Planted::SubscriptionPositionApart, "subscription"),
+    (Planted::SubscriptionSkipsReplay, "subscription"),
     (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
     (Planted::ExclusionChecksUnguarded, "exclusion"),

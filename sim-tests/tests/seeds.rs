@@ -557,6 +557,8 @@ fn a_subscription_that_applies_a_transaction_twice_is_found() {
     assert!(ok, "{report}");
     let (code, report) = exit_of(&[&flags[..], &["--plant", "subscription-position-apart"]].concat());
     assert!(code == Some(1) && report.contains("not applied exactly once"), "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "subscription-skips-replay"]].concat());
+    assert!(code == Some(1) && report.contains("follows a publisher that was rolled back"), "{report}");
 }
 
 /// Three nodes, of which the one in the leader region crashes.

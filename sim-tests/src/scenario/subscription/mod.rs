@@ -1,7 +1,7 @@
 //! A subscription follows a publisher while its worker is replaced, crashes and is cut off. Its tables have no keys, so they would show
-//! a transaction that is applied twice, in part, or not at all.
+//! a transaction that is applied twice, in part, or not at all. It must stop when the publisher is finally rolled back.
 //!
-//! Finds `subscription-position-apart`.
+//! Finds `subscription-position-apart` and `subscription-skips-replay`.
 
 mod publisher;
 
@@ -108,6 +108,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         liveness.whole("after a failure of the subscription").await?;
         catch_up(&mut session, &publisher).await.map_err(|reason| format!("after {failure:?}: {reason}"))?;
     }
+    stop_after_rollback(&mut session, &publisher).await?;
     session.query("DROP SUBSCRIPTION ledger").await.map_err(|failure| failure.to_string())?;
     liveness.ends_well().await
 }
@@ -117,6 +118,25 @@ async fn commit_forever(publisher: Rc<Publisher>) {
         sleep(COMMIT_INTERVAL).await;
         publisher.committed.set(publisher.committed.get() + 1);
     }
+}
+
+/// The publisher returns with other transactions, in a log that is as long as before.
+async fn stop_after_rollback(session: &mut Session, publisher: &Publisher) -> Result<(), String> {
+    publisher.restarts.set(publisher.restarts.get() + 1);
+    publisher.rollbacks.set(publisher.rollbacks.get() + 1);
+    publisher.confirmed_lsn.set(0);
+    let (length, deadline) = (publisher.committed.get(), Instant::now() + CATCH_UP_MAX);
+    while Instant::now() < deadline && publisher.confirmed_lsn.get() <= length + 1 {
+        sleep(AUDIT_INTERVAL).await;
+        if session
+            .query("SELECT state FROM trandb_subscriptions")
+            .await
+            .is_ok_and(|rows| rows[0][0] == "stopped")
+        {
+            return Ok(());
+        }
+    }
+    Err("the subscription follows a publisher that was rolled back".to_owned())
 }
 
 /// Audits the tables until some further transactions are confirmed.

@@ -27,6 +27,8 @@ pub(super) struct Publisher {
     pub(super) subscriber: Cell<Option<IpAddr>>,
     /// Incrementing it ends all streams in the middle of a transaction.
     pub(super) restarts: Cell<u64>,
+    /// Incrementing it changes the commit times of all transactions.
+    pub(super) rollbacks: Cell<i64>,
 }
 
 impl Publisher {
@@ -87,7 +89,7 @@ impl Publisher {
         let mut unsent = [message(b'W', &[0; 3]), xlog_data(&relation(0)), xlog_data(&relation(1))].concat();
         while self.restarts.get() == restarts {
             while next <= self.committed.get() {
-                unsent.extend(transaction(next).iter().flat_map(xlog_data));
+                unsent.extend(transaction(next, self.rollbacks.get() + 1).iter().flat_map(xlog_data));
                 next += 1;
             }
             unsent.extend(copy_data(&Frame::Keepalive { end_lsn: next, time: 0, reply_requested: false }));
@@ -107,13 +109,13 @@ fn relation(oid: u32) -> Message {
     Message::Relation(Relation { oid, schema, name, replica_identity: b'n', columns })
 }
 
-fn transaction(number: u64) -> [Message; 4] {
+fn transaction(number: u64, time: i64) -> [Message; 4] {
     let insert = |relation| Message::Insert { relation, new: vec![Datum::Text(number.to_string().into())] };
     [
-        Message::Begin { commit_lsn: number, time: 1, xid: number as u32 },
+        Message::Begin { commit_lsn: number, time, xid: number as u32 },
         insert(0),
         insert(1),
-        Message::Commit { commit_lsn: number, end_lsn: number + 1, time: 1 },
+        Message::Commit { commit_lsn: number, end_lsn: number + 1, time },
     ]
 }
 

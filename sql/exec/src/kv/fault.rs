@@ -27,6 +27,8 @@ pub enum Fault {
     JobsRunUnclaimed,
     /// A subscription commits its position after the rows, in a transaction of its own.
     SubscriptionPositionApart,
+    /// A subscription continues at its position without comparing what its slot sends again.
+    SubscriptionSkipsReplay,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
     /// A renewal of the catalog copy that is in flight overwrites an invalidation.

@@ -597,6 +597,7 @@ impl Runtime for Source {
             Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
             Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
             Fault::SubscriptionPositionApart => Planted::SubscriptionPositionApart,
+            Fault::SubscriptionSkipsReplay => Planted::SubscriptionSkipsReplay,
             Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
             Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
             Fault::CatalogLogOmitsChanges => Planted::CatalogLogOmitsChanges,

@@ -7,8 +7,8 @@ use super::position::Position;
 use super::publisher::Publisher;
 use super::worker::Worker;
 use trandb_sql_catalog::catalog::subscriptions::OriginFilter;
-use trandb_sql_exec::kv::CopyOutput;
 use trandb_sql_exec::kv::subscriptions::{AppliedCommit, Progress, StartPositions};
+use trandb_sql_exec::kv::{CopyOutput, Fault};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::pgoutput::{Frame, Message};
 
@@ -48,6 +48,7 @@ impl Stream {
         let (mut publisher, slot_lsn) = Box::pin(worker.connect()).await?;
         let progress = &worker.progress;
         (self.replay, self.last_commit) = (Replay::of(progress, slot_lsn), progress.last_commit);
+        self.replay.take_if(|_| worker.session.shared.database.is_planted(Fault::SubscriptionSkipsReplay));
         self.position = Position::at(progress.lsn);
         let start = if self.replay.is_some() { slot_lsn } else { progress.lsn };
         publisher.start_streaming(start, worker.subscription, worker.session).await?;
