@@ -63,6 +63,9 @@ impl Stream {
         };
         self.position.limit = until.into_iter().chain(worker.progress.disable_at_lsn).min();
         self.lacks_copy = self.applier.start_positions.values().any(Option::is_none);
+        if until.is_none() && self.replay.is_none() {
+            publisher.connection.confirm(worker.progress.lsn);
+        }
         if !self.position.is_at_limit() {
             self.receive(&mut publisher, worker, until.is_some()).await?;
         }
@@ -101,7 +104,10 @@ impl Stream {
 
             if self.position.should_commit(now, is_idle, worker.progress.failed_lsn) {
                 Box::pin(self.commit(worker, now)).await?;
-                publisher.connection.confirm(worker.progress.lsn);
+                // Whoever waits for the slot expects the copies too.
+                if !must_arrive {
+                    publisher.connection.confirm(worker.progress.lsn);
+                }
                 let is_copy_due = self.lacks_copy && now.abs_diff(began) >= COPY_RETRY_MICROS;
                 if self.position.is_at_limit() || !must_arrive && (worker.has_skipped() || is_copy_due) {
                     return Ok(());
