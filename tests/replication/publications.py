@@ -336,6 +336,30 @@ def a_switchover_loses_slots_and_names_them(lab):
     second.kill()
 
 
+def assert_that_a_recovery_loses_slots(cluster):
+    cluster.admin.sql("CREATE TABLE t (id int PRIMARY KEY)", "CREATE PUBLICATION p FOR TABLE t", create_slot("outbox"))
+    cluster.admin.through(0).sql("INSERT INTO t VALUES (1)", "TABLE pg_replication_slots", "SELECT pg_sleep(1)")
+    cluster.kill()
+    recover = [cluster.program, "--data-dir", cluster.folder / "node0"]
+    report = subprocess.run([*recover, "--recover-from-minority"], capture_output=True, text=True)
+    [confirmation] = re.findall(r"--recover-from-minority=\w+", report.stdout + report.stderr)
+    subprocess.run([*recover, confirmation], capture_output=True, check=True)
+    cluster.start(0)
+    assert cluster.admin.sql("SELECT id, wal_status FROM t, pg_replication_slots") == [(1, "lost")]
+    cluster.admin.fails("55000", changes("outbox"))
+    cluster.kill()
+
+
+def a_recovery_and_a_restore_lose_slots(lab):
+    original, restored = lab.new_cluster(3), lab.new_cluster(1)
+    original.trandb("backup", "create", lab.folder / "without_slots")
+    restored.admin.sql(create_slot("early"))
+    restored.trandb("restore", lab.folder / "without_slots")
+    assert restored.admin.value("SELECT wal_status FROM pg_replication_slots") == "lost"
+    restored.kill()
+    assert_that_a_recovery_loses_slots(original)
+
+
 def dump_and_restored_database_keep_publications(lab):
     source = lab.cluster.create_database("original")
     source.sql(
@@ -373,6 +397,7 @@ if __name__ == "__main__":
             slot_outlasts_history_splits_and_restarts,
             unused_slot_expires,
             a_switchover_loses_slots_and_names_them,
+            a_recovery_and_a_restore_lose_slots,
             kills_on_both_sides,
         ]
     )

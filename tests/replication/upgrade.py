@@ -11,7 +11,7 @@ from pathlib import Path
 import psycopg
 import subscribed
 from harness import Cluster, eventually, main
-from publications import Pair, changes, create_slot, kinds
+from publications import Pair, assert_that_a_recovery_loses_slots, changes, create_slot, kinds
 
 SCHEMA = "CREATE TABLE accounts (id int PRIMARY KEY, n int); CREATE TABLE history (account int); CREATE TABLE slow (id int PRIMARY KEY, rank int UNIQUE)"
 
@@ -107,5 +107,18 @@ def a_switchover_before_finalize_invalidates_slots(lab):
         cluster.kill()
 
 
+def a_recovery_before_finalize_invalidates_slots(lab):
+    cluster = previous_cluster(lab, 3)
+    upgrade_nodes(lab, cluster)
+    assert_that_a_recovery_loses_slots(cluster)
+
+
 if __name__ == "__main__":
-    main([slots_continue_under_load, a_subscription_continues_with_a_backlog, a_switchover_before_finalize_invalidates_slots])
+    main(
+        [
+            slots_continue_under_load,
+            a_subscription_continues_with_a_backlog,
+            a_switchover_before_finalize_invalidates_slots,
+            a_recovery_before_finalize_invalidates_slots,
+        ]
+    )
