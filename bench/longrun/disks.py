@@ -8,6 +8,7 @@ from typing import NamedTuple
 import psycopg
 from workloads import POSTGRES
 
+from .load import ATTEMPT_SECONDS_MAX
 from .nodes import Cluster, Fault
 from .sql_client import Connection, connect
 
@@ -62,7 +63,7 @@ class Disks:
 
         sick = self.cluster.oracle()
         marker = self.cluster.sync_fault_file(sick, fault.suffix)
-        connections = [connect([port + POSTGRES]) for index, port in enumerate(self.cluster.ports) if index != sick]
+        connections = [connect([port + POSTGRES], timeout_seconds=ATTEMPT_SECONDS_MAX) for index, port in enumerate(self.cluster.ports) if index != sick]
         for connection in connections:
             connection.execute("SET statement_timeout = '500ms'")
 

@@ -126,8 +126,8 @@ def attempt(place: int, port: int, hoarder: User, admin: User, mib: int, seconds
         except (psycopg.Error, OSError) as error:
             steps.append(getattr(error, "sqlstate", None) or "connection_lost")
 
-    with connect([port], admin) as observer:
-        connections = [connect([port], hoarder) for _ in range(way.sessions)]
+    with connect([port], admin, ATTEMPT_SECONDS_MAX) as observer:
+        connections = [connect([port], hoarder, ATTEMPT_SECONDS_MAX) for _ in range(way.sessions)]
         threads = [threading.Thread(target=grow, args=[connection], daemon=True) for connection in connections]
         for thread in threads:
             thread.start()

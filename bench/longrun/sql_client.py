@@ -26,7 +26,7 @@ UNKNOWN_OUTCOME = "40003"
 ADD_TO_BALANCE = "UPDATE accounts SET balance = balance + %s WHERE id = %s"
 
 
-def connect(ports: list[int], user: User = ADMIN) -> Connection:
+def connect(ports: list[int], user: User = ADMIN, timeout_seconds: int = 2) -> Connection:
     return psycopg.connect(
         host=",".join("127.0.0.1" for _ in ports),
         port=",".join(map(str, ports)),
@@ -34,7 +34,7 @@ def connect(ports: list[int], user: User = ADMIN) -> Connection:
         password=user.password,
         dbname=user.database,
         load_balance_hosts="random",
-        connect_timeout=2,
+        connect_timeout=timeout_seconds,
         options=f"-c statement_timeout={ATTEMPT_SECONDS_MAX}s",
         autocommit=True,
     )

@@ -25,7 +25,7 @@ pub(super) struct Publisher {
     pub(super) confirmed_lsn: Cell<u64>,
     /// The node that has last started to stream.
     pub(super) subscriber: Cell<Option<IpAddr>>,
-    /// Incrementing it ends all streams in the middle of a transaction.
+    /// Incrementing it ends the streams of all connections so far, in the middle of a transaction.
     pub(super) restarts: Cell<u64>,
     /// Incrementing it changes the commit times of all transactions.
     pub(super) rollbacks: Cell<i64>,
@@ -40,6 +40,7 @@ impl Publisher {
     }
 
     async fn session(self: Rc<Self>, mut stream: BoxedStream, from: IpAddr) -> io::Result<()> {
+        let restarts = self.restarts.get();
         read_body(&mut stream).await?;
         stream.write_all(&message(b'R', &[0; 4])).await?;
         loop {
@@ -52,8 +53,8 @@ impl Publisher {
                 self.subscriber.set(Some(from));
                 let (reader, writer) = tokio::io::split(stream);
                 return futures_util::future::try_join(
-                    self.receive_status(reader),
-                    self.send_changes(writer, start),
+                    self.receive_status(reader, restarts),
+                    self.send_changes(writer, start, restarts),
                 )
                 .await
                 .map(drop);
@@ -74,18 +75,25 @@ impl Publisher {
         }
     }
 
-    async fn receive_status(&self, mut reader: impl AsyncRead + Unpin) -> io::Result<()> {
+    async fn receive_status(&self, mut reader: impl AsyncRead + Unpin, restarts: u64) -> io::Result<()> {
         loop {
             reader.read_u8().await?;
             let frame = Frame::decode(read_body(&mut reader).await?.into()).map_err(io::Error::other)?;
-            if let Frame::StatusUpdate { flushed_lsn, .. } = frame {
+            if let Frame::StatusUpdate { flushed_lsn, .. } = frame
+                && self.restarts.get() == restarts
+            {
                 self.confirmed_lsn.set(self.confirmed_lsn.get().max(flushed_lsn));
             }
         }
     }
 
-    async fn send_changes(&self, mut writer: impl AsyncWrite + Unpin, start: u64) -> io::Result<()> {
-        let (mut next, restarts) = (start.max(self.confirmed_lsn.get()).max(1), self.restarts.get());
+    async fn send_changes(
+        &self,
+        mut writer: impl AsyncWrite + Unpin,
+        start: u64,
+        restarts: u64,
+    ) -> io::Result<()> {
+        let mut next = start.max(self.confirmed_lsn.get()).max(1);
         let mut unsent = [message(b'W', &[0; 3]), xlog_data(&relation(0)), xlog_data(&relation(1))].concat();
         while self.restarts.get() == restarts {
             while next <= self.committed.get() {
