@@ -75,7 +75,7 @@ impl Connection {
             "SELECT set_config(name, boot_val, false) FROM pg_settings WHERE lower(name) IN ({names}) AND source IN ('user', 'database user');
              SELECT set_config(name, substr(setting, length(name) + 2), false)
              FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) setting, split_part(setting, '=', 1) name
-             WHERE datname = current_database() AND setrole = 0 AND (lower(name) IN ({names}) OR name LIKE '%.%')"
+             WHERE datname = current_database() AND setrole = 0 AND (lower(name) IN ({names}) OR name LIKE '%.%' AND name NOT LIKE 'trandb.%')"
         ))?;
         work(self)?;
         self.execute(SETTINGS)

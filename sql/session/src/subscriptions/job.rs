@@ -115,7 +115,7 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Copies the tables that need it. One that fails does not hold up the others. The inner error is the stream's.
+    /// Runs the pending initial copies, and continues after a failed one. An error of the stream is returned as the inner result.
     async fn copy_tables(&mut self, stream: &mut Stream, catalog: &Catalog) -> Result<Result<()>> {
         for (id, position) in stream.applier.start_positions.clone() {
             let (None, Some(table)) = (position, catalog.table(id)) else { continue };

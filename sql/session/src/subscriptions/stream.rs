@@ -104,7 +104,7 @@ impl Stream {
 
             if self.position.should_commit(now, is_idle, worker.progress.failed_lsn) {
                 Box::pin(self.commit(worker, now)).await?;
-                // Whoever waits for the slot expects the copies too.
+                // Clients that poll the slot's confirmed position expect the initial copies to be complete.
                 if !must_arrive {
                     publisher.connection.confirm(worker.progress.lsn);
                 }
