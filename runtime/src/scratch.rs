@@ -1,6 +1,9 @@
 //! Files for what does not fit into memory and need not outlive whoever made it: rows that a statement sorts, for one.
 //!
 //! A file has no name, so nothing is left of it when its node dies. What is in it is encrypted with a key that nobody keeps.
+//!
+//! The files share a disk with the log, whose syncs wait while the kernel writes back or discards hundreds of megabytes at once. So
+//! large files are synced and truncated in small steps, which take at most half of the disk's time.
 
 use crate::cipher::Cipher;
 use crate::disk::space;
@@ -12,6 +15,8 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// The threads that read and write all files.
 const THREADS_MAX: usize = 4;
@@ -21,6 +26,13 @@ const FREE_PART: u64 = 20;
 
 /// The files that may be open at once.
 const FILES_MAX: u64 = 4096;
+
+/// While all files together are this small, they stay in the page cache.
+const CACHED_BYTES_MAX: u64 = 16 << 20;
+
+/// The bytes of one paced sync, and of one paced truncation.
+const SYNC_STEP: u64 = 1 << 20;
+const TRUNCATE_STEP: u64 = 8 << 20;
 
 /// Why something was not kept, or is not there.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +64,9 @@ pub struct Scratch {
     usage: Mutex<BTreeMap<Option<u64>, Usage>>,
     random: Random,
     threads: Pool,
+    /// One thread each, so that the pace holds for the whole node.
+    writeback: Pool,
+    reclaim: Pool,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
@@ -84,19 +99,26 @@ pub struct ScratchFile {
     user: Option<u64>,
     sealed: Arc<Mutex<Sealed>>,
     used: u64,
+    /// The value of `used` when the last sync was requested.
+    synced: u64,
+    syncing: Option<oneshot::Receiver<io::Result<()>>>,
 }
 
 impl Scratch {
     /// Files in that directory, with so many bytes together at the most, and so many that stay free on the disk.
     pub fn new(directory: PathBuf, bytes_max: u64, free_min: u64, random: Random) -> Arc<Self> {
         let threads = Pool::threads("trandb-scratch", THREADS_MAX, true);
-        Arc::new(Self { directory, bytes_max, free_min, usage: Mutex::default(), random, threads })
+        let [writeback, reclaim] =
+            ["trandb-writeback", "trandb-reclaim"].map(|it| Pool::threads(it, 1, true));
+        let usage = Mutex::default();
+        Arc::new(Self { directory, bytes_max, free_min, usage, random, threads, writeback, reclaim })
     }
 
     /// A new file of a user, which is created when something is written.
     pub fn file(self: &Arc<Self>, user: Option<u64>) -> ScratchFile {
         let sealed = Sealed { cipher: Cipher::temporary(&self.random), file: None, end: 0 };
-        ScratchFile { scratch: self.clone(), user, sealed: Arc::new(Mutex::new(sealed)), used: 0 }
+        let sealed = Arc::new(Mutex::new(sealed));
+        ScratchFile { scratch: self.clone(), user, sealed, used: 0, synced: 0, syncing: None }
     }
 
     fn usage(&self) -> MutexGuard<'_, BTreeMap<Option<u64>, Usage>> {
@@ -110,8 +132,8 @@ impl Scratch {
         space.free.checked_sub(free_min + bytes).ok_or(ScratchError::NoRoom(free_min))
     }
 
-    /// Counts what is about to be written.
-    fn take(&self, user: Option<u64>, more: Usage) -> Result<(), ScratchError> {
+    /// Counts what is about to be written, and returns the size of all files.
+    fn take(&self, user: Option<u64>, more: Usage) -> Result<u64, ScratchError> {
         let room = self.room_after(more.bytes)?;
         let mut usage = self.usage();
         let (bytes, files) = usage.values().fold((0, 0), |sum, one| (sum.0 + one.bytes, sum.1 + one.files));
@@ -126,7 +148,7 @@ impl Scratch {
             return Err(ScratchError::Share);
         }
         usage.insert(user, own);
-        Ok(())
+        Ok(bytes + more.bytes)
     }
 
     fn release_file(&self, user: Option<u64>, bytes: u64) {
@@ -145,10 +167,26 @@ impl ScratchFile {
     /// See [`ScratchError`].
     pub async fn write(&mut self, bytes: Vec<u8>) -> Result<Place, ScratchError> {
         let count = (bytes.len() as u64).max(1);
-        self.scratch.take(self.user, Usage { bytes: count, files: (self.used == 0).into() })?;
+        let total = self.scratch.take(self.user, Usage { bytes: count, files: (self.used == 0).into() })?;
         self.used += count;
         let scratch = self.scratch.clone();
-        self.run(move |sealed| sealed.write(&scratch, &bytes)).await
+        let (place, file) = self.run(move |sealed| sealed.write(&scratch, &bytes)).await?;
+        if total > CACHED_BYTES_MAX && self.used - self.synced >= SYNC_STEP {
+            self.start_sync(file).await?;
+        }
+        Ok(place)
+    }
+
+    /// Waits for the previous sync only, so the writer produces the next step meanwhile.
+    async fn start_sync(&mut self, file: Arc<File>) -> io::Result<()> {
+        if let Some(previous) = self.syncing.take() {
+            previous.await.map_err(io::Error::other)??;
+        }
+        let (reply, outcome) = oneshot::channel();
+        (self.synced, self.syncing) = (self.used, Some(outcome));
+        // If nobody receives a failure, a read of the lost bytes fails to authenticate them.
+        self.scratch.writeback.submit(move || paced(|| drop(reply.send(file.sync_data()))));
+        Ok(())
     }
 
     /// Reads what was written at once.
@@ -176,11 +214,33 @@ impl Drop for ScratchFile {
     fn drop(&mut self) {
         if self.used > 0 {
             self.scratch.release_file(self.user, self.used);
-            // Closing a large file takes long.
             let sealed = self.sealed.clone();
-            self.scratch
-                .threads
-                .submit(move || sealed.lock().unwrap_or_else(PoisonError::into_inner).file = None);
+            let take = move || sealed.lock().unwrap_or_else(PoisonError::into_inner).file.take();
+            match self.synced {
+                0 => self.scratch.threads.submit(move || drop(take())),
+                size => {
+                    self.scratch.reclaim.submit(move || take().into_iter().for_each(|it| shrink(&it, size)))
+                }
+            }
+        }
+    }
+}
+
+/// Uses the disk, and then leaves it to others for as long.
+#[allow(clippy::disallowed_methods, reason = "runs on a thread of its own, and never in the simulation")]
+fn paced<T>(step: impl FnOnce() -> T) -> T {
+    let begun = Instant::now();
+    let result = step();
+    std::thread::sleep(begun.elapsed());
+    result
+}
+
+/// Frees a file's blocks step by step. After an error, closing the file frees the rest.
+fn shrink(file: &File, mut size: u64) {
+    while size > 0 {
+        size = size.saturating_sub(TRUNCATE_STEP);
+        if paced(|| file.set_len(size)).is_err() {
+            return;
         }
     }
 }
@@ -188,21 +248,21 @@ impl Drop for ScratchFile {
 /// An encrypted file.
 struct Sealed {
     cipher: Cipher,
-    file: Option<File>,
+    file: Option<Arc<File>>,
     end: u64,
 }
 
 impl Sealed {
-    fn write(&mut self, scratch: &Scratch, plain: &[u8]) -> io::Result<Place> {
+    fn write(&mut self, scratch: &Scratch, plain: &[u8]) -> io::Result<(Place, Arc<File>)> {
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(open(&scratch.directory, &scratch.random)?),
+            none => none.insert(Arc::new(open(&scratch.directory, &scratch.random)?)),
         };
         let sealed = self.cipher.seal(&[], &[], plain);
         file.write_all_at(&sealed, self.end)?;
         let place = Place { from: self.end, length: sealed.len() };
         self.end += sealed.len() as u64;
-        Ok(place)
+        Ok((place, file.clone()))
     }
 
     fn read(&self, place: Place) -> io::Result<Vec<u8>> {

@@ -32,3 +32,21 @@ fn a_user_leaves_bytes_and_files_for_the_others() {
         assert!(matches!(scratch.take(None, step), Err(ScratchError::Full(_) | ScratchError::TooMany)));
     }
 }
+
+#[tokio::test]
+async fn only_large_amounts_are_synced_and_their_space_is_freed() {
+    let home = tempfile::tempdir().unwrap();
+    let scratch = Scratch::new(home.path().to_owned(), u64::MAX, 0, Random::seeded(1));
+    let (mut file, block) = (scratch.file(None), vec![7; SYNC_STEP as usize]);
+    let mut places = Vec::new();
+    while file.used < CACHED_BYTES_MAX + 3 * SYNC_STEP {
+        places.push(file.write(block.clone()).await.unwrap());
+        assert_eq!(file.synced, if file.used > CACHED_BYTES_MAX { file.used } else { 0 });
+    }
+    assert!(file.read(places[0]).await.unwrap() == block);
+
+    let handle = file.sealed.lock().unwrap().file.clone().unwrap();
+    drop(file);
+    scratch.reclaim.run(|| Ok(())).await.unwrap();
+    assert_eq!(handle.metadata().unwrap().len(), 0);
+}
