@@ -485,9 +485,14 @@ fn a_cluster_serves_with_stalled_and_slow_disks() {
 #[test]
 #[ignore = "long/searches"]
 fn further_seeds_with_stalled_and_slow_disks_hold() {
-    for scenario in
-        ["stalled_disk", "slow_disk", "slow_disk_beside_probation", "flapping_disk", "all_disks_slow"]
-    {
+    for scenario in [
+        "stalled_disk",
+        "slow_disk",
+        "slow_disk_beside_probation",
+        "flapping_disk",
+        "all_disks_slow",
+        "all_disks_stalled",
+    ] {
         let (ok, report) = simulate(&["--scenario", scenario, "--seeds", "1..5", "--jobs", "1"]);
         assert!(ok, "{scenario}: {report}");
     }

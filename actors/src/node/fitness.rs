@@ -14,7 +14,7 @@ use trandb_controller::{Fitness, Sample};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::wal::{Record, RecordKind};
 
-/// Between two samples. An unfit node waits as long before it steps aside, because the others may be about to report the same.
+/// Between two samples.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the node stops.
@@ -22,7 +22,6 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
     let (announce, mut is_unfit) = watch::channel(false);
     let step_aside = async {
         while is_unfit.wait_for(|is_unfit| *is_unfit).await.is_ok() {
-            sleep(INTERVAL).await;
             tokio::select! {
                 biased;
                 _ = async { is_unfit.wait_for(|is_unfit| !is_unfit).await.is_ok() } => {}

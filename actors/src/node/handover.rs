@@ -19,6 +19,10 @@ const TRANSFER_MAX: Duration = Duration::from_secs(5);
 /// How often it is looked at what is still led here, and who may lead it.
 const LOOK: Duration = Duration::from_millis(100);
 
+/// How long the others must have been fitter before an unfit leader steps aside. Disks often stall and recover together, and the verdicts
+/// of their nodes differ by a sample and a heartbeat.
+const FITTER_FOR: Duration = Duration::from_millis(600);
+
 /// Gives every group that this node leads to another replica that is up and may lead. Ends early when there is none.
 pub(super) async fn hand_over(context: &NodeContext) {
     let _ = tokio::time::timeout(HAND_OVER_MAX, give_away(context, Scope::Led)).await;
@@ -45,11 +49,16 @@ async fn give_away(context: &NodeContext, scope: Scope) {
     let begun = Instant::now();
     let mut handover = Handover::default();
     let mut under_way = FuturesUnordered::new();
+    let mut outranked_since = BTreeMap::new();
     loop {
         let (mut led, mut fit) = (led(context), successors(context));
         let routes = context.routes.borrow().clone();
         if scope == Scope::WhileUnfit {
             led.retain(|&group, _| context.steps_aside(context.node, group));
+            outranked_since.retain(|group, _| led.contains_key(group));
+            led.retain(|&group, _| {
+                outranked_since.entry(group).or_insert_with(Instant::now).elapsed() >= FITTER_FOR
+            });
             fit.retain(|&node| context.is_fitter(&routes, node, context.node));
         }
         let is_fit = |node: &NodeId| context.is_fit(&routes, *node) && fit.contains(node);

@@ -104,6 +104,7 @@ pub const SCENARIOS: &[Scenario] = &[
     sick_disks::FLAPPING,
     sick_disks::BESIDE_PROBATION,
     sick_disks::ALL_SLOW,
+    sick_disks::ALL_STALLED,
     leadership_transfer::SCENARIO,
     followers_restart_in_lease::SCENARIO,
     crash_during_demotion::SCENARIO,

@@ -55,6 +55,14 @@ pub(super) const ALL_SLOW: Scenario = Scenario {
     script: |cluster, plan, board| -> Script { Box::pin(all_slow(cluster, plan, board)) },
 };
 
+/// All disks stall at about the same time, as when the nodes share one.
+pub(super) const ALL_STALLED: Scenario = Scenario {
+    name: "all_disks_stalled",
+    about: "all disks stall together and recover: leaders stay",
+    plan: light_plan,
+    script: |cluster, plan, board| -> Script { Box::pin(all_stalled(cluster, plan, board)) },
+};
+
 const NODES: usize = 3;
 
 /// Long enough for the leaders of a new cluster to reach their places.
@@ -77,6 +85,9 @@ const STALL: Duration = Duration::from_secs(9);
 
 /// Just long enough to make a node unfit.
 const SHORT_STALL: Duration = Duration::from_secs(2);
+
+/// From the stall of the oracle's disk until that of the others.
+const STALL_OFFSET: Duration = Duration::from_millis(250);
 
 const SLOW_SYNC: Duration = Duration::from_millis(250);
 
@@ -189,6 +200,25 @@ async fn beside_probation(cluster: Cluster, plan: Plan, board: Board) -> turmoil
     expect_no_leader_on(&cluster, &liveness, sick).await?;
 
     cluster.host(sick).disk_delay().slow(Duration::ZERO);
+    liveness.ends_well().await
+}
+
+async fn all_stalled(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
+    let (liveness, first) = form(&cluster, &plan, &board).await?;
+    let before = terms(&liveness).await?;
+
+    cluster.host(first).disk_delay().stall(SHORT_STALL + STALL_OFFSET);
+    sleep(STALL_OFFSET).await;
+    for node in others(first) {
+        cluster.host(node).disk_delay().stall(SHORT_STALL);
+    }
+    sleep(SHORT_STALL + CALM).await;
+    let health = liveness.view(first).await?.health;
+    if health.details.iter().filter(|line| line.contains("is unfit to lead")).count() != NODES {
+        return Err(format!("not all nodes are unfit after their disks have stalled: {health:?}").into());
+    }
+    await_fit(&liveness, Instant::now() + UNFIT_MAX).await?;
+    expect_stable(&liveness, &before, 0, "when all disks stall together").await?;
     liveness.ends_well().await
 }
 
