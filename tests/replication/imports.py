@@ -163,6 +163,32 @@ def a_revert_names_what_it_would_lose(lab):
     assert source.sql("SELECT * FROM later, cache, lo_get(8)") == [(2, 5, b"")]
 
 
+def a_revert_compares_whole_definitions(lab):
+    schema = """
+        CREATE TABLE t (id serial PRIMARY KEY, n int DEFAULT 1 CONSTRAINT small CHECK (n < 5), m int, label varchar(9), other int CONSTRAINT link REFERENCES t);
+        CREATE INDEX partial ON t (id) WHERE n > 1; CREATE INDEX plain ON t (n); CREATE VIEW v AS SELECT id FROM t WHERE n > 1;
+        CREATE ROLE defined_reader; CREATE POLICY p ON t USING (n > 1); CREATE POLICY q ON t USING (true)"""
+    source, target, _ = moved_with_a_way_back(lab, "defined", schema)
+    migration = {
+        "public.v, query": "CREATE OR REPLACE VIEW v AS SELECT id FROM t WHERE n > 2 AND label IN ('a', 'b')",
+        "default or generation of n": "ALTER TABLE t ALTER n SET DEFAULT 2, ALTER label SET DEFAULT 'a'",
+        "check small": "ALTER TABLE t DROP CONSTRAINT small, ADD CONSTRAINT small CHECK (n BETWEEN 0 AND 6)",
+        "predicate of public.partial": "DROP INDEX partial; CREATE INDEX partial ON t (id) WHERE m > 1",
+        "public.plain, table, columns": "DROP INDEX plain; CREATE INDEX plain ON t (m)",
+        "foreign keys": "ALTER TABLE t DROP CONSTRAINT link, ADD CONSTRAINT link FOREIGN KEY (other) REFERENCES t ON DELETE CASCADE",
+        "USING of p": "ALTER POLICY p ON t USING (n >= 1)",
+        "roles of policies": "ALTER POLICY q ON t TO defined_reader",
+        "label, collation": 'ALTER TABLE t ADD COLUMN sorted_label text COLLATE "C"',
+        "increment": "ALTER SEQUENCE t_id_seq INCREMENT 2",
+        "default privileges": "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO defined_reader",
+    }
+    target.sql(*migration.values())
+    report = run(lab, "revert", source, fails="the schemas differ").stderr
+    assert not [finding for finding in migration if finding not in report], report
+    source.sql(*migration.values())
+    assert "warning" not in run(lab, "revert", source).stderr
+
+
 def a_revert_can_overwrite_what_postgres_cannot_apply(lab):
     schema = "CREATE TABLE log (n int, doc json); ALTER TABLE log REPLICA IDENTITY FULL; INSERT INTO log VALUES (1, '{}')"
     source, target, report = moved_with_a_way_back(lab, "stuck", schema)
@@ -372,7 +398,8 @@ def lists_problems_before_it_changes_anything(lab):
 def compares_the_schema(lab):
     source = lab.postgres.create_database("every_kind")
     source.sql((ROOT / "tests/catalogs/schema.sql").read_text())
-    assert "differs" not in run(lab, "import", source).stderr
+    assert "differ" not in run(lab, "import", source, "--follow", "--detach").stderr
+    assert "compare" not in run(lab, "cutover", source, "--verify-first").stderr
 
     # The view is left out, because its column has no type in TranDB.
     source = lab.postgres.create_database("with_xml")
@@ -536,6 +563,7 @@ if __name__ == "__main__":
           keeps_literals_grantors_floats_and_results_in_the_time_zone, reverts_to_postgres_without_loss,
           abort_does_not_bypass_the_way_back,
             a_revert_names_what_it_would_lose,
+            a_revert_compares_whole_definitions,
             a_revert_can_overwrite_what_postgres_cannot_apply,
             a_move_continues_after_switchovers,
             a_copy_of_the_source_is_not_taken_for_it,

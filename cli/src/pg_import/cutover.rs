@@ -9,8 +9,8 @@ use super::dump::Dump;
 use super::migration::{Endpoints, Migration};
 use super::tables::{self, Table};
 use super::{
-    copy, fence, fingerprint, follow, import, large_objects, late_writes, schema_comparison, stray_writes,
-    way_back,
+    copy, expression_comparison, fence, fingerprint, follow, import, large_objects, late_writes,
+    schema_comparison, stray_writes, way_back,
 };
 use crate::args::Global;
 use crate::confirm::Confirm;
@@ -171,7 +171,8 @@ impl<'a> Cutover<'a> {
             table.is_replicated = tables::is_replicated(table, name, &mut source, &mut target)?;
         }
         let sequences = tables::imported('S', &mut source, &mut target)?;
-        let differences = schema_comparison::differences(dump.has_owners, &mut source, &mut target)?;
+        let mut differences = schema_comparison::differences(dump.has_owners, &mut source, &mut target)?;
+        differences.extend(expression_comparison::differences(&mut source, &mut target)?);
         if !differences.is_empty() {
             let message = fingerprint::listed("the schemas differ", &differences);
             if !args.skip_missing && (imported.starts_with(follow::COMPLETE) || !changes.is_empty()) {

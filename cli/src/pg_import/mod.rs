@@ -9,6 +9,7 @@ mod connection;
 mod copy;
 mod cutover;
 mod dump;
+mod expression_comparison;
 mod fence;
 mod fingerprint;
 mod follow;

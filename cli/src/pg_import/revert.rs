@@ -5,7 +5,10 @@ use super::connection::{Connection, Result, literal, retry, sleep};
 use super::dump::Dump;
 use super::migration::{Endpoints, Migration};
 use super::tables::{self, Table};
-use super::{copy, fence, fingerprint, follow, large_objects, late_writes, schema_comparison, way_back};
+use super::{
+    copy, expression_comparison, fence, fingerprint, follow, large_objects, late_writes, schema_comparison,
+    way_back,
+};
 use crate::args::Global;
 use crate::confirm::Confirm;
 use crate::failure::{FAILED, Failure};
@@ -173,7 +176,8 @@ impl Revert<'_> {
     }
 
     fn compare_schemas(&mut self, has_owners: bool) -> Result {
-        let differences = schema_comparison::differences(has_owners, &mut self.trandb, self.postgres)?;
+        let mut differences = schema_comparison::differences(has_owners, &mut self.trandb, self.postgres)?;
+        differences.extend(expression_comparison::differences(self.postgres, &mut self.trandb)?);
         if !differences.is_empty() {
             let message = fingerprint::listed("the schemas differ", &differences);
             if !self.args.allow_schema_differences {

@@ -16,6 +16,14 @@ fn literals(expression: &str) -> String {
     )
 }
 
+/// The names of a table's columns, from an array of their numbers.
+fn column_names(table: &str, numbers: &str) -> String {
+    format!(
+        "ARRAY(SELECT attname::text FROM unnest({numbers}) WITH ORDINALITY k (number, nth)
+         LEFT JOIN pg_attribute ON attrelid = {table} AND attnum = number ORDER BY nth)"
+    )
+}
+
 fn of_users(catalog: &str, namespace: &str) -> String {
     format!(
         "{catalog} o JOIN pg_namespace n ON n.oid = {namespace} WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
@@ -40,6 +48,14 @@ fn definitions() -> Vec<String> {
                 (format_type(atttypid, atttypmod), attnotnull, atthasdef, attidentity, attgenerated) FROM {columns}"
         ),
         format!(
+            "SELECT attrelid::regclass || '.' || quote_ident(attname), 'collation', (SELECT collname FROM pg_collation c WHERE c.oid = attcollation)
+             FROM {columns} AND attcollation <> (SELECT typcollation FROM pg_type t WHERE t.oid = atttypid)"
+        ),
+        format!(
+            "SELECT seqrelid::regclass, 'type, increment, limits and cycle', (seqtypid::regtype, seqincrement, seqmin, seqmax, seqcycle) FROM {}",
+            of_relations("pg_sequence", "seqrelid")
+        ),
+        format!(
             "SELECT adrelid::regclass, 'literals of defaults', {} FROM {}",
             literals("pg_get_expr(adbin, adrelid)"),
             of_relations("pg_attrdef", "adrelid")
@@ -50,7 +66,14 @@ fn definitions() -> Vec<String> {
             of_relations("pg_constraint", "conparentid = 0 AND conislocal AND contype IN ('c', 'f', 'p', 'u', 'x') AND conrelid")
         ),
         format!(
-            "SELECT indexrelid::regclass, 'table and uniqueness', (indrelid::regclass, indisunique, indpred IS NULL) FROM {}",
+            "SELECT conrelid::regclass, 'foreign keys', (conname, {}, confrelid::regclass, {}, confupdtype, confdeltype, confmatchtype) FROM {}",
+            column_names("conrelid", "conkey"),
+            column_names("confrelid", "confkey"),
+            of_relations("pg_constraint", "conparentid = 0 AND contype = 'f' AND conrelid")
+        ),
+        format!(
+            "SELECT indexrelid::regclass, 'table, columns and uniqueness', (indrelid::regclass, {}, indisunique, indpred IS NULL) FROM {}",
+            column_names("indrelid", "indkey::int2[]"),
             of_relations("pg_index", "indisvalid AND indrelid")
         ),
         format!(
@@ -62,11 +85,11 @@ fn definitions() -> Vec<String> {
             of_relations("pg_inherits", "inhparent")
         ),
         format!(
-            "SELECT tgrelid::regclass, 'triggers', (tgname, tgenabled, tgtype) FROM {}",
+            "SELECT tgrelid::regclass, 'triggers', (tgname, tgenabled, tgtype, tgfoid::regproc) FROM {}",
             of_relations("pg_trigger", "NOT tgisinternal AND tgparentid = 0 AND tgrelid")
         ),
         format!(
-            "SELECT polrelid::regclass, 'policies', (polname, polcmd, polpermissive, {}) FROM {}",
+            "SELECT polrelid::regclass, 'policies', (polname, polcmd, polpermissive, polqual IS NULL, polwithcheck IS NULL, {}) FROM {}",
             literals("concat(pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid))"),
             of_relations("pg_policy", "polrelid")
         ),
@@ -116,7 +139,17 @@ fn privileges() -> Vec<String> {
         "SELECT attrelid::regclass || '.' || quote_ident(attname), 'privileges', {grant}
          FROM pg_attribute, aclexplode(attacl) WHERE attnum > 0 AND NOT attisdropped AND attrelid IN (SELECT c.oid FROM {RELATIONS})"
     );
-    objects.into_iter().flat_map(of_object).chain([of_columns]).collect()
+    let of_policies = format!(
+        "SELECT polrelid::regclass, 'roles of policies', (polname, {}) FROM pg_policy, unnest(polroles) member
+         WHERE polrelid IN (SELECT c.oid FROM {RELATIONS})",
+        role("member")
+    );
+    // Those of all schemas count as the public schema's, because only an object of the source is compared.
+    let defaults = format!(
+        "SELECT 'schema ' || quote_ident(coalesce(nspname, 'public')), 'default privileges', (nspname IS NULL, defaclobjtype, {grant})
+         FROM pg_default_acl LEFT JOIN pg_namespace n ON n.oid = defaclnamespace, aclexplode(defaclacl)"
+    );
+    objects.into_iter().flat_map(of_object).chain([of_columns, of_policies, defaults]).collect()
 }
 
 fn read(queries: &[String], database: &mut Connection) -> Result<Facts> {
