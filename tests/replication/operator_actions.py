@@ -133,7 +133,7 @@ class Chain:
             if "missing replicated column" in news:
                 remedies.append("add column downstream")
                 self.add_missing_columns(self.middle, self.downstream)
-            elif re.search('copy the tables again|slot "from_middle" does not exist', news):
+            elif re.search('HINT: .*copy the tables again|slot "from_middle" does not exist', news):
                 remedies.append("copy downstream")
                 self.unsubscribe(self.downstream, self.middle, "from_middle")
                 self.downstream.sql("TRUNCATE orders, notes")
@@ -204,7 +204,6 @@ def roll_back_trandb(chain, _dice):
 
 
 def roll_back_downstream(chain, _dice):
-    """PostgreSQL goes on, but its log has the warning and the remedy."""
     chain.settle()
     chain.roll_back(chain.sink, chain.notes, [chain.sink.data])
 

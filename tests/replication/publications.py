@@ -4,6 +4,7 @@
 import contextlib
 import random
 import re
+import shutil
 import subprocess
 import threading
 
@@ -307,6 +308,45 @@ def slot_outlasts_history_splits_and_restarts(lab):
     cluster.kill()
 
 
+def a_restored_subscriber_catches_up_or_stops(lab):
+    cluster, postgres = lab.new_cluster(1, TRANDB_STORAGE__HISTORY_MS="20000"), lab.new_postgres(wal_retrieve_retry_interval=300)
+    source, target, copy = cluster.admin, postgres.admin, postgres.folder / "copy"
+    for database in source, target:
+        database.sql("CREATE TABLE t (n int)")
+    source.sql("CREATE PUBLICATION p FOR TABLE t")
+    target.sql(f"CREATE SUBSCRIPTION s CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false)")
+
+    def write(number, expected):
+        lsn = source.sql(f"INSERT INTO t VALUES ({number})", "SELECT pg_current_wal_lsn()::text")[0][0]
+        source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots")
+        assert target.value("SELECT array_agg(n ORDER BY n) FROM t") == expected
+
+    def replace(folder, original):
+        postgres.kill()
+        shutil.rmtree(folder, ignore_errors=True)
+        subprocess.run(["cp", "-a", original, folder], check=True)
+        postgres.start()
+
+    write(1, [1])
+    replace(copy, postgres.data)
+    write(2, [1, 2])
+    replace(postgres.data, copy)
+    write(3, [1, 2, 3])
+
+    def is_forgotten():
+        source.sql("COMMENT ON TABLE t IS NULL")
+        cluster.trandb("checkpoint")
+        replace(postgres.data, copy)
+        eventually("an outcome", lambda: "cannot send them again" in postgres.logs() or target.value("SELECT count(*) = 3 FROM t"))
+        return "cannot send them again" in postgres.logs()
+
+    eventually("the end of the history", is_forgotten)
+    source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
+    write(4, [1, 4])
+    postgres.kill()
+    cluster.kill()
+
+
 def unused_slot_expires(lab):
     cluster = lab.new_cluster(1)
     cluster.trandb("setting", "set", "replication.idle_slot_timeout", "1s")
@@ -395,6 +435,7 @@ if __name__ == "__main__":
             rewrites_and_large_transactions,
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,
+            a_restored_subscriber_catches_up_or_stops,
             unused_slot_expires,
             a_switchover_loses_slots_and_names_them,
             a_recovery_and_a_restore_lose_slots,

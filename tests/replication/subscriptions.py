@@ -3,6 +3,7 @@
 
 import base64
 import contextlib
+import itertools
 import random
 import re
 import shutil
@@ -478,6 +479,52 @@ def a_loop_stays_refused_when_one_side_is_dropped(lab):
         assert pair.target.sql("SELECT id FROM items") == [(1,)]
 
 
+@contextlib.contextmanager
+def chain(lab, servers, is_ring):
+    """Each database subscribes to the one before it."""
+    databases = [server.create_database(f"link{next(lab.numbers)}") for server in servers]
+    for database in databases:
+        database.sql("CREATE TABLE items (id int PRIMARY KEY, n int, at timestamptz DEFAULT now())", "CREATE PUBLICATION p FOR TABLE items")
+    links = list(itertools.pairwise(databases + databases[:is_ring]))
+    for publisher, subscriber in links:
+        publisher.sql(f"SELECT pg_create_logical_replication_slot('{subscriber.name}', 'pgoutput')")
+        subscriber.sql(f"CREATE SUBSCRIPTION {subscriber.name} CONNECTION '{publisher.url}' PUBLICATION p WITH (copy_data = false, create_slot = false)")
+    yield databases
+    for _, subscriber in links:
+        subscriber.sql(f"DROP SUBSCRIPTION {subscriber.name}")
+
+
+def a_ring_stops_before_a_change_returns(lab):
+    trandb, postgres = lab.cluster, lab.postgres
+    for servers in [trandb, postgres, postgres], [trandb, trandb, postgres], [trandb, postgres, trandb, postgres]:
+        with chain(lab, servers, True) as (first, *_):
+            first.sql("INSERT INTO items VALUES (1, 1); DELETE FROM items; INSERT INTO items VALUES (2, 2)")
+            first.wait_for("SELECT last_error ~ 'has received from this database' FROM trandb_subscriptions WHERE subname = current_database()")
+
+
+def a_long_chain_is_no_ring(lab):
+    trandb, postgres = lab.cluster, lab.postgres
+    for servers in [postgres, postgres, trandb, postgres], [trandb, postgres, trandb, postgres]:
+        with chain(lab, servers, False) as (first, *_, last):
+            first.sql("INSERT INTO items VALUES (1, 0)", *["UPDATE items SET n = n + 1"] * 5000)
+            last.wait_for("SELECT n FROM items", [(5000,)])
+
+
+def a_change_whose_origin_is_forgotten_does_not_return(lab):
+    pair = Pair(lab, ITEMS)
+    pair.target.sql("INSERT INTO items VALUES (1, 'first')", "CREATE PUBLICATION back FOR TABLE items")
+    pair.source.sql("INSERT INTO items VALUES (1, 'first')")
+    with pair.subscribed("copy_data = false, enabled = false"):
+        pair.source.sql(f"CREATE SUBSCRIPTION back CONNECTION '{pair.target.url}' PUBLICATION back WITH (copy_data = false)")
+        pair.target.sql("UPDATE items SET name = 'second'")
+        pair.source.wait_for("SELECT name FROM items", [("second",)])
+        pair.source.sql("DROP SUBSCRIPTION back")
+        pair.target.sql("UPDATE items SET name = 'third'")
+        pair.alter("ENABLE")
+        pair.wait_for_error("has received from this database")
+        assert pair.target.value("SELECT name FROM items") == "third"
+
+
 def a_slot_asks_a_publisher_with_the_latest_connection(lab):
     pair = Pair(lab, ITEMS)
     peek = "SELECT count(*) > 0 FROM pg_logical_slot_peek_binary_changes('reader', NULL, NULL, 'proto_version', '1', 'publication_names', 'p')"
@@ -581,6 +628,9 @@ if __name__ == "__main__":
             a_publisher_that_returns_to_a_copy_between_two_initial_copies_stops_it,
             the_slot_of_another_server_is_applied_from_its_start,
             a_loop_stays_refused_when_one_side_is_dropped,
+            a_ring_stops_before_a_change_returns,
+            a_long_chain_is_no_ring,
+            a_change_whose_origin_is_forgotten_does_not_return,
             a_slot_asks_a_publisher_with_the_latest_connection,
             disables_itself_at_a_position,
             no_change_returns_to_its_source,

@@ -39,6 +39,9 @@ pub struct SlotProgress {
     pub transactions: u64,
     /// Their size.
     pub bytes: u64,
+    /// Since cluster version 12: only PostgreSQL's apply worker has confirmed the transactions after this timestamp.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscribed_since: Option<Timestamp>,
 }
 
 /// A slot.

@@ -20,6 +20,8 @@ pub struct Progress {
     pub stream: Option<[u64; 4]>,
     pub transactions: u64,
     pub bytes: u64,
+    /// Only PostgreSQL's apply worker has confirmed the transactions after this position.
+    pub subscribed_since: Option<u64>,
 }
 
 impl Progress {
@@ -27,6 +29,12 @@ impl Progress {
     pub fn confirm(&mut self, position: u64, last_sent: u64) {
         self.confirmed = self.confirmed.max(position);
         self.restart = self.restart.max(last_sent.min(self.confirmed));
+    }
+
+    /// Moves it forward for good: no subscriber gets the transactions up to a position.
+    pub fn skip_to(&mut self, position: u64) {
+        self.confirm(position, position);
+        self.subscribed_since = None;
     }
 }
 
@@ -119,6 +127,8 @@ pub trait Replication: Send + Sync {
     fn check_position(&self, at: u64) -> BoxFuture<'_, Result<()>>;
     /// The time of a position, in microseconds since 2000.
     fn time_of(&self, at: u64) -> i64;
+    /// The positions of a time's millisecond: those after the first, up to the second.
+    fn positions_at(&self, time: i64) -> (u64, u64);
     /// A position after which no commit relies on a catalog from before `at`.
     fn after_catalog_leases(&self, at: u64) -> u64;
 

@@ -67,6 +67,11 @@ impl AppliedCommit {
     pub fn is_unknown(self) -> bool {
         self.time == 0
     }
+
+    /// TranDB's commit times are whole milliseconds, and PostgreSQL keeps the time of a transaction that it applies.
+    pub fn may_be_of_trandb(self) -> bool {
+        !self.is_unknown() && self.time % 1000 == 0
+    }
 }
 
 /// The position and the statistics of a subscription.

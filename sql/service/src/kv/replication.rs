@@ -107,6 +107,11 @@ impl Replication for Source {
         Timestamp(at).millis() as i64 * 1000 - TO_2000
     }
 
+    fn positions_at(&self, time: i64) -> (u64, u64) {
+        let first = Timestamp::from_millis(time.saturating_add(TO_2000).max(0) as u64 / 1000);
+        (first.0.saturating_sub(1), first.plus_millis(1).0.saturating_sub(1))
+    }
+
     fn after_catalog_leases(&self, at: u64) -> u64 {
         Timestamp(at).plus_millis(trandb_backend::CATALOG_LEASE_MS + trandb_backend::COPY_AGE_MS_MAX).0
     }

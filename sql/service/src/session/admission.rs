@@ -11,6 +11,7 @@ use std::time::Duration;
 use trandb_backend::{Backend, Place};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
+use trandb_sql::session::decoding::Consumer;
 use trandb_sql::session::{Prepared, Session};
 use trandb_sql::types::Type;
 use trandb_sql::value::{Value, from_text};
@@ -27,6 +28,9 @@ const STARTUP_BYTES_MAX: usize = 10_000;
 
 /// The size of such a packet without parameters.
 const STARTUP_OVERHEAD_BYTES: usize = 9;
+
+/// The startup options by which PostgreSQL's apply worker is recognized.
+const APPLY_WORKER_OPTIONS: &str = "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3";
 
 /// The end of a session that has exceeded [`STARTUP_TIMEOUT`].
 pub fn startup_timed_out() -> End {
@@ -48,15 +52,19 @@ pub struct SessionOptions {
 }
 
 impl SessionOptions {
-    /// Whether the session accepts replication commands beside SQL.
-    pub(super) fn is_replication(&self) -> Result<bool> {
+    /// None unless the session accepts replication commands beside SQL.
+    pub(super) fn consumer(&self) -> Result<Option<Consumer>> {
+        let is_worker =
+            self.parameters.get("options").is_some_and(|options| options.contains(APPLY_WORKER_OPTIONS));
         match self.parameters.get("replication") {
-            None => Ok(false),
-            Some(value) if matches!(from_text(value, Type::Bool), Ok(Value::Bool(false))) => Ok(false),
+            None => Ok(None),
+            Some(value) if matches!(from_text(value, Type::Bool), Ok(Value::Bool(false))) => Ok(None),
             Some(_) if self.profile.is_pooled() => {
                 Err(SqlError::unsupported("replication outside the PostgreSQL protocol"))
             }
-            Some(value) if value == "database" => Ok(true),
+            Some(value) if value == "database" => {
+                Ok(Some(if is_worker { Consumer::ApplyWorker } else { Consumer::Other }))
+            }
             Some(_) => {
                 Err(SqlError::unsupported("physical replication").hint("Connect with replication=database."))
             }
@@ -131,7 +139,7 @@ pub(super) async fn admit(engine: &SqlEngine, options: &SessionOptions) -> Resul
         return Err(error);
     }
     session.admit().await?;
-    if options.is_replication()? {
+    if options.consumer()?.is_some() {
         session.require_replication_role().await?;
     }
     apply_settings(&mut session, &options.parameters)?;

@@ -18,6 +18,7 @@ use trandb_backend::Place;
 use trandb_runtime::workers::CpuUsage;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
+use trandb_sql::session::decoding::Consumer;
 use trandb_sql::session::{Endpoints, Prepared, Settings, Status};
 use trandb_sql::value::zone::OwnZone;
 use trandb_sql::{Result, SqlError, state};
@@ -32,7 +33,8 @@ pub struct ClientSession {
     runner: Runner,
     scope: Arc<Scope>,
     is_skipping: bool,
-    is_replication: bool,
+    /// Set on a replication connection.
+    consumer: Option<Consumer>,
     cancel_key: (i32, i32),
     /// Counts against the user's connection limit.
     _place: Place,
@@ -70,7 +72,7 @@ impl ClientSession {
             let (backend, user) =
                 (engine.backend().clone(), User { signed: options.user, from: options.from });
             Ok(Self {
-                is_replication: options.is_replication()?,
+                consumer: options.consumer()?,
                 portals: Portals::default(),
                 scope: Arc::new(Scope {
                     zone: session.zone.clone(),
@@ -136,9 +138,11 @@ impl ClientSession {
             if self.begin_step()? {
                 self.close_statement("");
                 self.close_portal("");
-                let result = match self.is_replication {
-                    true => Box::pin(self.runner.run_replication_script(client, text)).await,
-                    false => self.runner.run_script(client, text).await,
+                let result = match self.consumer {
+                    Some(consumer) => {
+                        Box::pin(self.runner.run_replication_script(client, text, consumer)).await
+                    }
+                    None => self.runner.run_script(client, text).await,
                 };
                 self.end_step(client, result).await?;
             }

@@ -26,7 +26,7 @@ use tracing::Instrument;
 use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
 use trandb_runtime::telemetry::{WaitMeter, metered};
-use trandb_sql::session::decoding::{Command, Reply};
+use trandb_sql::session::decoding::{Command, Consumer, Reply};
 use trandb_sql::session::{Answer, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
@@ -111,6 +111,7 @@ impl Runner {
         &mut self,
         client: &mut dyn Client,
         text: &str,
+        consumer: Consumer,
     ) -> Result<(), Abort> {
         let Some(command) = Command::parse(text)? else { return self.run_script(client, text).await };
         let is_cancelled = self.session.is_cancelled.clone();
@@ -118,7 +119,7 @@ impl Runner {
         let shown = self.session.prepare_statement(None, Vec::new()).await?.of_text(text);
         self.registered.update(&self.session, Some(&shown));
 
-        let mut running = self.session.run_replication_command(&command);
+        let mut running = self.session.run_replication_command(&command, consumer);
         let reply = loop {
             match timeout(CONNECTION_CHECK, &mut running).await {
                 Ok(reply) => break reply?,

@@ -5,6 +5,7 @@
 use super::client::{Abort, Client, CopyInput, End};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -30,6 +31,9 @@ const BATCH_BYTES: usize = 64 << 10;
 
 /// The size of a status update. Those that have arrived together are concatenated.
 const STATUS_BYTES: usize = 34;
+
+/// The positions of unconfirmed transactions that are remembered. At the limit, the oldest is forgotten.
+const UNCONFIRMED_MAX: usize = 1 << 16;
 
 /// Messages, and a position up to which all transactions are complete after them.
 type Batch = (Vec<Decoded>, Option<u64>);
@@ -76,10 +80,8 @@ struct Connection<'a> {
     progress: Progress,
     /// All transactions up to this position have been sent.
     sent: u64,
-    /// The position of the last one, as far as this connection knows.
-    last_commit: u64,
-    /// `sent` and `last_commit` as of the last keepalive.
-    announced: (u64, u64),
+    /// The positions of the sent transactions that the client has not confirmed.
+    unconfirmed: VecDeque<u64>,
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
     heard_at: Instant,
@@ -94,7 +96,6 @@ impl Connection<'_> {
 
     fn push_keepalive(&mut self) -> Result<()> {
         let reply_requested = self.heard_at.elapsed() >= SILENCE_MAX / 2;
-        self.announced = (self.sent, self.last_commit);
         self.push(&Frame::Keepalive {
             end_lsn: lsn::end(self.sent),
             time: self.session.clock_time(),
@@ -108,7 +109,11 @@ impl Connection<'_> {
             self.progress.bytes += message.data.len() as u64;
             if message.is_commit() {
                 self.progress.transactions += 1;
-                (self.sent, self.last_commit) = (message.at, message.at);
+                self.sent = message.at;
+                if self.unconfirmed.len() >= UNCONFIRMED_MAX {
+                    self.unconfirmed.pop_front();
+                }
+                self.unconfirmed.push_back(message.at);
             }
             let lsn = message.lsn.unwrap_or(0);
             self.push(&Frame::XLogData { start_lsn: lsn, end_lsn: lsn, time, data: message.data })?;
@@ -127,8 +132,8 @@ impl Connection<'_> {
             };
             self.reported = [written_lsn, flushed_lsn, applied_lsn];
             let position = lsn::timestamp(flushed_lsn).min(self.sent);
-            let last_commit = if position <= self.announced.0 { self.announced.1 } else { self.last_commit };
-            self.progress.confirm(position, last_commit);
+            let confirmed = self.unconfirmed.partition_point(|at| *at <= position);
+            self.progress.confirm(position, self.unconfirmed.drain(..confirmed).next_back().unwrap_or(0));
             if reply_requested {
                 self.push_keepalive()?;
             }
@@ -184,14 +189,12 @@ pub(super) async fn stream(
 ) -> Result<(), Abort> {
     client.begin_copy_both();
     let (progress, sent) = (slot.slot().progress, decoder.position());
-    let last_commit = if sent > progress.confirmed { sent } else { progress.restart };
     let mut connection = Connection {
         client,
         session,
         progress,
         sent,
-        last_commit,
-        announced: (sent, last_commit),
+        unconfirmed: VecDeque::from_iter((sent > progress.confirmed).then_some(sent)),
         reported: [0; 3],
         heard_at: Instant::now(),
     };

@@ -186,7 +186,7 @@ async fn advance(call: Call<'_>) -> Result<Value> {
     let upto = upto.min(call.session.replication()?.position().await?);
     let owned = call.session.use_slot(&name).await?;
     let mut progress = owned.slot().progress;
-    progress.confirm(upto, upto);
+    progress.skip_to(upto);
     let moved = owned.set_progress(progress);
     call.session.finish_slot(&*owned).await.and(moved)?;
 
@@ -278,7 +278,7 @@ async fn read_changes(
     if consumes {
         // A retry of the statement would not see these changes again.
         session.routines.has_committed = true;
-        sink.progress.confirm(decoder.position(), decoder.position());
+        sink.progress.skip_to(decoder.position());
     }
     owned.set_progress(sink.progress)
 }

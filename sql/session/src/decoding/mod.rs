@@ -19,7 +19,9 @@ mod origins;
 mod output;
 mod published;
 mod replay;
+mod sent_rows;
 mod slots;
+mod start;
 mod subscribed;
 
 pub(crate) use backlog::{CountedLog, NATIVES as BACKLOG_NATIVES};
@@ -28,5 +30,7 @@ pub use decoder::Decoder;
 pub(crate) use functions::NATIVES;
 pub(crate) use messages::NATIVES as MESSAGE_NATIVES;
 pub use output::{Decoded, Sink};
+pub(crate) use sent_rows::{SentRow, sent_rows};
 pub use slots::Reply;
 pub(crate) use slots::TemporarySlots;
+pub use start::Consumer;

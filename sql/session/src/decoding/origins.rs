@@ -26,6 +26,8 @@ pub(super) struct Origin {
     pub(super) name: String,
     /// The position on its publisher.
     pub(super) lsn: u64,
+    /// The commit time there, if it may be that of another TranDB cluster. That one recognizes its transactions by it.
+    pub(super) time: Option<i64>,
     /// The tables whose changes must not be sent, and the reason.
     refused: Option<(BTreeSet<ObjectId>, SqlError)>,
 }
@@ -59,10 +61,12 @@ impl Origins {
         (catalog, published): (&Catalog, &PublishedTables),
         session: &Session,
     ) -> Result<Option<Origin>> {
-        let Some((subscription, lsn)) = applied_by(at, catalog, session.replication()?).await? else {
+        let Some((subscription, progress)) = applied_by(at, catalog, session.replication()?).await? else {
             return Ok(None);
         };
-        let mut origin = Origin { name: origin_name(subscription.id), lsn, refused: None };
+        let time = progress.last_commit.filter(|last| last.may_be_of_trandb()).map(|last| last.time);
+        let mut origin =
+            Origin { name: origin_name(subscription.id), lsn: progress.lsn, time, refused: None };
         if !self.refuses_loops || matches!(self.refusals.get(&subscription.id), Some(None)) {
             return Ok(Some(origin));
         }
@@ -146,23 +150,25 @@ pub(super) async fn check_table_copy(slot: &str, session: &Session) -> Result<()
     Ok(())
 }
 
-/// The subscription whose worker has committed at a position, and how far that has brought it.
-async fn applied_by<'c>(
+/// The subscription whose worker has committed at a position, and its progress. An initial copy has no last commit.
+pub(super) async fn applied_by<'c>(
     at: u64,
     catalog: &'c Catalog,
     history: &dyn Replication,
-) -> Result<Option<(&'c Subscription, u64)>> {
+) -> Result<Option<(&'c Subscription, Progress)>> {
     if catalog.subscriptions().is_empty() {
         return Ok(None);
     }
     let mut written = Scan::of_range(history.keyspace_at(CATALOG, at).await?, PROGRESS_KEYS, at);
-    while let Some((written, value)) = written.next(history).await? {
-        let subscription = catalog.subscriptions().iter().find(|own| progress_key(own.id) == written.key);
+    while let Some((version, value)) = written.next(history).await? {
+        let subscription = catalog.subscriptions().iter().find(|own| progress_key(own.id) == version.key);
         if let (Some(subscription), Some(value)) = (subscription, value) {
             // `ALTER SUBSCRIPTION` writes the progress too, but without a worker.
-            let progress = Progress::decode(&value)?;
+            let mut progress = Progress::decode(&value)?;
             if progress.pid != 0 {
-                return Ok(Some((subscription, progress.lsn)));
+                let has_copied = written.next(history).await?.is_some();
+                progress.last_commit.take_if(|_| has_copied);
+                return Ok(Some((subscription, progress)));
             }
         }
     }

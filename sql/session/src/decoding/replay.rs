@@ -164,7 +164,8 @@ impl Decoder {
             own: None,
             at,
         };
-        let mut output = Output::new(sink, &mut self.described, at, history.time_of(at), origin);
+        let time = origin.as_ref().and_then(|origin| origin.time).unwrap_or_else(|| history.time_of(at));
+        let mut output = Output::new(sink, &mut self.described, at, time, origin);
         while let Some(stored) = reader.next(history).await? {
             records -= 1;
             let position = lsn::change(at, records);

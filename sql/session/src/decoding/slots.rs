@@ -3,6 +3,7 @@
 use super::command::{Command, PluginOption, SnapshotAction};
 use super::decoder::Decoder;
 use super::origins::check_table_copy;
+use super::start::{Consumer, Start};
 use crate::{Answer, Open, Session, Status, failed};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId};
 use trandb_sql_catalog::store::Snapshot;
 use trandb_sql_exec::kv::lsn;
-use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Progress, Replication};
+use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
@@ -212,7 +213,11 @@ impl Session {
     ///
     /// # Errors
     /// Those of the command.
-    pub fn run_replication_command<'a>(&'a mut self, command: &'a Command) -> BoxFuture<'a, Result<Reply>> {
+    pub fn run_replication_command<'a>(
+        &'a mut self,
+        command: &'a Command,
+        consumer: Consumer,
+    ) -> BoxFuture<'a, Result<Reply>> {
         Box::pin(async move {
             let answer = match command {
                 _ if self.is_failed => return Err(failed()),
@@ -225,7 +230,7 @@ impl Session {
                     Answer::Done("DROP_REPLICATION_SLOT".to_owned())
                 }
                 Command::Start { slot, lsn, options } => {
-                    return self.start_replication(slot, *lsn, options).await;
+                    return self.start_replication(slot, *lsn, options, consumer).await;
                 }
             };
             Ok(Reply::Done(Box::new(answer)))
@@ -275,7 +280,13 @@ impl Session {
         Ok(single_row("CREATE_REPLICATION_SLOT", columns))
     }
 
-    async fn start_replication(&mut self, name: &str, start: u64, options: &[PluginOption]) -> Result<Reply> {
+    async fn start_replication(
+        &mut self,
+        name: &str,
+        start: u64,
+        options: &[PluginOption],
+        consumer: Consumer,
+    ) -> Result<Reply> {
         if self.status() != Status::Idle {
             return Err(SqlError::new(
                 state::ACTIVE_SQL_TRANSACTION,
@@ -286,22 +297,16 @@ impl Session {
             return Err(SqlError::unsupported("logical replication with a client encoding other than UTF8"));
         }
         let owned = self.use_slot(name).await?;
-        let (Progress { confirmed, restart, transactions, .. }, start) =
-            (owned.slot().progress, lsn::timestamp(start));
-        // This is no error, because a subscriber does not record a transaction that has changed none of its rows.
-        if transactions > 0 && (1..restart).contains(&start) {
-            let warning = format!(
-                "replication slot \"{name}\" does not send the confirmed transactions between {} and {} again; if its consumer was restored, copy the tables again",
-                Lsn(lsn::end(start)),
-                Lsn(lsn::end(restart))
-            );
-            self.notices.push(("WARNING", warning));
-        }
+        let (mut progress, requested) = (owned.slot().progress, lsn::timestamp(start));
+        let start = Start::choose(&mut progress, requested, consumer);
+        self.notices.extend(start.warning(name).map(|warning| ("WARNING", warning)));
         let opened = async {
-            if start > confirmed {
-                self.replication()?.check_position(start).await?;
+            owned.set_progress(progress)?;
+            if requested > progress.confirmed {
+                self.replication()?.check_position(requested).await?;
             }
-            Decoder::open(self, name, start.max(confirmed), options).await
+            let decoder = Decoder::open(self, name, start.position, options).await;
+            decoder.map_err(|error| start.explain(name, error))
         };
         match opened.await {
             Ok(decoder) => Ok(Reply::Stream(owned, Box::new(decoder))),

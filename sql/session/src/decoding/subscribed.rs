@@ -47,8 +47,26 @@ async fn last_unlogged_commit(
         tables.push(history.keyspace_at(&table.rows.keyspace, created_at).await?);
     }
     session.wait_for_writers().await?;
-    let upto = history.position().await?.min(history.after_catalog_leases(created_at));
-    let upto = history.next_schema_change(created_at, upto).await?.map_or(upto, |at| at - 1);
+    let mut upto = history.position().await?.min(history.after_catalog_leases(created_at));
+
+    // Writers rightly stop logging when the publication changes again.
+    let (mut later, mut since) = (catalog.clone(), created_at);
+    while since < upto
+        && let Some(at) = history.next_schema_change(since, upto).await?
+    {
+        (later, since) = (read_catalog(later, at, false, history).await?, at);
+        let is_published = |table: &Arc<Table>| {
+            with_id(&later, publication.id)
+                .zip(later.table(table.id))
+                .is_some_and(|(it, table)| later.publishing(it, table).is_some())
+        };
+        if catalog
+            .permanent_tables()
+            .any(|it| catalog.publishing(publication, it).is_some() && !is_published(it))
+        {
+            upto = at - 1;
+        }
+    }
 
     let (mut since, mut unlogged) = (created_at, BTreeSet::new());
     while since < upto {

@@ -3,7 +3,7 @@
 //! Foreign keys are not checked in a replica session, so only a trigger can observe the order of changes to different tables.
 
 use super::batch::{self, RowChange, Step};
-use super::loops::check_returned_change;
+use super::loops::{Suspect, check_returned_change};
 use super::target::{Identity, Target, local_table, quoted_name};
 use crate::catalog_changes::concurrent_change;
 use crate::{Answer, Session};
@@ -48,6 +48,7 @@ impl Pending {
 pub(super) struct Applier {
     /// The publisher has received the current transaction from this database.
     pub(super) has_local_origin: bool,
+    pub(super) suspect: Option<Suspect>,
     pub(super) start_positions: StartPositions,
     relations: BTreeMap<u32, Relation>,
     pending: BTreeMap<u32, Pending>,
@@ -124,6 +125,13 @@ impl Applier {
         }
 
         let change = RowChange { old, new };
+        if let Some(suspect) = &mut self.suspect {
+            let table = &self.pending[&oid].table;
+            if Box::pin(suspect.was_sent((&self.relations[&oid], &change), table, session)).await? {
+                self.has_local_origin = true;
+                check_returned_change(table, &session.cached_catalog())?;
+            }
+        }
         if let Some(table) = triggered {
             self.flush(session).await?;
             return Box::pin(session.apply_changes(&self.relations[&oid], table, &[change])).await;

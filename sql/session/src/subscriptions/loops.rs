@@ -1,10 +1,21 @@
 //! Keeps a subscription from applying the changes that its publisher has received from this database.
+//!
+//! A transaction's origin names only the last hop, and PostgreSQL forgets it when that subscription is dropped. Its commit time survives both.
+//! So a change has also returned if this database has logged an equal one at that time.
 
+use super::batch::RowChange;
 use super::publisher::Publisher;
 use super::worker::Worker;
+use crate::Session;
+use crate::decoding::{SentRow, sent_rows};
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{Catalog, Table};
+use std::collections::btree_map::Entry;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_expr::eval::{Context, eval};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::pgoutput::{Datum, Relation, Tuple};
 
 /// The remembered origins. At the limit they are forgotten.
 const ORIGINS_MAX: usize = 1024;
@@ -41,11 +52,78 @@ impl Origins {
     }
 }
 
+/// A transaction whose commit time may be one of this database.
+pub(super) struct Suspect {
+    time: i64,
+    /// It has an origin, so it may be one that this database has passed on.
+    is_forwarded: bool,
+    sent: BTreeMap<ObjectId, Vec<SentRow>>,
+}
+
+impl Suspect {
+    pub(super) fn new(time: i64, is_forwarded: bool) -> Self {
+        Self { time, is_forwarded, sent: BTreeMap::new() }
+    }
+
+    /// Whether this database has logged one of its changes.
+    pub(super) async fn was_sent(
+        &mut self,
+        (relation, change): (&Relation, &RowChange),
+        table: &Table,
+        session: &Session,
+    ) -> Result<bool> {
+        let catalog = session.cached_catalog();
+        if let Entry::Vacant(entry) = self.sent.entry(table.id) {
+            entry.insert(match is_published(table, &catalog) {
+                true => sent_rows(table, self.time, self.is_forwarded, session).await?,
+                false => Vec::new(),
+            });
+        }
+        let sent = &self.sent[&table.id];
+        let Some(tuple) = change.new.as_ref().or(change.old.as_ref()).filter(|_| !sent.is_empty()) else {
+            return Ok(false);
+        };
+        let environment = session.environment(catalog);
+        for row in sent.iter().filter(|row| row.is_deleted == change.new.is_none()) {
+            if is_equal(row, (relation, tuple), &environment)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Compares the columns for which both have a value. There must be one.
+fn is_equal(
+    row: &SentRow,
+    (relation, tuple): (&Relation, &Tuple),
+    environment: &Environment,
+) -> Result<bool> {
+    let context = Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment };
+    let (binder, mut has_compared) = (Binder::new(environment, Vec::new()), false);
+    for (column, datum) in relation.columns.iter().zip(tuple) {
+        let place = row.table.column_named(&column.name).and_then(|column| row.table.place(column.id));
+        let Some(place) = place.filter(|place| !row.values[*place].is_null()) else { continue };
+        if matches!(datum, Datum::Text(_) | Datum::Binary(_)) {
+            if eval(&binder.replicated_value(datum, &row.table.columns[place])?, &[], context)?
+                != row.values[place]
+            {
+                return Ok(false);
+            }
+            has_compared = true;
+        }
+    }
+    Ok(has_compared)
+}
+
+fn is_published(table: &Table, catalog: &Catalog) -> bool {
+    let is_listed = |table| catalog.publications().iter().any(|one| catalog.publishing(one, table).is_some());
+    catalog.descendants(table.id).into_iter().any(is_listed)
+}
+
 /// Refuses a change of a local origin, if this database publishes its table. Any other one was made by a trigger of the publisher.
 pub(super) fn check_returned_change(table: &Table, catalog: &Catalog) -> Result<()> {
-    let is_published =
-        |table| catalog.publications().iter().any(|one| catalog.publishing(one, table).is_some());
-    if catalog.descendants(table.id).into_iter().any(is_published) {
+    if is_published(table, catalog) {
         let message = format!(
             "the publisher returns changes of table \"{}\" that it has received from this database",
             table.name

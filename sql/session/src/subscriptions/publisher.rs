@@ -156,9 +156,18 @@ impl Publisher {
         Ok(row.and_then(|row| optional(row, 1)).map(str::to_owned))
     }
 
+    async fn holds(&mut self, condition: &str, session: &mut Session) -> Result<bool> {
+        let rows = self.query(&format!("SELECT {condition}"), session).await?;
+        Ok(rows.iter().any(|row| optional(row, 0) == Some("t")))
+    }
+
+    pub(super) async fn is_trandb(&mut self, session: &mut Session) -> Result<bool> {
+        self.holds("pg_catalog.version() LIKE '%TranDB%'", session).await
+    }
+
     async fn knows_origin_option(&mut self, session: &mut Session) -> Result<bool> {
-        let query = "SELECT pg_catalog.current_setting('server_version_num')::int >= 160000 OR pg_catalog.version() LIKE '%TranDB%'";
-        Ok(self.query(query, session).await?.iter().any(|row| optional(row, 0) == Some("t")))
+        let is_recent = "pg_catalog.current_setting('server_version_num')::int >= 160000";
+        Ok(self.holds(is_recent, session).await? || self.is_trandb(session).await?)
     }
 
     pub(super) fn missing_slot(&self) -> SqlError {

@@ -2,7 +2,7 @@
 
 use super::apply::Applier;
 use super::lineage::Replay;
-use super::loops::Origins;
+use super::loops::{Origins, Suspect};
 use super::position::Position;
 use super::publisher::Publisher;
 use super::worker::Worker;
@@ -31,6 +31,8 @@ pub(super) struct Stream {
     /// The last transaction that has begun, in this run or an earlier one.
     last_commit: Option<AppliedCommit>,
     origins: Origins,
+    /// The publisher is a TranDB cluster, which forgets no origin.
+    keeps_origins: bool,
     /// The current transaction is left out for its origin.
     is_omitted: bool,
     /// A table has yet to be copied.
@@ -51,6 +53,7 @@ impl Stream {
         self.replay.take_if(|_| worker.session.shared.database.is_planted(Fault::SubscriptionSkipsReplay));
         self.position = Position::at(progress.lsn);
         let start = if self.replay.is_some() { slot_lsn } else { progress.lsn };
+        self.keeps_origins = publisher.is_trandb(worker.session).await?;
         publisher.start_streaming(start, worker.subscription, worker.session).await?;
         Ok(publisher)
     }
@@ -168,9 +171,10 @@ impl Stream {
                 let has_returned = commit_lsn == worker.progress.returned_lsn;
                 self.applier.has_local_origin =
                     has_returned && worker.subscription.origin != Some(OriginFilter::Any);
-                self.is_omitted = false;
+                (self.is_omitted, self.applier.suspect) = (false, None);
                 if self.position.begin(commit_lsn, now)? {
                     self.last_commit = Some(AppliedCommit { lsn: commit_lsn, time });
+                    self.applier.suspect = self.suspect(false, worker);
                 } else if self.position.is_at_limit() {
                     self.deferred = Some(message);
                 }
@@ -181,6 +185,7 @@ impl Stream {
             Message::Origin { name, .. } => {
                 let filter = worker.subscription.origin;
                 self.is_omitted = filter == Some(OriginFilter::None);
+                self.applier.suspect = self.suspect(true, worker);
                 self.applier.has_local_origin |=
                     filter.is_none() && Box::pin(self.origins.is_local(&name, worker)).await?;
                 Ok(())
@@ -193,6 +198,14 @@ impl Stream {
                 _ => Ok(()),
             },
         }
+    }
+
+    /// The current transaction, if it may have come from this database.
+    fn suspect(&self, is_forwarded: bool, worker: &Worker<'_>) -> Option<Suspect> {
+        let is_checked =
+            worker.subscription.origin != Some(OriginFilter::Any) && (is_forwarded || !self.keeps_origins);
+        let commit = self.last_commit.filter(|commit| is_checked && commit.may_be_of_trandb())?;
+        Some(Suspect::new(commit.time, is_forwarded))
     }
 
     async fn commit(&mut self, worker: &mut Worker<'_>, now: i64) -> Result<()> {

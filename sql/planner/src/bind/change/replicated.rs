@@ -134,7 +134,11 @@ impl Binder<'_> {
         self.target(Relation::Table(Arc::new(own)), !table.is_partitioned(), Some(event))
     }
 
-    fn replicated_value(&self, datum: &Datum, column: &Column) -> Result<Expr> {
+    /// A publisher's value, as a constant of the column's type.
+    ///
+    /// # Errors
+    /// Those of the type's input function.
+    pub fn replicated_value(&self, datum: &Datum, column: &Column) -> Result<Expr> {
         let value = text_of(datum, column)?
             .map_or_else(|| Expr::value(Value::Null, column.ty()), |text| unknown(&text));
         self.assigned(column, Some(value))
