@@ -154,6 +154,8 @@ pub enum Planted {
     SubscriptionPositionApart,
     /// A subscription continues at its position without comparing what its slot sends again.
     SubscriptionSkipsReplay,
+    /// A subscription applies its own database's changes when they return through further databases.
+    SubscriptionIgnoresRings,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
     /// Deadlock detection does not know which transactions belong to the same SQL session.
@@ -263,6 +265,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
     ("subscription-position-apart", Planted::SubscriptionPositionApart),
     ("subscription-skips-replay", Planted::SubscriptionSkipsReplay),
+    ("subscription-ignores-rings", Planted::SubscriptionIgnoresRings),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
     ("cached-snapshot", Planted::CachedSnapshot),

@@ -55,6 +55,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::JobsRunUnclaimed, "models"),
     (Planted::SubscriptionPositionApart, "subscription"),
     (Planted::SubscriptionSkipsReplay, "subscription"),
+    (Planted::SubscriptionIgnoresRings, "subscription_ring"),
     (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
     (Planted::ExclusionChecksUnguarded, "exclusion"),

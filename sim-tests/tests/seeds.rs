@@ -566,6 +566,17 @@ fn a_subscription_that_applies_a_transaction_twice_is_found() {
     assert!(code == Some(1) && report.contains("follows a publisher that was rolled back"), "{report}");
 }
 
+#[test]
+#[ignore = "long/searches"]
+#[cfg(debug_assertions)]
+fn a_change_that_returns_through_a_ring_is_found() {
+    let flags = ["--scenario", "subscription_ring", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "subscription-ignores-rings"]].concat());
+    assert!(code == Some(1) && report.contains("has returned to its source"), "{report}");
+}
+
 /// Three nodes, of which the one in the leader region crashes.
 #[test]
 #[ignore = "ci/scenarios"]

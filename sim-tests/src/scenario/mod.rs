@@ -127,6 +127,7 @@ pub const SCENARIOS: &[Scenario] = &[
     standby::SCENARIO,
     switchover::SCENARIO,
     subscription::SCENARIO,
+    subscription::ring::SCENARIO,
     rollback::SCENARIO,
     elastic::SCENARIO,
     elastic::CALM,

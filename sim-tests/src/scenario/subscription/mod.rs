@@ -4,6 +4,7 @@
 //! Finds `subscription-position-apart` and `subscription-skips-replay`.
 
 mod publisher;
+pub(super) mod ring;
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;

@@ -63,6 +63,7 @@ impl Drop for Connection {
 /// A session with one node. After a failed statement it is outside any transaction.
 pub(crate) struct Session {
     address: String,
+    database: &'static str,
     net: SimNet,
     connection: Option<Connection>,
 }
@@ -70,7 +71,16 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn new(cluster: &Cluster, node: usize) -> Self {
         let address = format!("{}:{POSTGRES_PORT}", cluster.names()[node]);
-        Self { address, net: SimNet { weather: cluster.weather().clone() }, connection: None }
+        Self {
+            address,
+            database: "trandb",
+            net: SimNet { weather: cluster.weather().clone() },
+            connection: None,
+        }
+    }
+
+    pub(crate) fn in_database(self, database: &'static str) -> Self {
+        Self { database, connection: None, ..self }
     }
 
     /// Runs statements, and returns their rows as text. NULL is the empty string.
@@ -122,7 +132,7 @@ impl Session {
                 let stream = self.net.dial(&self.address).await.map_err(Failure::unanswered)?;
                 let mut config = Config::new();
                 let (client, driver) =
-                    config.user("trandb").dbname("trandb").connect_raw(stream, NoTls).await?;
+                    config.user("trandb").dbname(self.database).connect_raw(stream, NoTls).await?;
                 none.insert(Connection { client, task: tokio::task::spawn_local(driver) })
             }
         };

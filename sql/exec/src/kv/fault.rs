@@ -29,6 +29,8 @@ pub enum Fault {
     SubscriptionPositionApart,
     /// A subscription continues at its position without comparing what its slot sends again.
     SubscriptionSkipsReplay,
+    /// A subscription applies its own database's changes when they return through further databases.
+    SubscriptionIgnoresRings,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
     /// A renewal of the catalog copy that is in flight overwrites an invalidation.

@@ -598,6 +598,7 @@ impl Runtime for Source {
             Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
             Fault::SubscriptionPositionApart => Planted::SubscriptionPositionApart,
             Fault::SubscriptionSkipsReplay => Planted::SubscriptionSkipsReplay,
+            Fault::SubscriptionIgnoresRings => Planted::SubscriptionIgnoresRings,
             Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
             Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
             Fault::CatalogLogOmitsChanges => Planted::CatalogLogOmitsChanges,

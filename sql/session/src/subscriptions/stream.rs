@@ -205,7 +205,8 @@ impl Stream {
         let is_checked =
             worker.subscription.origin != Some(OriginFilter::Any) && (is_forwarded || !self.keeps_origins);
         let commit = self.last_commit.filter(|commit| is_checked && commit.may_be_of_trandb())?;
-        Some(Suspect::new(commit.time, is_forwarded))
+        let is_ignored = worker.session.shared.database.is_planted(Fault::SubscriptionIgnoresRings);
+        (!is_ignored).then(|| Suspect::new(commit.time, is_forwarded))
     }
 
     async fn commit(&mut self, worker: &mut Worker<'_>, now: i64) -> Result<()> {
