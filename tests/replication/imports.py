@@ -167,7 +167,7 @@ def a_revert_compares_whole_definitions(lab):
     schema = """
         CREATE TABLE t (id serial PRIMARY KEY, n int DEFAULT 1 CONSTRAINT small CHECK (n < 5), m int, label varchar(9), other int CONSTRAINT link REFERENCES t);
         CREATE INDEX partial ON t (id) WHERE n > 1; CREATE INDEX plain ON t (n); CREATE VIEW v AS SELECT id FROM t WHERE n > 1;
-        CREATE ROLE defined_reader; CREATE POLICY p ON t USING (n > 1); CREATE POLICY q ON t USING (true)"""
+        CREATE ROLE defined_reader; GRANT SELECT ON t TO defined_reader; CREATE POLICY p ON t USING (n > 1); CREATE POLICY q ON t USING (true)"""
     source, target, _ = moved_with_a_way_back(lab, "defined", schema)
     migration = {
         "public.v, query": "CREATE OR REPLACE VIEW v AS SELECT id FROM t WHERE n > 2 AND label IN ('a', 'b')",
@@ -398,6 +398,8 @@ def lists_problems_before_it_changes_anything(lab):
 def compares_the_schema(lab):
     source = lab.postgres.create_database("every_kind")
     source.sql((ROOT / "tests/catalogs/schema.sql").read_text())
+    for table in "animals", "birds", "every_type", "shards_0", "shop.addresses", "shop.bookings":
+        source.sql(f"ALTER TABLE {table} REPLICA IDENTITY FULL")
     assert "differ" not in run(lab, "import", source, "--follow", "--detach").stderr
     assert "compare" not in run(lab, "cutover", source, "--verify-first").stderr
 
