@@ -484,7 +484,7 @@ def chain(lab, servers, is_ring):
     """Each database subscribes to the one before it."""
     databases = [server.create_database(f"link{next(lab.numbers)}") for server in servers]
     for database in databases:
-        database.sql("CREATE TABLE items (id int PRIMARY KEY, n int, at timestamptz DEFAULT now())", "CREATE PUBLICATION p FOR TABLE items")
+        database.sql("CREATE TABLE items (id int PRIMARY KEY, n float8, at timestamptz DEFAULT now())", "CREATE PUBLICATION p FOR TABLE items")
     links = list(itertools.pairwise(databases + databases[:is_ring]))
     for publisher, subscriber in links:
         publisher.sql(f"SELECT pg_create_logical_replication_slot('{subscriber.name}', 'pgoutput')")
@@ -496,9 +496,16 @@ def chain(lab, servers, is_ring):
 
 def a_ring_stops_before_a_change_returns(lab):
     trandb, postgres = lab.cluster, lab.postgres
-    for servers in [trandb, postgres, postgres], [trandb, trandb, postgres], [trandb, postgres, trandb, postgres]:
+    rows = "INSERT INTO items VALUES (1, 1); DELETE FROM items; INSERT INTO items VALUES (2, 2)"
+    for servers, change in [
+        ([trandb, postgres, postgres], rows),
+        ([trandb, postgres, postgres], "INSERT INTO items VALUES (1, 'NaN')"),
+        ([trandb, postgres, postgres], "TRUNCATE items"),
+        ([trandb, trandb, postgres], rows),
+        ([trandb, postgres, trandb, postgres], rows),
+    ]:
         with chain(lab, servers, True) as (first, *_):
-            first.sql("INSERT INTO items VALUES (1, 1); DELETE FROM items; INSERT INTO items VALUES (2, 2)")
+            first.sql(change)
             first.wait_for("SELECT last_error ~ 'has received from this database' FROM trandb_subscriptions WHERE subname = current_database()")
 
 
@@ -506,8 +513,8 @@ def a_long_chain_is_no_ring(lab):
     trandb, postgres = lab.cluster, lab.postgres
     for servers in [postgres, postgres, trandb, postgres], [trandb, postgres, trandb, postgres]:
         with chain(lab, servers, False) as (first, *_, last):
-            first.sql("INSERT INTO items VALUES (1, 0)", *["UPDATE items SET n = n + 1"] * 5000)
-            last.wait_for("SELECT n FROM items", [(5000,)])
+            first.sql("INSERT INTO items VALUES (1, 0)", *["UPDATE items SET n = n + 1", "UPDATE items SET at = NULL", "UPDATE items SET at = now()"] * 1500)
+            last.wait_for("SELECT n FROM items", [(1500,)])
 
 
 def a_change_whose_origin_is_forgotten_does_not_return(lab):

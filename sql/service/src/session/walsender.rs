@@ -82,6 +82,8 @@ struct Connection<'a> {
     sent: u64,
     /// The positions of the sent transactions that the client has not confirmed.
     unconfirmed: VecDeque<u64>,
+    /// The last one that has been dropped from them. Any position up to it may be that of a transaction.
+    forgotten: u64,
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
     heard_at: Instant,
@@ -111,7 +113,7 @@ impl Connection<'_> {
                 self.progress.transactions += 1;
                 self.sent = message.at;
                 if self.unconfirmed.len() >= UNCONFIRMED_MAX {
-                    self.unconfirmed.pop_front();
+                    self.forgotten = self.unconfirmed.pop_front().unwrap_or_default();
                 }
                 self.unconfirmed.push_back(message.at);
             }
@@ -133,7 +135,8 @@ impl Connection<'_> {
             self.reported = [written_lsn, flushed_lsn, applied_lsn];
             let position = lsn::timestamp(flushed_lsn).min(self.sent);
             let confirmed = self.unconfirmed.partition_point(|at| *at <= position);
-            self.progress.confirm(position, self.unconfirmed.drain(..confirmed).next_back().unwrap_or(0));
+            let last_sent = self.unconfirmed.drain(..confirmed).next_back().unwrap_or(self.forgotten);
+            self.progress.confirm(position, last_sent);
             if reply_requested {
                 self.push_keepalive()?;
             }
@@ -195,6 +198,7 @@ pub(super) async fn stream(
         progress,
         sent,
         unconfirmed: VecDeque::from_iter((sent > progress.confirmed).then_some(sent)),
+        forgotten: 0,
         reported: [0; 3],
         heard_at: Instant::now(),
     };

@@ -186,7 +186,9 @@ async fn advance(call: Call<'_>) -> Result<Value> {
     let upto = upto.min(call.session.replication()?.position().await?);
     let owned = call.session.use_slot(&name).await?;
     let mut progress = owned.slot().progress;
-    progress.skip_to(upto);
+    if upto >= progress.confirmed {
+        progress.skip_to(upto);
+    }
     let moved = owned.set_progress(progress);
     call.session.finish_slot(&*owned).await.and(moved)?;
 

@@ -21,12 +21,15 @@ use trandb_sql_types::error::{Result, SqlError, state};
 /// How long a publisher may take to answer. It is shorter than the lease of a slot.
 const ANSWER_MICROS_MAX: u64 = 5_000_000;
 
+/// How long a transaction keeps the commit time of its source. If it circles in a ring without that source, it then gets a time that is recognized.
+const KEPT_MICROS_MAX: u64 = 60_000_000;
+
 /// The source of a transaction that a subscription has applied.
 pub(super) struct Origin {
     pub(super) name: String,
     /// The position on its publisher.
     pub(super) lsn: u64,
-    /// The commit time there, if it may be that of another TranDB cluster. That one recognizes its transactions by it.
+    /// See [`kept_time`].
     pub(super) time: Option<i64>,
     /// The tables whose changes must not be sent, and the reason.
     refused: Option<(BTreeSet<ObjectId>, SqlError)>,
@@ -64,7 +67,7 @@ impl Origins {
         let Some((subscription, progress)) = applied_by(at, catalog, session.replication()?).await? else {
             return Ok(None);
         };
-        let time = progress.last_commit.filter(|last| last.may_be_of_trandb()).map(|last| last.time);
+        let time = kept_time(&progress, session.replication()?.time_of(at));
         let mut origin =
             Origin { name: origin_name(subscription.id), lsn: progress.lsn, time, refused: None };
         if !self.refuses_loops || matches!(self.refusals.get(&subscription.id), Some(None)) {
@@ -148,6 +151,12 @@ pub(super) async fn check_table_copy(slot: &str, session: &Session) -> Result<()
         }
     }
     Ok(())
+}
+
+/// The commit time with which an applied transaction is sent, if not its own: that of another TranDB cluster, which recognizes it.
+pub(super) fn kept_time(progress: &Progress, own_time: i64) -> Option<i64> {
+    let time = progress.last_commit.filter(|last| last.may_be_of_trandb())?.time;
+    (time.abs_diff(own_time) < KEPT_MICROS_MAX).then_some(time)
 }
 
 /// The subscription whose worker has committed at a position, and its progress. An initial copy has no last commit.

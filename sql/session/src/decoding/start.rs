@@ -1,7 +1,7 @@
 //! Chooses the position at which a slot starts to stream.
 //!
 //! PostgreSQL's apply worker asks for the end of the last transaction that has changed its rows. If it has confirmed later ones, either they
-//! changed nothing, or it was restored from a backup. Sending them again is right in both cases.
+//! changed nothing, or it was restored from a backup. So they are sent again, as PostgreSQL may do after a restart of the publisher.
 
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::Progress;

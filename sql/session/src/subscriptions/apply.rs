@@ -125,12 +125,8 @@ impl Applier {
         }
 
         let change = RowChange { old, new };
-        if let Some(suspect) = &mut self.suspect {
-            let table = &self.pending[&oid].table;
-            if Box::pin(suspect.was_sent((&self.relations[&oid], &change), table, session)).await? {
-                self.has_local_origin = true;
-                check_returned_change(table, &session.cached_catalog())?;
-            }
+        if self.suspect.is_some() {
+            Box::pin(self.check_suspect(oid, Some(&change), session)).await?;
         }
         if let Some(table) = triggered {
             self.flush(session).await?;
@@ -138,6 +134,19 @@ impl Applier {
         }
         self.pending.entry(oid).and_modify(|pending| pending.changes.push(change));
         self.values += width + 1;
+        Ok(())
+    }
+
+    /// Refuses a change of a pending table that this database has sent. A truncation has no row.
+    async fn check_suspect(&mut self, oid: u32, change: Option<&RowChange>, session: &Session) -> Result<()> {
+        let (table, change) =
+            (&self.pending[&oid].table, change.map(|change| (&self.relations[&oid], change)));
+        if let Some(suspect) = &mut self.suspect
+            && suspect.was_sent(change, table, session).await?
+        {
+            self.has_local_origin = true;
+            check_returned_change(table, &session.cached_catalog())?;
+        }
         Ok(())
     }
 
@@ -154,6 +163,7 @@ impl Applier {
         for oid in oids {
             if let Some(Pending { table, .. }) = self.pending_of(*oid, commit_lsn, session).await? {
                 tables.insert(table.id, table.clone());
+                self.check_suspect(*oid, None, session).await?;
             }
         }
         self.pending.clear();

@@ -7,7 +7,7 @@ use super::batch::RowChange;
 use super::publisher::Publisher;
 use super::worker::Worker;
 use crate::Session;
-use crate::decoding::{SentRow, sent_rows};
+use crate::decoding::{Sent, SentRow};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
@@ -16,6 +16,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::pgoutput::{Datum, Relation, Tuple};
+use trandb_sql_types::value::to_text;
 
 /// The remembered origins. At the limit they are forgotten.
 const ORIGINS_MAX: usize = 1024;
@@ -57,7 +58,7 @@ pub(super) struct Suspect {
     time: i64,
     /// It has an origin, so it may be one that this database has passed on.
     is_forwarded: bool,
-    sent: BTreeMap<ObjectId, Vec<SentRow>>,
+    sent: BTreeMap<ObjectId, Sent>,
 }
 
 impl Suspect {
@@ -65,26 +66,27 @@ impl Suspect {
         Self { time, is_forwarded, sent: BTreeMap::new() }
     }
 
-    /// Whether this database has logged one of its changes.
+    /// Whether this database has sent one of its changes: that of a row, or else a truncation.
     pub(super) async fn was_sent(
         &mut self,
-        (relation, change): (&Relation, &RowChange),
+        change: Option<(&Relation, &RowChange)>,
         table: &Table,
         session: &Session,
     ) -> Result<bool> {
         let catalog = session.cached_catalog();
         if let Entry::Vacant(entry) = self.sent.entry(table.id) {
             entry.insert(match is_published(table, &catalog) {
-                true => sent_rows(table, self.time, self.is_forwarded, session).await?,
-                false => Vec::new(),
+                true => Sent::at(self.time, table, self.is_forwarded, session).await?,
+                false => Sent::default(),
             });
         }
-        let sent = &self.sent[&table.id];
-        let Some(tuple) = change.new.as_ref().or(change.old.as_ref()).filter(|_| !sent.is_empty()) else {
+        let Sent { rows, has_truncation } = &self.sent[&table.id];
+        let Some((relation, change)) = change else { return Ok(*has_truncation) };
+        let Some(tuple) = change.new.as_ref().or(change.old.as_ref()).filter(|_| !rows.is_empty()) else {
             return Ok(false);
         };
         let environment = session.environment(catalog);
-        for row in sent.iter().filter(|row| row.is_deleted == change.new.is_none()) {
+        for row in rows.iter().filter(|row| row.is_deleted == change.new.is_none()) {
             if is_equal(row, (relation, tuple), &environment)? {
                 return Ok(true);
             }
@@ -101,16 +103,26 @@ fn is_equal(
 ) -> Result<bool> {
     let context = Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment };
     let (binder, mut has_compared) = (Binder::new(environment, Vec::new()), false);
-    for (column, datum) in relation.columns.iter().zip(tuple) {
-        let place = row.table.column_named(&column.name).and_then(|column| row.table.place(column.id));
-        let Some(place) = place.filter(|place| !row.values[*place].is_null()) else { continue };
-        if matches!(datum, Datum::Text(_) | Datum::Binary(_)) {
-            if eval(&binder.replicated_value(datum, &row.table.columns[place])?, &[], context)?
-                != row.values[place]
-            {
-                return Ok(false);
+    // An old row may have only its key, and a publication may omit columns. An applied row must not match its publisher's next version.
+    let compares_nulls = row.is_applied && !row.is_deleted;
+    for (sent, datum) in relation.columns.iter().zip(tuple).filter(|(_, datum)| **datum != Datum::Unchanged) {
+        let Some(place) = row.table.column_named(&sent.name).and_then(|it| row.table.place(it.id)) else {
+            continue;
+        };
+        let (column, own) = (&row.table.columns[place], &row.stored.values[place]);
+        if row.stored.large.iter().any(|pointer| pointer.column == column.id) {
+            continue;
+        }
+        let agrees = match (own.is_null(), *datum == Datum::Null) {
+            (false, false) => {
+                has_compared = true;
+                let value = eval(&binder.replicated_value(datum, column)?, &[], context)?;
+                to_text(&value, column.ty()) == to_text(own, column.ty())
             }
-            has_compared = true;
+            (own, other) => own == other || !compares_nulls,
+        };
+        if !agrees {
+            return Ok(false);
         }
     }
     Ok(has_compared)
