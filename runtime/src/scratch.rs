@@ -15,6 +15,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -33,6 +34,9 @@ const CACHED_BYTES_MAX: u64 = 16 << 20;
 /// The bytes of one paced sync, and of one paced truncation.
 const SYNC_STEP: u64 = 1 << 20;
 const TRUNCATE_STEP: u64 = 8 << 20;
+
+/// The longest pause after a step. A disk that has stalled needs no longer one.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Why something was not kept, or is not there.
 #[derive(Debug, thiserror::Error)]
@@ -231,7 +235,7 @@ impl Drop for ScratchFile {
 fn paced<T>(step: impl FnOnce() -> T) -> T {
     let begun = Instant::now();
     let result = step();
-    std::thread::sleep(begun.elapsed());
+    std::thread::sleep(begun.elapsed().min(PAUSE_MAX));
     result
 }
 

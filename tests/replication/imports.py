@@ -167,8 +167,12 @@ def a_revert_compares_whole_definitions(lab):
     schema = """
         CREATE TABLE t (id serial PRIMARY KEY, n int DEFAULT 1 CONSTRAINT small CHECK (n < 5), m int, label varchar(9), other int CONSTRAINT link REFERENCES t);
         CREATE INDEX partial ON t (id) WHERE n > 1; CREATE INDEX plain ON t (n); CREATE VIEW v AS SELECT id FROM t WHERE n > 1;
-        CREATE ROLE defined_reader; GRANT SELECT ON t TO defined_reader; CREATE POLICY p ON t USING (n > 1); CREATE POLICY q ON t USING (true)"""
+        CREATE ROLE defined_reader; GRANT SELECT ON t TO defined_reader; CREATE POLICY p ON t USING (n > 1); CREATE POLICY q ON t USING (true);
+        CREATE DOMAIN few AS int CONSTRAINT low CHECK (VALUE < 3); CREATE INDEX two ON t ((n + 1), (m + 1));
+        CREATE INDEX words ON t USING gin (setweight(to_tsvector('english', label), 'A'));
+        CREATE TABLE names (name text COLLATE "en-x-icu" DEFAULT '' PRIMARY KEY); INSERT INTO names VALUES ('a'), ('B')"""
     source, target, _ = moved_with_a_way_back(lab, "defined", schema)
+    assert target.value("SELECT min(name) FROM names") == "a"
     migration = {
         "public.v, query": "CREATE OR REPLACE VIEW v AS SELECT id FROM t WHERE n > 2 AND label IN ('a', 'b')",
         "default or generation of n": "ALTER TABLE t ALTER n SET DEFAULT 2, ALTER label SET DEFAULT 'a'",
@@ -176,6 +180,9 @@ def a_revert_compares_whole_definitions(lab):
         "predicate of public.partial": "DROP INDEX partial; CREATE INDEX partial ON t (id) WHERE m > 1",
         "public.plain, table, columns": "DROP INDEX plain; CREATE INDEX plain ON t (m)",
         "foreign keys": "ALTER TABLE t DROP CONSTRAINT link, ADD CONSTRAINT link FOREIGN KEY (other) REFERENCES t ON DELETE CASCADE",
+        "public.few, check low": "ALTER DOMAIN few DROP CONSTRAINT low; ALTER DOMAIN few ADD CONSTRAINT low CHECK (VALUE < 4)",
+        "keys of public.two": "DROP INDEX two; CREATE INDEX two ON t ((n + 1), (m + 2))",
+        "security_invoker": "ALTER VIEW v SET (security_invoker)",
         "USING of p": "ALTER POLICY p ON t USING (n >= 1)",
         "roles of policies": "ALTER POLICY q ON t TO defined_reader",
         "label, collation": 'ALTER TABLE t ADD COLUMN sorted_label text COLLATE "C"',

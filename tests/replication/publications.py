@@ -308,18 +308,20 @@ def slot_outlasts_history_splits_and_restarts(lab):
     cluster.kill()
 
 
-def a_restored_subscriber_catches_up_or_stops(lab):
-    cluster, postgres = lab.new_cluster(1, TRANDB_STORAGE__HISTORY_MS="20000"), lab.new_postgres(wal_retrieve_retry_interval=300)
-    source, target, copy = cluster.admin, postgres.admin, postgres.folder / "copy"
+def a_subscriber_stops_if_restored_but_not_after_skipped_transactions(lab):
+    postgres = lab.new_postgres(wal_retrieve_retry_interval=300)
+    source, target, copy = lab.cluster.create_database("rolled_back"), postgres.admin, postgres.folder / "copy"
     for database in source, target:
-        database.sql("CREATE TABLE t (n int)")
+        database.sql("CREATE TABLE t (n int)", "CREATE TABLE unsubscribed (n int)")
     source.sql("CREATE PUBLICATION p FOR TABLE t")
-    target.sql(f"CREATE SUBSCRIPTION s CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false)")
+    target.sql(f"CREATE SUBSCRIPTION rolled_back CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false)")
+    source.sql("ALTER PUBLICATION p ADD TABLE unsubscribed")
 
-    def write(number, expected):
-        lsn = source.sql(f"INSERT INTO t VALUES ({number})", "SELECT pg_current_wal_lsn()::text")[0][0]
-        source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots")
-        assert target.value("SELECT array_agg(n ORDER BY n) FROM t") == expected
+    def write(table, *numbers):
+        for number in numbers:
+            lsn = source.sql(f"INSERT INTO {table} VALUES ({number})", "SELECT pg_current_wal_lsn()::text")[0][0]
+            source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'rolled_back'")
+        return target.value(f"SELECT array_agg(n ORDER BY n) FROM {table}")
 
     def replace(folder, original):
         postgres.kill()
@@ -327,24 +329,17 @@ def a_restored_subscriber_catches_up_or_stops(lab):
         subprocess.run(["cp", "-a", original, folder], check=True)
         postgres.start()
 
-    write(1, [1])
+    assert write("t", 1, 2) == [1, 2] and write("unsubscribed", 1, 2) is None
+    target.sql("ALTER SUBSCRIPTION rolled_back REFRESH PUBLICATION WITH (copy_data = false)", "CHECKPOINT")
     replace(copy, postgres.data)
-    write(2, [1, 2])
+    assert write("unsubscribed", 3) == [3] and write("t", 3, 4, 5) == [1, 2, 3, 4, 5]
+
     replace(postgres.data, copy)
-    write(3, [1, 2, 3])
-
-    def is_forgotten():
-        source.sql("COMMENT ON TABLE t IS NULL")
-        cluster.trandb("checkpoint")
-        replace(postgres.data, copy)
-        eventually("an outcome", lambda: "cannot send them again" in postgres.logs() or target.value("SELECT count(*) = 3 FROM t"))
-        return "cannot send them again" in postgres.logs()
-
-    eventually("the end of the history", is_forgotten)
+    eventually("the error", lambda: "has lost transactions" in postgres.logs())
     source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
-    write(4, [1, 4])
+    assert write("t", 6) == [1, 2, 6]
+    target.sql("DROP SUBSCRIPTION rolled_back")
     postgres.kill()
-    cluster.kill()
 
 
 def unused_slot_expires(lab):
@@ -435,7 +430,7 @@ if __name__ == "__main__":
             rewrites_and_large_transactions,
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,
-            a_restored_subscriber_catches_up_or_stops,
+            a_subscriber_stops_if_restored_but_not_after_skipped_transactions,
             unused_slot_expires,
             a_switchover_loses_slots_and_names_them,
             a_recovery_and_a_restore_lose_slots,

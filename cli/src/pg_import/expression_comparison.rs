@@ -1,6 +1,6 @@
 //! Compares the expressions and views of two servers, which print the same definition differently.
 //!
-//! Where the texts differ, PostgreSQL prints both in its own way: as a temporary view, which evaluates nothing and is rolled back.
+//! Where the texts differ, each server prints both in its own way: as a temporary view, which evaluates nothing and is rolled back.
 
 use super::connection::{Connection, Result};
 use super::migration::names_import_object;
@@ -20,6 +20,10 @@ fn read(database: &mut Connection) -> Result<Definitions> {
         )
     };
     let queries = [
+        "SELECT t.oid::regtype, 'check ' || quote_ident(conname),
+            'SELECT (' || pg_get_expr(conbin, 0) || ') AS holds FROM (SELECT NULL::' || format_type(typbasetype, -1) || ' AS value) d'
+         FROM pg_constraint JOIN pg_type t ON t.oid = contypid WHERE typnamespace <> 'information_schema'::regnamespace"
+            .to_owned(),
         format!(
             "SELECT c.oid::regclass, 'query', pg_get_viewdef(c.oid) FROM {RELATIONS} AND relkind IN ('v', 'm')"
         ),
@@ -39,7 +43,7 @@ fn read(database: &mut Connection) -> Result<Definitions> {
             "pg_index",
             "indrelid",
             "'keys of ' || indexrelid::regclass::text",
-            "pg_get_expr(indexprs, indrelid)",
+            "'ROW(' || pg_get_expr(indexprs, indrelid) || ')::text'",
         ),
         of_table(
             "pg_index",
@@ -71,16 +75,17 @@ fn read(database: &mut Connection) -> Result<Definitions> {
     Ok(definitions)
 }
 
-/// The inner error is PostgreSQL's reason to reject the query.
-fn normalize(query: &str, postgres: &mut Connection) -> Result<std::result::Result<String, String>> {
+/// The inner error is the server's reason to reject the query.
+fn normalize(query: &str, database: &mut Connection) -> Result<std::result::Result<String, String>> {
     // The first pass changes some casts, which the other server's text may have been through already.
     let print = |query: String, _| {
-        postgres.execute("BEGIN")?;
+        database.execute("BEGIN")?;
         // The extended protocol accepts only one statement.
-        let created = postgres.client.execute(&format!("CREATE TEMPORARY VIEW compared AS {query}"), &[]);
-        let created = created.map_err(|error| postgres.server.failure(&error));
-        let text = created.and_then(|_| postgres.value("SELECT pg_get_viewdef('pg_temp.compared')"));
-        postgres.execute("ROLLBACK").and(text)
+        let created = database.client.execute(&format!("CREATE TEMPORARY VIEW compared AS {query}"), &[]);
+        let created = created.map_err(|error| database.server.failure(&error));
+        let text =
+            created.and_then(|_| database.value("SELECT pg_get_viewdef('pg_temp.compared'::regclass)"));
+        database.execute("ROLLBACK").and(text)
     };
     match (0..2).try_fold(query.to_owned(), print) {
         Err(failure) if failure.exit != UNAVAILABLE => Ok(Err(failure.message)),
@@ -88,23 +93,37 @@ fn normalize(query: &str, postgres: &mut Connection) -> Result<std::result::Resu
     }
 }
 
-/// One line for each definition that both servers have, with different meanings. PostgreSQL's session must have no open transaction.
+/// Whether a server gives another query the same meaning as its own. The inner error is its reason to reject its own.
+fn agrees([own, other]: [&str; 2], database: &mut Connection) -> Result<std::result::Result<bool, String>> {
+    let (own, other) = (normalize(own, database)?, normalize(other, database)?);
+    Ok(own.map(|own| other == Ok(own)))
+}
+
+/// Both texts, from shortly before their first difference.
+fn excerpts(texts: [&str; 2]) -> [String; 2] {
+    let [one, other] = texts.map(|text| Vec::from_iter(text.split_whitespace()));
+    let start = one.iter().zip(&other).take_while(|(one, other)| one == other).count().saturating_sub(4);
+    [one, other].map(|words| escaped(&words[start..].join(" "), 200))
+}
+
+/// One line for each definition that both servers have, with different meanings. Neither session may have an open transaction.
 pub(super) fn differences(postgres: &mut Connection, trandb: &mut Connection) -> Result<Vec<String>> {
     let (others, mut lines) = (read(trandb)?, Vec::new());
     for (key @ (object, property), own) in &read(postgres)? {
         let Some(other) = others.get(key).filter(|other| *other != own) else { continue };
-        match normalize(own, postgres)? {
-            Err(reason) => {
-                let warning = format!("cannot compare {object}, {property}: {reason}");
-                eprintln!("trandb: warning: {}", escaped(&warning, 400));
+        let (name, verdict) =
+            (escaped(&format!("{object}, {property}"), 200), agrees([own, other], postgres)?);
+        if verdict == Ok(true) {
+            continue;
+        }
+        match (verdict, agrees([other, own], trandb)?) {
+            (_, Ok(true)) => {}
+            (Err(reason), Err(_)) => {
+                eprintln!("trandb: warning: cannot compare {name}: {}", escaped(&reason, 400))
             }
-            expected if expected == normalize(other, postgres)? => {}
-            Ok(_) => {
-                let [own, other] = [own, other].map(|text| Vec::from_iter(text.split_whitespace()).join(" "));
-                lines.push(escaped(
-                    &format!("{object}, {property}: PostgreSQL has {own}, TranDB has {other}"),
-                    400,
-                ));
+            _ => {
+                let [own, other] = excerpts([own, other]);
+                lines.push(format!("{name}: PostgreSQL has {own}, TranDB has {other}"));
             }
         }
     }

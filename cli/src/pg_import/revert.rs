@@ -177,7 +177,7 @@ impl Revert<'_> {
 
     fn compare_schemas(&mut self, has_owners: bool) -> Result {
         let mut differences = schema_comparison::differences(has_owners, &mut self.trandb, self.postgres)?;
-        differences.extend(expression_comparison::differences(self.postgres, &mut self.trandb)?);
+        differences.extend(expression_comparison::differences(self.postgres, &mut self.migration.target()?)?);
         if !differences.is_empty() {
             let message = fingerprint::listed("the schemas differ", &differences);
             if !self.args.allow_schema_differences {

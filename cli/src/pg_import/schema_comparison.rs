@@ -52,7 +52,7 @@ fn definitions() -> Vec<String> {
              FROM {columns} AND attcollation <> (SELECT typcollation FROM pg_type t WHERE t.oid = atttypid)"
         ),
         format!(
-            "SELECT seqrelid::regclass, 'type, increment, limits and cycle', (seqtypid::regtype, seqincrement, seqmin, seqmax, seqcycle) FROM {}",
+            "SELECT seqrelid::regclass, 'increment, limits and cycle', (seqincrement, seqmin, seqmax, seqcycle) FROM {}",
             of_relations("pg_sequence", "seqrelid")
         ),
         format!(
@@ -72,7 +72,7 @@ fn definitions() -> Vec<String> {
             of_relations("pg_constraint", "conparentid = 0 AND contype = 'f' AND conrelid")
         ),
         format!(
-            "SELECT indexrelid::regclass, 'table, columns and uniqueness', (indrelid::regclass, {}, indisunique, indpred IS NULL) FROM {}",
+            "SELECT indexrelid::regclass, 'table, columns and uniqueness', (indrelid::regclass, {}, indnkeyatts, indisunique, indpred IS NULL) FROM {}",
             column_names("indrelid", "indkey::int2[]"),
             of_relations("pg_index", "indisvalid AND indrelid")
         ),
@@ -81,11 +81,20 @@ fn definitions() -> Vec<String> {
             of_relations("pg_index", "indisvalid AND indisunique AND indrelid")
         ),
         format!(
+            "SELECT c.oid::regclass, 'partition bound', pg_get_expr(relpartbound, c.oid) FROM {RELATIONS} AND relispartition AND relkind IN ('r', 'p')"
+        ),
+        format!(
+            "SELECT name, 'options', option_name FROM (SELECT c.oid::regclass, reloptions FROM {RELATIONS} AND relkind = 'v') v (name, options),
+             unnest(options) entry, split_part(entry, '=', 1) option_name WHERE split_part(entry, '=', 2) !~* '^(f|n|of|0)'"
+        ),
+        format!(
             "SELECT inhparent::regclass, 'partitions and children', inhrelid::regclass FROM {}",
             of_relations("pg_inherits", "inhparent")
         ),
         format!(
-            "SELECT tgrelid::regclass, 'triggers', (tgname, tgenabled, tgtype, tgfoid::regproc) FROM {}",
+            "SELECT tgrelid::regclass, 'triggers', (tgname, tgenabled, tgtype, tgfoid::regproc, tgqual IS NULL, {}, {}) FROM {}",
+            column_names("tgrelid", "tgattr::int2[]"),
+            literals("pg_get_triggerdef(o.oid)"),
             of_relations("pg_trigger", "NOT tgisinternal AND tgparentid = 0 AND tgrelid")
         ),
         format!(

@@ -39,9 +39,9 @@ pub struct SlotProgress {
     pub transactions: u64,
     /// Their size.
     pub bytes: u64,
-    /// Since cluster version 12: only PostgreSQL's apply worker has confirmed the transactions after this timestamp.
+    /// Since cluster version 12: a transaction whose position a PostgreSQL subscriber is known to have stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subscribed_since: Option<Timestamp>,
+    pub recorded: Option<Timestamp>,
 }
 
 /// A slot.

@@ -20,8 +20,8 @@ pub struct Progress {
     pub stream: Option<[u64; 4]>,
     pub transactions: u64,
     pub bytes: u64,
-    /// Only PostgreSQL's apply worker has confirmed the transactions after this position.
-    pub subscribed_since: Option<u64>,
+    /// A transaction whose position a PostgreSQL subscriber is known to have stored.
+    pub recorded: Option<u64>,
 }
 
 impl Progress {
@@ -29,12 +29,6 @@ impl Progress {
     pub fn confirm(&mut self, position: u64, last_sent: u64) {
         self.confirmed = self.confirmed.max(position);
         self.restart = self.restart.max(last_sent.min(self.confirmed));
-    }
-
-    /// Moves it forward for good: no subscriber gets the transactions up to a position.
-    pub fn skip_to(&mut self, position: u64) {
-        self.confirm(position, position);
-        self.subscribed_since = None;
     }
 }
 

@@ -4,8 +4,8 @@ use super::name::implied;
 use super::partition::is_bound;
 use super::{Lowering, operands, unsupported_in};
 use crate::ast::{
-    ColumnDef, ColumnValue, CreateTable, CreateTableAs, Ddl, Identity, Like, LikeOption, OnCommit, Span,
-    TypeName,
+    ColumnDef, ColumnValue, CreateTable, CreateTableAs, Ddl, Expr, Identity, Like, LikeOption, OnCommit,
+    Span, TypeName,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -150,7 +150,16 @@ impl Lowering<'_> {
                 STORAGE | COMPRESSION_METHOD | ALTER_OPTION_LIST => return Err(part.unsupported()),
                 NOT_NULL_CONSTRAINT => column.not_null = true,
                 DEFAULT_CONSTRAINT => {
-                    column.value = Some(ColumnValue::Default(self.expr(part.required(details.next())?)?))
+                    let written = part.required(details.next())?;
+                    let value = match self.expr(written)? {
+                        // Outside parentheses, the clause belongs to the column.
+                        Expr::Collate { operand, collation } if written.kind() != PAREN_EXPR => {
+                            column.collation = Some(*collation);
+                            *operand
+                        }
+                        value => value,
+                    };
+                    column.value = Some(ColumnValue::Default(value));
                 }
                 GENERATED_CONSTRAINT => column.value = Some(self.generated(part.required(details.next())?)?),
                 _ => column.constraints.push(self.constraint(part, Some(&column.name))?),

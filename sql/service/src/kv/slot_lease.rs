@@ -40,15 +40,15 @@ fn refusal(error: Error) -> SqlError {
 
 pub(super) fn slot_named(name: &str, jobs: &Jobs) -> Option<Slot> {
     let slot = jobs.slots.by_name.get(name)?;
-    let SlotProgress { confirmed, restart, stream, transactions, bytes, subscribed_since } = slot.progress;
-    let (confirmed, restart, subscribed_since) = (confirmed.0, restart.0, subscribed_since.map(|at| at.0));
+    let SlotProgress { confirmed, restart, stream, transactions, bytes, recorded } = slot.progress;
+    let (confirmed, restart, recorded) = (confirmed.0, restart.0, recorded.map(|at| at.0));
     Some(Slot {
         name: name.to_owned(),
         database: slot.database,
         is_temporary: slot.is_temporary,
         active_pid: slot.active_owner(jobs.now).map(|owner| owner.pid),
         is_lost: !jobs.is_slot_held(name),
-        progress: Progress { confirmed, restart, stream, transactions, bytes, subscribed_since },
+        progress: Progress { confirmed, restart, stream, transactions, bytes, recorded },
     })
 }
 
@@ -95,12 +95,12 @@ impl Lease {
     }
 
     async fn report(&self) -> Result<()> {
-        let Progress { confirmed, restart, stream, transactions, bytes, subscribed_since } =
+        let Progress { confirmed, restart, stream, transactions, bytes, recorded } =
             self.state().slot.progress;
         let (confirmed, restart) = (Timestamp(confirmed), Timestamp(restart));
         let is_stored = self.source.backend.cluster_version() >= ClusterVersion::V12;
-        let subscribed_since = subscribed_since.filter(|_| is_stored).map(Timestamp);
-        let progress = SlotProgress { confirmed, restart, stream, transactions, bytes, subscribed_since };
+        let recorded = recorded.filter(|_| is_stored).map(Timestamp);
+        let progress = SlotProgress { confirmed, restart, stream, transactions, bytes, recorded };
         self.send(SlotCommand::Report(progress)).await
     }
 

@@ -130,7 +130,9 @@ impl Runner {
         self.send_notices(client);
         match reply {
             Reply::Done(answer) => send(client, *answer).await,
-            Reply::Stream(slot, decoder) => walsender::stream(client, &self.session, &*slot, decoder).await,
+            Reply::Stream(slot, decoder) => {
+                walsender::stream(client, &self.session, &*slot, decoder, consumer).await
+            }
         }
     }
 

@@ -15,7 +15,7 @@ use trandb_sql::kv::lsn;
 use trandb_sql::kv::replication::{OwnedSlot, Progress};
 use trandb_sql::pgoutput::Frame;
 use trandb_sql::session::Session;
-use trandb_sql::session::decoding::{Decoded, Decoder, Sink};
+use trandb_sql::session::decoding::{Consumer, Decoded, Decoder, Sink};
 use trandb_sql::{Result, SqlError, state};
 
 /// The shortest and the longest time between two polls of a decoder that has caught up.
@@ -84,6 +84,9 @@ struct Connection<'a> {
     unconfirmed: VecDeque<u64>,
     /// The last one that has been dropped from them. Any position up to it may be that of a transaction.
     forgotten: u64,
+    consumer: Consumer,
+    /// A transaction for which a subscriber has written a commit record that is not durable yet.
+    unflushed: Option<u64>,
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
     heard_at: Instant,
@@ -137,11 +140,23 @@ impl Connection<'_> {
             let confirmed = self.unconfirmed.partition_point(|at| *at <= position);
             let last_sent = self.unconfirmed.drain(..confirmed).next_back().unwrap_or(self.forgotten);
             self.progress.confirm(position, last_sent);
+            if self.consumer == Consumer::ApplyWorker {
+                self.follow_commits(position, lsn::timestamp(applied_lsn));
+            }
             if reply_requested {
                 self.push_keepalive()?;
             }
         }
         Ok(())
+    }
+
+    /// A subscriber reports a transaction that has changed none of its rows as flushed at once. So it has stored the position of one that
+    /// it reports as applied first.
+    fn follow_commits(&mut self, flushed: u64, applied: u64) {
+        self.progress.recorded = self.unflushed.take_if(|at| *at <= flushed).or(self.progress.recorded);
+        if self.unflushed.is_none() && self.forgotten <= flushed {
+            self.unflushed = self.unconfirmed.front().copied().filter(|at| *at <= applied);
+        }
     }
 
     /// Returns when the client ends the stream, or the queue is closed.
@@ -189,6 +204,7 @@ pub(super) async fn stream(
     session: &Session,
     slot: &dyn OwnedSlot,
     mut decoder: Box<Decoder>,
+    consumer: Consumer,
 ) -> Result<(), Abort> {
     client.begin_copy_both();
     let (progress, sent) = (slot.slot().progress, decoder.position());
@@ -199,6 +215,8 @@ pub(super) async fn stream(
         sent,
         unconfirmed: VecDeque::from_iter((sent > progress.confirmed).then_some(sent)),
         forgotten: 0,
+        consumer,
+        unflushed: None,
         reported: [0; 3],
         heard_at: Instant::now(),
     };

@@ -187,7 +187,8 @@ async fn advance(call: Call<'_>) -> Result<Value> {
     let owned = call.session.use_slot(&name).await?;
     let mut progress = owned.slot().progress;
     if upto >= progress.confirmed {
-        progress.skip_to(upto);
+        progress.confirm(upto, upto);
+        progress.recorded = None;
     }
     let moved = owned.set_progress(progress);
     call.session.finish_slot(&*owned).await.and(moved)?;
@@ -280,7 +281,7 @@ async fn read_changes(
     if consumes {
         // A retry of the statement would not see these changes again.
         session.routines.has_committed = true;
-        sink.progress.skip_to(decoder.position());
+        sink.progress.confirm(decoder.position(), decoder.position());
     }
     owned.set_progress(sink.progress)
 }

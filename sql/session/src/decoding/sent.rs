@@ -12,8 +12,8 @@ use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_exec::kv::replication::LogPosition;
 use trandb_sql_types::error::{Result, state};
 
-/// The first changes of a millisecond are also the first to return.
-const ROWS_MAX: usize = 16;
+/// The first changes of a millisecond are usually the first to return. Others are recognized in a later round.
+const ROWS_MAX: usize = 256;
 
 /// The new row of an insert or an update, or the old one of a delete. Its large values are not loaded.
 pub(crate) struct SentRow {

@@ -3,7 +3,7 @@
 use super::command::{Command, PluginOption, SnapshotAction};
 use super::decoder::Decoder;
 use super::origins::check_table_copy;
-use super::start::{Consumer, Start};
+use super::start::Consumer;
 use crate::{Answer, Open, Session, Status, failed};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -297,16 +297,10 @@ impl Session {
             return Err(SqlError::unsupported("logical replication with a client encoding other than UTF8"));
         }
         let owned = self.use_slot(name).await?;
-        let (mut progress, requested) = (owned.slot().progress, lsn::timestamp(start));
-        let start = Start::choose(&mut progress, requested, consumer);
-        self.notices.extend(start.warning(name).map(|warning| ("WARNING", warning)));
+        let (slot, start) = (owned.slot(), lsn::timestamp(start));
         let opened = async {
-            owned.set_progress(progress)?;
-            if requested > progress.confirmed {
-                self.replication()?.check_position(requested).await?;
-            }
-            let decoder = Decoder::open(self, name, start.position, options).await;
-            decoder.map_err(|error| start.explain(name, error))
+            self.check_start(&slot, start, consumer).await?;
+            Decoder::open(self, name, start.max(slot.progress.confirmed), options).await
         };
         match opened.await {
             Ok(decoder) => Ok(Reply::Stream(owned, Box::new(decoder))),

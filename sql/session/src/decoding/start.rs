@@ -1,11 +1,12 @@
-//! Chooses the position at which a slot starts to stream.
+//! Checks the position at which a consumer asks a slot to start.
 //!
 //! PostgreSQL's apply worker asks for the end of the last transaction that has changed its rows. If it has confirmed later ones, either they
-//! changed nothing, or it was restored from a backup. So they are sent again, as PostgreSQL may do after a restart of the publisher.
+//! changed nothing, or it was restored from a backup. Only a position before [`Progress::recorded`] proves the latter.
 
+use crate::Session;
 use trandb_sql_exec::kv::lsn;
-use trandb_sql_exec::kv::replication::Progress;
-use trandb_sql_types::error::{SqlError, state};
+use trandb_sql_exec::kv::replication::{Progress, Slot};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
 
 /// The client of a replication connection.
@@ -13,56 +14,44 @@ use trandb_sql_types::value::scalars::Lsn;
 pub enum Consumer {
     /// A subscription of PostgreSQL, which commits its position with its rows.
     ApplyWorker,
-    /// It may ask for any earlier position, and expects nothing that it has confirmed.
+    /// It may ask for any earlier position.
     Other,
 }
 
-pub(super) struct Start {
-    /// The transactions after it are sent.
-    pub(super) position: u64,
-    requested: u64,
-    progress: Progress,
-}
-
-impl Start {
-    /// Notes the consumer in the slot's progress. A request for position zero comes from a subscription that has applied nothing.
-    pub(super) fn choose(progress: &mut Progress, requested: u64, consumer: Consumer) -> Self {
-        let since = progress.subscribed_since.unwrap_or(progress.confirmed);
-        progress.subscribed_since = (consumer == Consumer::ApplyWorker).then_some(since);
-        let position = match progress.subscribed_since.map(|since| since.max(requested)) {
-            Some(position) if requested > 0 && position < progress.restart => position,
-            _ => requested.max(progress.confirmed),
-        };
-        Self { position, requested, progress: *progress }
-    }
-
-    /// Says that the consumer may lack transactions that are not sent again.
-    pub(super) fn warning(&self, slot: &str) -> Option<String> {
-        let Progress { restart, transactions, subscribed_since, .. } = self.progress;
-        let had_position = self.requested > 0 || subscribed_since.is_some_and(|since| since < restart);
-        let upto = self.position.min(restart);
-        (transactions > 0 && had_position && self.requested < upto).then(|| {
-            format!(
-                "replication slot \"{slot}\" does not send the confirmed transactions up to {} again; if its consumer was restored, copy the tables again",
-                Lsn(lsn::end(upto))
-            )
-        })
-    }
-
-    /// Names the way out if the history of confirmed transactions is gone.
-    pub(super) fn explain(&self, slot: &str, error: SqlError) -> SqlError {
-        if self.position >= self.progress.confirmed
-            || error.state() != state::OBJECT_NOT_IN_PREREQUISITE_STATE
-        {
-            return error;
+impl Session {
+    /// Refuses a subscriber that has lost transactions, and warns a consumer that may have.
+    pub(super) async fn check_start(&mut self, slot: &Slot, start: u64, consumer: Consumer) -> Result<()> {
+        let (name, Progress { confirmed, restart, transactions, recorded, .. }) = (&slot.name, slot.progress);
+        if start > confirmed {
+            return self.replication()?.check_position(start).await;
         }
-        let [from, upto] = [self.position, self.progress.confirmed].map(|at| Lsn(lsn::end(at)));
-        let message = format!(
-            "the subscriber lacks transactions after {from} that it has confirmed, and replication slot \"{slot}\" cannot send them again"
-        );
-        let hint = format!(
-            "If the subscriber was restored, copy the tables again. If the transactions changed none of its rows, run SELECT pg_replication_slot_advance('{slot}', '{upto}')."
-        );
-        SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).detail(error.to_string()).hint(hint)
+        let is_behind = consumer == Consumer::ApplyWorker && recorded.is_some_and(|at| start < at);
+        let [from, upto, confirmed] = [start, restart, confirmed].map(|at| Lsn(lsn::end(at)));
+
+        // A new subscription that takes the slot over has no position.
+        if is_behind && start > 0 && !self.has_table_copies(slot).await? {
+            let message = format!(
+                "the subscriber has lost transactions after {from} that it had confirmed to replication slot \"{name}\""
+            );
+            let hint = format!(
+                "If it was restored, copy the tables again. To accept the gap, run SELECT pg_replication_slot_advance('{name}', '{confirmed}')."
+            );
+            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
+        }
+        if is_behind || transactions > 0 && (1..restart).contains(&start) {
+            let warning = format!(
+                "replication slot \"{name}\" does not send the confirmed transactions between {from} and {upto} again; if its consumer was restored, copy the tables again"
+            );
+            self.notices.push(("WARNING", warning));
+        }
+        Ok(())
+    }
+
+    /// Whether a subscriber is copying tables of the slot's database. It then also commits their states, which looks like an applied transaction.
+    async fn has_table_copies(&self, slot: &Slot) -> Result<bool> {
+        let is_copy = |other: &Slot| {
+            other.database == slot.database && other.name.starts_with("pg_") && other.name.contains("_sync_")
+        };
+        Ok(self.replication()?.slots().await?.iter().any(is_copy))
     }
 }
