@@ -86,7 +86,7 @@ const STALL: Duration = Duration::from_secs(9);
 /// Just long enough to make a node unfit.
 const SHORT_STALL: Duration = Duration::from_secs(2);
 
-/// From the stall of the oracle's disk until that of the others.
+/// How much later than the others the oracle's disk recovers.
 const STALL_OFFSET: Duration = Duration::from_millis(250);
 
 const SLOW_SYNC: Duration = Duration::from_millis(250);
@@ -208,7 +208,6 @@ async fn all_stalled(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Res
     let before = terms(&liveness).await?;
 
     cluster.host(first).disk_delay().stall(SHORT_STALL + STALL_OFFSET);
-    sleep(STALL_OFFSET).await;
     for node in others(first) {
         cluster.host(node).disk_delay().stall(SHORT_STALL);
     }
