@@ -305,15 +305,12 @@ impl RouterState {
 
     /// Applied indices and loads are read when somebody asks; nobody waits for them.
     fn tell_quietly(&self) {
-        self.context.routes.send_if_modified(|routes| {
-            *routes = Arc::new(self.routes.clone());
-            false
-        });
+        self.context.routes.replace(self.routes.clone(), false);
     }
 
     fn publish(&mut self) {
         self.routes.changes += 1;
-        self.context.routes.send_replace(Arc::new(self.routes.clone()));
+        self.context.routes.replace(self.routes.clone(), true);
     }
 
     fn gossip(&mut self) {

@@ -197,7 +197,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    fn planned(&self, id: PartitionId) -> BTreeSet<NodeId> {
+    pub(crate) fn planned(&self, id: PartitionId) -> BTreeSet<NodeId> {
         self.state.partitions.get(&id).into_iter().flat_map(|info| info.replicas.iter().copied()).collect()
     }
 

@@ -197,6 +197,14 @@ impl Authorization for Startup {
         (Arc::default(), None)
     }
 
+    fn are_rules_current(&self, _known: &Rules, _signed: Option<SignedIn>, _user: Option<UserId>) -> bool {
+        false
+    }
+
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
     fn change_acls(
         &self,
         _changes: Vec<AclChange>,

@@ -8,6 +8,11 @@ pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch. May jump, both ways; whoever needs order asks the timestamp oracle.
     fn now_ms(&self) -> u64;
 
+    /// The same in microseconds, as precisely as the clock has it.
+    fn now_micros(&self) -> u64 {
+        self.now_ms() * 1000
+    }
+
     /// Monotonic time that includes the time for which the machine was suspended, as leases need it. None if the platform has no such
     /// clock; [`tokio::time::Instant`] is used then.
     fn since_boot(&self) -> Option<Duration> {
@@ -34,10 +39,15 @@ pub struct CpuTimes {
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    #[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the door")]
     fn now_ms(&self) -> u64 {
+        self.now_micros() / 1000
+    }
+
+    #[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the door")]
+    fn now_micros(&self) -> u64 {
         use std::time::{SystemTime, UNIX_EPOCH};
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        since.as_secs() * 1_000_000 + u64::from(since.subsec_micros())
     }
 
     #[cfg(target_os = "linux")]

@@ -37,8 +37,8 @@ const EXCESS_MAX: Duration = Duration::from_millis(50);
 /// An idle owner's excess falls by its idle time, divided by this.
 const IDLE_DIVISOR: u32 = 20;
 
-/// Reading a thread's processor time is a system call, so a reading is reused for this long.
-const READING_AGE_MAX: Duration = Duration::from_millis(1);
+/// Reading a thread's processor time is a system call, so a reading is reused for this long while the thread's polls are short.
+const READING_AGE_MAX: Duration = Duration::from_millis(8);
 
 thread_local! {
     /// The permit of the heavy poll that this thread runs. It is empty if the poll needs none, or has stepped aside.
@@ -96,14 +96,19 @@ impl CpuUsage {
         context: &mut Context<'_>,
     ) -> Poll<F::Output> {
         let began = Instant::now();
-        let cpu_before = thread_cpu_time_at_most(began);
+        // An old reading hides as much of a long poll as the thread has been idle since.
+        let age_max = if excess.is_zero() { READING_AGE_MAX } else { POLL_ALLOWANCE };
+        let cpu_before = thread_cpu_time_at_most(began, age_max);
         let result = Pin::new(work).poll(context);
         let ended = Instant::now();
         // The elapsed time includes preemptions.
         let used = match ended - began {
             elapsed if elapsed <= POLL_ALLOWANCE && !self.has_excess.load(Relaxed) => return result,
             elapsed if elapsed <= POLL_ALLOWANCE => elapsed,
-            _ => thread_cpu_time().saturating_sub(cpu_before),
+            _ => {
+                CPU_READING.set(None);
+                thread_cpu_time().saturating_sub(cpu_before)
+            }
         };
 
         *excess = match used.checked_sub(POLL_ALLOWANCE) {
@@ -121,8 +126,8 @@ fn thread_cpu_time() -> Duration {
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-fn thread_cpu_time_at_most(now: Instant) -> Duration {
-    let recent = CPU_READING.get().filter(|(at, _)| *at <= now && now - *at < READING_AGE_MAX);
+fn thread_cpu_time_at_most(now: Instant, age_max: Duration) -> Duration {
+    let recent = CPU_READING.get().filter(|(at, _)| *at <= now && now - *at < age_max);
     let (at, time) = recent.unwrap_or_else(|| (now, thread_cpu_time()));
     CPU_READING.set(Some((at, time)));
     time + (now - at)

@@ -116,9 +116,9 @@ fn a_large_database_spreads_and_a_small_one_does_not() {
     wait_spread_leaders(node);
     assert_eq!(ask(&mut client, AUDIT), "1000");
     assert_eq!(placement(node, "small").partitions.len(), 1);
-    eventually("the refusal to gather it", || match try_cli(&cluster.addrs(), "cluster gather trandb") {
-        Err(refusal) if refusal.contains("raise split.size") => Ok(()),
-        other => Err(format!("{other:?}")),
+    eventually("the refusal to gather it", || {
+        let refusal = try_cli(&cluster.addrs(), "cluster gather trandb").expect_err("it is too large");
+        if refusal.contains("raise split.size") { Ok(()) } else { Err(refusal) }
     });
 }
 

@@ -21,6 +21,7 @@ mod node_requests;
 mod observed;
 mod others;
 mod primary_client;
+mod published;
 mod reachability;
 mod replica_health;
 mod replica_state;
@@ -51,6 +52,7 @@ pub(crate) use meters::{Meters, Whose};
 pub(crate) use observed::Observed;
 pub(crate) use others::{Gathered, Others};
 pub(crate) use primary_client::{FROM_PRIMARY, at_primary};
+pub(crate) use published::Published;
 pub(crate) use replica_health::ReplicaHealth;
 pub(crate) use replica_state::ReplicaState;
 pub(crate) use routes::{Impaired, Routes};
@@ -211,11 +213,11 @@ pub(crate) struct NodeContext {
     /// Set once the routes have every change that the system group committed before this node started.
     pub(crate) caught_up: SetOnce<()>,
     /// The system group's state as applied here.
-    pub(crate) system: watch::Sender<Arc<SystemState>>,
+    pub(crate) system: Published<SystemState>,
     /// The same as the log had it when the node started, until it shows what became of that.
     pub(crate) expected_system: Arc<ArcSwapOption<ExpectedSystem>>,
     /// Where keys live, as the router last published it.
-    pub(crate) routes: watch::Sender<Arc<Routes>>,
+    pub(crate) routes: Published<Routes>,
     /// The partitions that have a replica here.
     pub(crate) local: ArcSwap<BTreeMap<PartitionId, Arc<ReplicaState>>>,
     pub(crate) system_group: SystemGroup,

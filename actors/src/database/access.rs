@@ -125,7 +125,7 @@ impl Database {
 
     /// The rules as far as this node knows them. They may be old just after a start.
     pub(super) fn rules(&self) -> Arc<Rules> {
-        self.routes.borrow().table.rules().clone()
+        self.context.routes.borrow().table.rules().clone()
     }
 
     /// The user of a request; none if his password, token or certificate is not good any more.

@@ -19,7 +19,7 @@ impl Database {
     /// # Errors
     /// `unavailable` while the partition map is not known.
     pub async fn checkpoint(&self, context: &RequestContext) -> Result<CheckpointReport, Error> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         let places: Vec<(PartitionId, NodeId)> = table
             .partitions()
             .flat_map(|id| table.replicas(id).iter().map(move |&node| (id, node)))
@@ -40,7 +40,7 @@ impl Database {
         names: &[String],
         request: &RequestContext,
     ) -> Result<(), Error> {
-        let (context, table) = (&self.context, self.routes.borrow().table.clone());
+        let (context, table) = (&self.context, self.context.routes.borrow().table.clone());
         let keyspaces = names.iter().filter_map(|name| table.keyspace(Some(name)).ok());
         let partitions: BTreeSet<PartitionId> =
             keyspaces.flat_map(|id| table.map().partitions_of(id)).collect();

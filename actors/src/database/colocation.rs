@@ -2,7 +2,10 @@
 
 use super::access::Asked;
 use super::{Database, RequestContext};
+use crate::survey::Survey;
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
 use trandb_cluster::access::Need;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::layout::LayoutCommand;
@@ -10,6 +13,10 @@ use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::{SPLIT, SPLIT_BYTES};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
+
+/// How long a request to gather waits for the sizes of new partitions, and how often it looks.
+const SIZE_WAIT: Duration = Duration::from_secs(5);
+const SIZE_POLL: Duration = Duration::from_millis(50);
 
 /// A database with the keyspaces of its tables and indexes.
 struct Tables {
@@ -38,7 +45,7 @@ impl Database {
     /// The voters of the system group: its leader first, and those that are down last. Other members follow if more replicas are needed,
     /// and all of them if regions or a policy decide.
     pub(super) fn nodes_for_group(&self, policy: &Policy) -> Vec<NodeId> {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let (oracle, mut nodes) = (
             routes.leader(PartitionId::SYSTEM),
             routes.voters(PartitionId::SYSTEM).unwrap_or_default().to_vec(),
@@ -89,7 +96,7 @@ impl Database {
             self.gather_database(databases.first().ok_or_else(missing)?, context).await?;
         }
 
-        let (state, routes) = (self.context.system(), self.routes.borrow().clone());
+        let (state, routes) = (self.context.system(), self.context.routes.borrow().clone());
         let map = state.partition_map();
         let placement = |Tables { name, id, keyspaces }: Tables| {
             let partitions: BTreeSet<PartitionId> =
@@ -133,22 +140,58 @@ impl Database {
             survey.check_settled(source)?;
         }
 
-        // A lower bound, because this node may lack replicas of some of the partitions.
-        let mut bytes = 0;
-        for replica in holders.iter().filter_map(|id| self.context.replica(*id)) {
-            let usage = replica.load().usage();
-            bytes += database.keyspaces.iter().filter_map(|id| usage.get(id)).map(|it| it.bytes).sum::<u64>();
-        }
-        if settings.is_on(SPLIT) && bytes > settings.get(SPLIT_BYTES) {
-            return Err(Error::condition_failed(format!(
-                "{} has at least {bytes} bytes, so it would be split again: raise split.size first",
-                database.name
-            )));
+        if settings.is_on(SPLIT) {
+            let bytes = self.measured_bytes(database, &holders, context).await?;
+            if bytes > settings.get(SPLIT_BYTES) {
+                return Err(Error::condition_failed(format!(
+                    "{} has at least {bytes} bytes, so it would be split again: raise split.size first",
+                    database.name
+                )));
+            }
         }
 
         let command = LayoutCommand::Gather(database.id, database.keyspaces.clone());
         let state = self.change_layout(command, context).await?;
         self.until_heard(state.epoch, context).await;
         Ok(())
+    }
+
+    /// A lower bound of a database's size. Waits for the sizes of partitions that a split or a merge has just created.
+    async fn measured_bytes(
+        &self,
+        database: &Tables,
+        holders: &BTreeSet<PartitionId>,
+        context: &RequestContext,
+    ) -> Result<u64, Error> {
+        let until = context.deadline.min(Instant::now() + SIZE_WAIT);
+        loop {
+            let survey = Survey::now(&self.context);
+            match holders.iter().map(|id| self.bytes_in(*id, &database.keyspaces, &survey)).sum() {
+                Some(bytes) => return Ok(bytes),
+                None if Instant::now() + SIZE_POLL < until => tokio::time::sleep(SIZE_POLL).await,
+                None => {
+                    let (node, name) = (self.node(), &database.name);
+                    return Err(Error::unavailable(format!("{node} does not know the size of {name} yet")));
+                }
+            }
+        }
+    }
+
+    /// The bytes of these keyspaces in a partition, if they are known. Those in a shared partition without a replica here count as zero.
+    fn bytes_in(&self, id: PartitionId, keyspaces: &BTreeSet<KeyspaceId>, survey: &Survey) -> Option<u64> {
+        if survey.planned(id).contains(&self.node()) {
+            let replica = self.context.replica(id)?;
+            let usage = replica.core(|core| core.state().is_serving().then(|| core.state().usage()))??;
+            return Some(keyspaces.iter().filter_map(|id| usage.get(id)).map(|usage| usage.bytes).sum());
+        }
+        let members = &survey.state.layout.colocation.members;
+        let is_exclusive = |ring: KeyspaceId| match ring.is_group() {
+            true => members.keys_of(ring).all(|member| keyspaces.contains(member)),
+            false => keyspaces.contains(&ring),
+        };
+        match survey.state.span(id).ok()?.start.keyspace.is_some_and(is_exclusive) {
+            true => survey.load(id).map(|load| load.bytes),
+            false => Some(0),
+        }
     }
 }

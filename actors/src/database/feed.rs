@@ -279,7 +279,7 @@ impl Database {
 
         metrics::counter!("trandb_feed_scans_total").increment(1);
         let range = prefix_range(prefix);
-        let partitions = self.routes.borrow().table.map().partitions_in(&range.0, &range.1);
+        let partitions = self.context.routes.borrow().table.map().partitions_in(&range.0, &range.1);
         Box::pin(self.scan_changes(range, partitions, from, (upto, page_bytes), context)).await
     }
 

@@ -152,12 +152,12 @@ impl Reader {
 
     /// Fixes the prefixes of a round, and returns its lower bound.
     fn plan(&mut self, upto: Timestamp) -> Timestamp {
-        let epoch = self.database.routes.borrow().table.epoch();
+        let epoch = self.database.context.routes.borrow().table.epoch();
         let is_new_map = self.epoch.replace(epoch) != Some(epoch);
         let (since, prefixes) = self.database.context.feeds.subscriptions().set_target(upto, is_new_map);
         if let Some(prefixes) = prefixes {
             // The map is read after the prefixes, so it has all of their keyspaces.
-            let table = self.database.routes.borrow().table.clone();
+            let table = self.database.context.routes.borrow().table.clone();
             self.spans().watch(&prefixes, |(start, end)| table.map().partitions_in(start, end));
         }
         since
@@ -174,7 +174,7 @@ impl Reader {
         if matches!(scanned, Ok(Ok(()))) {
             return;
         }
-        let table = self.database.routes.borrow().table.clone();
+        let table = self.database.context.routes.borrow().table.clone();
         let is_current = Some(table.epoch()) == self.epoch;
         self.database.context.feeds.subscriptions().cancel(|prefix| {
             let (start, end) = prefix_range(prefix);

@@ -119,20 +119,22 @@ impl Database {
         get: &KeyOp,
         context: &RequestContext,
     ) -> Option<Option<trandb_cluster::wire::Versioned>> {
-        let rules = self.current_rules().ok()?;
+        self.context.check_caught_up().ok()?;
+        let routes = self.context.routes.borrow();
+        let rules = routes.table.rules();
         if rules.are_silent() {
-            self.allow_op(&rules, None, get).ok()?;
+            self.allow_op(rules, None, get).ok()?;
             return self.get_here(get, context);
         }
-        let (user, asked) = (self.user(&rules, context), Asked::of(get));
-        self.allow_op(&rules, user, get).ok()?;
+        let (user, asked) = (self.user(rules, context), Asked::of(get));
+        self.allow_op(rules, user, get).ok()?;
         let found = self.get_here(get, context)?;
         let payer = self.payer(user, asked.keyspace, context);
-        self.pay(&rules, payer, from_ref(&asked)).ok()?;
+        self.pay(rules, payer, from_ref(&asked)).ok()?;
         if let Some(found) = &found {
-            self.pay_for_answer(&rules, payer, asked.keyspace, found.value.len());
+            self.pay_for_answer(rules, payer, asked.keyspace, found.value.len());
         }
-        self.note_asked(&rules, context, &asked, None);
+        self.note_asked(rules, context, &asked, None);
         Some(found)
     }
 
@@ -318,7 +320,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Option<Admitted>, Error> {
         self.context.check_caught_up()?;
-        if self.routes.borrow().table.rules().are_silent() {
+        if self.context.routes.borrow().table.rules().are_silent() {
             return Ok(None);
         }
         let rules = self.rules();

@@ -118,7 +118,7 @@ impl Database {
         ingestion: &mut Ingestion,
         request: &RequestContext,
     ) -> Result<(), Error> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         let mut parts = Vec::new();
         for (_, batch) in &ingestion.rest {
             // The keys of a dropped keyspace map to partitions that know nothing of it.
@@ -207,7 +207,7 @@ impl Database {
             bytes_max: CHANGES_BYTES,
         };
         loop {
-            let table = self.routes.borrow().table.clone();
+            let table = self.context.routes.borrow().table.clone();
             if !table.has_keyspace(keyspace) {
                 return Err(keyspace_dropped());
             }

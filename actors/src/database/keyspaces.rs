@@ -162,7 +162,7 @@ impl Database {
     /// Waits until this node and all that can be reached go by this map, or for a while.
     pub(crate) async fn until_heard(&self, epoch: Epoch, context: &RequestContext) {
         let heard_by = context.deadline.min(Instant::now() + HEARD_MAX);
-        let mut routes = self.routes.clone();
+        let mut routes = self.context.routes.subscribe();
         let knows = |(node, known): (&NodeId, &Epoch)| *known >= epoch || !self.context.is_node_up(*node);
         let all_know = routes.wait_for(|routes| {
             let is_stalled = |node| self.context.unfit_at(routes, node) == Some(Unfit::DiskStalled);
@@ -176,7 +176,7 @@ impl Database {
     /// Waits until the partitions that a new keyspace has for itself can be used.
     async fn until_led(&self, id: KeyspaceId, context: &RequestContext) -> Result<(), Error> {
         let own = self.partitions_of(id);
-        let mut routes = self.routes.clone();
+        let mut routes = self.context.routes.subscribe();
         let led = routes.wait_for(|routes| own.iter().all(|partition| routes.leader(*partition).is_some()));
         match tokio::time::timeout_at(context.deadline, led).await {
             Ok(Ok(_)) => Ok(()),
@@ -205,7 +205,7 @@ impl Database {
 
     /// The partitions that can have keys of a keyspace.
     fn partitions_of(&self, id: KeyspaceId) -> Vec<PartitionId> {
-        self.routes.borrow().table.map().partitions_of(id).collect()
+        self.context.routes.borrow().table.map().partitions_of(id).collect()
     }
 
     /// Takes a step of a dropped keyspace's removal in all partitions.

@@ -56,7 +56,7 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
     assert!(matches!(committed, TxnApplied::Committed(_)), "{committed:?}");
 
     database.keyspaces(KeyspaceRequest::Drop { name: "sql-1.1".to_owned() }, &request()).await.unwrap();
-    let mut routes = database.routes.clone();
+    let mut routes = database.context.routes.subscribe();
     let forgotten = routes.wait_for(|routes| routes.table.map().partition_of(&key) != Some(partition));
     tokio::time::timeout_at(request().deadline, forgotten).await.unwrap().unwrap();
 

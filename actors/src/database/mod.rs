@@ -73,7 +73,7 @@ pub(crate) use scan::Range;
 pub(crate) use sessions::serve_sessions;
 pub(crate) use txn::ended;
 
-use crate::context::{NodeContext, Routes};
+use crate::context::{NodeContext};
 use crate::mailboxes::{Answer, Execute, LocalPartition, PartitionMessage};
 use crate::partition::deliver;
 use futures_util::future::join_all;
@@ -81,7 +81,7 @@ use ractor::rpc::CallResult;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trandb_backend::LARGE_BYTES;
 pub(crate) use trandb_backend::{OpReply, RequestContext};
@@ -120,7 +120,6 @@ const BYTES_PER_CALL_MAX: usize = 1 << 20;
 #[derive(Clone)]
 pub struct Database {
     context: Arc<NodeContext>,
-    routes: watch::Receiver<Arc<Routes>>,
     /// Requests come from SQL, which has checked the user's privileges. Only code of the node can set this.
     is_sql: bool,
     /// It coordinates an SQL transaction, whose anchor may depend on the current leaders.
@@ -165,8 +164,7 @@ struct Group {
 impl Database {
     /// The database of a node.
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
-        let routes = context.routes.subscribe();
-        Self { context, routes, is_sql: false, coordinates_sql: false, is_job: false, staleness: None }
+        Self { context, is_sql: false, coordinates_sql: false, is_job: false, staleness: None }
     }
 
     /// The database as jobs use it.
@@ -191,13 +189,13 @@ impl Database {
     pub fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         match name.filter(|name| is_hidden(name) && !self.is_job) {
             Some(name) => Err(Error::not_found(format!("there is no keyspace called {name:.64}"))),
-            None => self.routes.borrow().table.keyspace(name),
+            None => self.context.routes.borrow().table.keyspace(name),
         }
     }
 
     /// How long a value of the key stays whose writer has said nothing of it; none: for ever.
     pub(crate) fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {
-        self.routes.borrow().table.lifetime(key.keyspace())
+        self.context.routes.borrow().table.lifetime(key.keyspace())
     }
 
     /// The name of a keyspace or colocation group, for a label.
@@ -205,7 +203,7 @@ impl Database {
         if id.is_group() {
             return format!("sql-group-{}", id.number());
         }
-        self.routes.borrow().table.keyspace_name(id).map_or_else(|| id.to_string(), str::to_owned)
+        self.context.routes.borrow().table.keyspace_name(id).map_or_else(|| id.to_string(), str::to_owned)
     }
 
     /// Whether a value of so many bytes may be put: by this node, which holds it until it is committed, and where it is
@@ -322,7 +320,7 @@ impl Database {
     fn group(&self, ops: Vec<KeyOp>, replies: &mut [Option<OpReply>]) -> Result<Vec<Group>, (usize, Error)> {
         /// Operations, which results they are, and their bytes.
         type Part = (Vec<KeyOp>, Vec<usize>, usize);
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let (total, epoch) = (ops.len(), routes.table.epoch());
         let mut parts: BTreeMap<(PartitionId, bool), Part> = BTreeMap::new();
         let mut full: Vec<Group> = Vec::new();
@@ -461,10 +459,13 @@ impl Database {
             false => context.deadline - MEMORY_MARGIN,
         };
         let partition = call.partition;
-        let mut routes = self.routes.clone();
-        let (mut hint, mut woke_at) = (None, None);
+        let (mut hint, mut woke_at, mut known) = (None, None, 0);
         loop {
-            let leader = hint.take().or_else(|| routes.borrow_and_update().leader(partition));
+            let leader = hint.take().or_else(|| {
+                let routes = self.context.routes.borrow();
+                known = routes.changes;
+                routes.leader(partition)
+            });
             let why = match leader {
                 None => Error::unavailable(format!("{partition} has no leader")),
                 Some(leader) => match self.call(leader, call, context.deadline, &make).await {
@@ -499,7 +500,8 @@ impl Database {
                 return Err(why);
             }
             // Wakes for news of any leader, which costs a look; else tries again after a while.
-            let _ = tokio::time::timeout(RETRY, routes.changed()).await;
+            let mut routes = self.context.routes.subscribe();
+            let _ = tokio::time::timeout(RETRY, routes.wait_for(|routes| routes.changes != known)).await;
         }
     }
 

@@ -35,7 +35,7 @@ impl Database {
         writes: &[TxnPut],
         request: &RequestContext,
     ) -> Result<(), Error> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         if self.is_job || table.limits().is_empty() {
             return Ok(());
         }
@@ -69,7 +69,7 @@ impl Database {
 
     /// Whether a keyspace has reached one of its limits.
     fn is_full(&self, keyspace: KeyspaceId) -> bool {
-        let routes = self.routes.borrow();
+        let routes = self.context.routes.borrow();
         let usage = routes.usage.get(&keyspace).copied().unwrap_or_default();
         !self.is_job
             && routes.table.limits().get(&keyspace).is_some_and(|limits| limits.over_limit(usage).is_some())
@@ -82,7 +82,7 @@ impl Database {
         added: Usage,
         removed: Usage,
     ) -> Result<(), Error> {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let Some(limits) = routes.table.limits().get(&keyspace) else { return Ok(()) };
         let usage = routes.usage.get(&keyspace).copied().unwrap_or_default();
         for (unit, max, used, growth) in [
@@ -160,7 +160,7 @@ impl Database {
         core: &Coordinator,
         request: &RequestContext,
     ) -> Result<(), Error> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         if table.limits().is_empty() {
             return Ok(());
         }

@@ -19,7 +19,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Arc<RoutingTable>, Error> {
         metrics::counter!("trandb_rerouted_requests_total").increment(1);
-        let mut routes = self.routes.clone();
+        let mut routes = self.context.routes.subscribe();
         let retired = routes.wait_for(|routes| routes.table.map().is_retired(partition));
         match tokio::time::timeout_at(context.deadline, retired).await {
             Ok(Ok(routes)) => Ok(routes.table.clone()),

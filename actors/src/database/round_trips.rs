@@ -13,7 +13,7 @@ impl Database {
         takes_timestamp: bool,
     ) {
         let Some(measured) = measured else { return };
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let leader = routes.leader(partition);
         let voters = routes.voters(partition).filter(|voters| !voters.is_empty());
 

@@ -61,7 +61,7 @@ impl Database {
     pub(super) fn scan_packed(&self, scan: &ScanRequest, context: &RequestContext) -> Option<PackedPage> {
         let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
         let range = Range::of(scan, keyspace).ok()?;
-        let [partition] = range.partitions(&self.routes.borrow().table)[..] else { return None };
+        let [partition] = range.partitions(&self.context.routes.borrow().table)[..] else { return None };
         if keyspace.compression() != Compression::None
             || range.is_reverse
             || !self.is_known_past(at) && at > self.context.timestamps_now(1)?
@@ -101,7 +101,7 @@ impl Database {
     /// As of [`Self::scan`].
     pub(super) fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         let range = Range::of(scan, self.keyspace(scan.keyspace.as_deref())?)?;
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         if routes.table.is_forgotten(range.start.keyspace()) {
             return Err(keyspace_dropped());
         }
@@ -119,7 +119,7 @@ impl Database {
         keys_only: bool,
         context: &RequestContext,
     ) -> Option<Page> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         let [partition] = range.partitions(&table)[..] else { return None };
         let scan = RangeScan {
             start: range.start.clone(),
@@ -159,7 +159,7 @@ impl Database {
         keys_only: bool,
         context: &RequestContext,
     ) -> Result<Page, Error> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         let (epoch, mut partitions) = (table.epoch(), range.partitions(&table));
         if partitions.is_empty() && table.is_forgotten(range.start.keyspace()) {
             return Err(keyspace_dropped());
@@ -244,7 +244,7 @@ impl Database {
 
     /// See [`RoutingTable::check_readable`].
     pub(super) fn check_readable(&self, keyspace: KeyspaceId, at: Timestamp) -> Result<(), Error> {
-        self.routes.borrow().table.check_readable(keyspace, at)
+        self.context.routes.borrow().table.check_readable(keyspace, at)
     }
 }
 

@@ -41,7 +41,7 @@ fn dropped_among(tables: &BTreeSet<KeyspaceId>, state: &SystemState) -> BTreeSet
 
 impl Database {
     fn held_partitions(&self, (start, end): &KeyRange) -> Result<Vec<PartitionId>, Error> {
-        let routes = self.routes.borrow();
+        let routes = self.context.routes.borrow();
         if routes.table.is_forgotten(start.keyspace()) {
             return Err(history_is_gone());
         }
@@ -114,7 +114,7 @@ impl Database {
     ) -> Result<VersionPage<FeedPosition>, Error> {
         let version = EncodedKey::from_parts(self.keyspace(Some(SQL_CATALOG))?, CATALOG_VERSION);
         // One map for all: a relocation between two could hide a table's records from both.
-        let routes = self.routes.borrow().table.clone();
+        let routes = self.context.routes.borrow().table.clone();
         let Some(tables) = tables else {
             let scans = Vec::from_iter(routes.map().spans().map(|(partition, _)| (partition, all_records())));
             return self.read_window(&scans, &|_| true, times, context).await;
@@ -232,7 +232,7 @@ impl SlotFeeds for Database {
             let id = state.held_keyspace(name).ok_or_else(history_is_gone)?;
 
             // An older map would send the keyspace's scans to partitions that do not have it.
-            let mut routes = self.routes.clone();
+            let mut routes = self.context.routes.subscribe();
             let is_routed =
                 async { routes.wait_for(|routes| routes.table.epoch() >= state.epoch).await.is_ok() };
             if timeout_at(context.deadline, is_routed).await != Ok(true) {

@@ -41,13 +41,13 @@ impl Database {
         {
             return None;
         }
-        let votes = self.routes.borrow().voters(partition)?.contains(&self.node());
+        let votes = self.context.routes.borrow().voters(partition)?.contains(&self.node());
         if votes { Some(self.node()) } else { self.nearest_replica(partition) }
     }
 
     /// The other node's voter that is in this node's zone, or else in its region, or else has the shortest round trip.
     pub(super) fn nearest_replica(&self, partition: PartitionId) -> Option<NodeId> {
-        let (system, routes) = (self.context.system(), self.routes.borrow().clone());
+        let (system, routes) = (self.context.system(), self.context.routes.borrow().clone());
         let own = system.layout.locality(self.node());
         let distance = |&node: &NodeId| {
             let other = system.layout.locality(node);
@@ -63,7 +63,7 @@ impl Database {
         if regions.nodes.is_empty() {
             return None;
         }
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let partitions = routes.table.map().partitions_of(routes.table.keyspace(Some(keyspace)).ok()?);
         let leaders = partitions.filter_map(|partition| routes.leader(partition));
         let distant = leaders.filter(|leader| regions.of_node(*leader) != regions.of_node(self.node()));

@@ -24,7 +24,7 @@ impl Database {
     ) -> Result<SystemApplied, Error> {
         // The last known leader may have just died. A failed call to it would leave the outcome unknown.
         let leads = |node| self.context.is_node_up(node);
-        let mut routes = self.routes.clone();
+        let mut routes = self.context.routes.subscribe();
         let led = async {
             routes.wait_for(|routes| routes.leader(PartitionId::SYSTEM).is_some_and(leads)).await.is_ok()
         };

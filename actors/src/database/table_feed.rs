@@ -141,7 +141,7 @@ impl Database {
         let page_bytes = if rows.has_exact_keys() { FEED_PAGE_BYTES } else { LOOKUP_PAGE_BYTES };
         let (versions, end) = self.prefix_changes(&prefix, from, (upto, page_bytes), context).await?;
         // A scan finds no partitions for a keyspace that has been purged.
-        if self.routes.borrow().table.is_forgotten(keyspace) {
+        if self.context.routes.borrow().table.is_forgotten(keyspace) {
             return Err(Error::not_found("the keyspace was dropped"));
         }
         self.row_changes(rows, &versions, end, context).await

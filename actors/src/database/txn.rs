@@ -187,7 +187,7 @@ impl Database {
     /// # Errors
     /// `unavailable` before the map is known, `conflict` if one of its keyspaces was dropped.
     pub(crate) fn plan(&self, core: &Coordinator) -> Result<Plan, Error> {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let map = routes.table.map();
         let no_map = || Error::unavailable("the partition map is not loaded yet");
         let (last, has_dropped) = (Cell::new(None), Cell::new(false));
@@ -249,12 +249,12 @@ impl Database {
 
     /// All data partitions.
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
-        self.routes.borrow().table.partitions().collect()
+        self.context.routes.borrow().table.partitions().collect()
     }
 
     /// Whether the routing table has a data partition.
     pub(crate) fn has_partition(&self, partition: PartitionId) -> bool {
-        !self.routes.borrow().table.replicas(partition).is_empty()
+        !self.context.routes.borrow().table.replicas(partition).is_empty()
     }
 
     /// Asks about key locks at the leader of a partition.
@@ -282,7 +282,7 @@ impl Database {
 
     /// Where a key lives; none before the partition map is known, and in a forgotten keyspace.
     pub(crate) fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
-        self.routes.borrow().table.partition_of(key)
+        self.context.routes.borrow().table.partition_of(key)
     }
 
     pub(crate) fn context(&self) -> &Arc<NodeContext> {

@@ -87,7 +87,7 @@ impl Database {
         let has_seen = |node: NodeId| {
             node == self.context.node
                 || !self.context.is_node_up(node)
-                || self.routes.borrow().epochs.get(&node).is_some_and(|&seen| seen >= epoch)
+                || self.context.routes.borrow().epochs.get(&node).is_some_and(|&seen| seen >= epoch)
         };
         self.until(context, |state| state.epoch >= epoch && state.members().all(|(node, _)| has_seen(node)))
             .await;

@@ -14,7 +14,7 @@ impl Database {
     /// # Errors
     /// `unavailable` while the partition map is not known.
     pub async fn verify(&self, context: &RequestContext) -> Result<VerifyReport, Error> {
-        let table = self.routes.borrow().table.clone();
+        let table = self.context.routes.borrow().table.clone();
         let partitions: Vec<(PartitionId, Vec<NodeId>)> =
             table.partitions().map(|id| (id, table.replicas(id).to_vec())).collect();
         if partitions.is_empty() {

@@ -15,7 +15,7 @@ use trandb_cluster::{NodeId, PartitionId};
 impl Database {
     /// The partition map, for clients that go to leaders directly.
     pub fn topology(&self) -> Topology {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let state = self.context.system();
         // Clients know no colocation groups. They send the keys of a split one to any node, which forwards them.
         let small_groups = state.small_groups();
@@ -69,7 +69,7 @@ impl Database {
 
     /// The cluster as `GET /admin/cluster` shows it.
     pub fn cluster_view(&self) -> ClusterView {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let state = self.context.system();
         let peers = self.context.hub.states().borrow().clone();
         let me = self.context.node;

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::alarms::Alarms;
 use crate::context::{
-    ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
-    Routes, SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads,
+    ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, Published,
+    ReplicaHealth, SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads,
     watch_clocks, watch_cpu, watch_memory, watch_storage,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
@@ -138,9 +138,9 @@ impl Beginning {
             failed: watch::Sender::new(None),
             stopping: AtomicBool::new(false),
             caught_up: SetOnce::new(),
-            system: watch::Sender::new(Arc::default()),
+            system: Published::default(),
             expected_system: Arc::new(ArcSwapOption::new(place.expected)),
-            routes: watch::Sender::new(Arc::new(Routes::default())),
+            routes: Published::default(),
             local: ArcSwap::default(),
             system_group: SystemGroup::default(),
             oracle: ArcSwap::default(),

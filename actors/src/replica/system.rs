@@ -1,6 +1,7 @@
 //! The system group's state on this node: small enough to be written whole, so it needs no actor of its own.
 //! Every change is published; the router, the controller and the replicas follow it.
 
+use crate::context::Published;
 use crate::context::{ExpectedSystem, NodeContext};
 use crate::mailboxes::SystemMessage;
 use arc_swap::ArcSwapOption;
@@ -8,7 +9,6 @@ use bytes::Bytes;
 use std::io;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::sync::watch;
 use trandb_cluster::raft::{Body, Committed, LogId, MembershipAt};
 use trandb_cluster::stored::Applied;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
@@ -64,7 +64,7 @@ pub(crate) fn system_checkpoint_meta(index: u64) -> Vec<u8> {
 /// The system group's state machine.
 pub(crate) struct SystemMachine {
     engine: engine::Worker,
-    published: watch::Sender<Arc<SystemState>>,
+    published: Published<SystemState>,
     expected: Arc<ArcSwapOption<ExpectedSystem>>,
     applied: Mutex<Applied>,
     /// The last two checkpoints, newest last. The log may go up to the first.
@@ -80,7 +80,7 @@ impl SystemMachine {
     /// When the engine fails or the checkpoint cannot be decoded.
     pub(crate) async fn load(
         engine: engine::Worker,
-        published: watch::Sender<Arc<SystemState>>,
+        published: Published<SystemState>,
         expected: Arc<ArcSwapOption<ExpectedSystem>>,
     ) -> io::Result<Arc<Self>> {
         let meta = engine.run(|engine| engine.meta(PartitionId::SYSTEM)).await.map_err(io::Error::other)?;
@@ -89,7 +89,7 @@ impl SystemMachine {
             None => Applied::default(),
         };
         let mark = Some(applied.at.clone()).filter(|at| at.id.index > 0);
-        published.send_replace(Arc::new(applied.state.clone()));
+        published.replace(applied.state.clone(), true);
         Ok(Arc::new(Self {
             engine,
             published,
@@ -150,13 +150,10 @@ impl SystemMachine {
         if shown {
             self.expected.store(None);
         }
-        self.published.send_if_modified(|published| {
-            // The timestamp window moves often and concerns only the oracle, which reads it when it must.
-            let visible = |state: &SystemState| (state.epoch, state.cluster_id, state.jobs.revision);
-            let quiet = visible(published) == visible(state);
-            *published = Arc::new(state.clone());
-            shown || !quiet
-        });
+        // The timestamp window moves often and concerns only the oracle, which reads it when it must.
+        let visible = |state: &SystemState| (state.epoch, state.cluster_id, state.jobs.revision);
+        let is_news = shown || visible(&self.published.borrow()) != visible(state);
+        self.published.replace(state.clone(), is_news);
     }
 
     /// The last entry that the checkpoint holds, and the members as of it; none if there is no checkpoint.
@@ -302,7 +299,7 @@ mod tests {
                 expected_system(&*engine, log.to_vec()).expect("can be read").expect("is something");
             assert_eq!(expected.state.cluster_id, Some(ClusterId(5)));
             let expected = Arc::new(ArcSwapOption::from_pointee(expected));
-            let published = watch::Sender::new(Arc::default());
+            let published = Published::default();
             let worker = engine::Worker::inline(engine.clone());
             let machine =
                 SystemMachine::load(worker, published.clone(), expected.clone()).await.expect("loads");

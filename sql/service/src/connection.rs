@@ -1,6 +1,7 @@
 //! The actor that owns one connection's lifetime. Its pump, one task, does the I/O and runs the requests. Everything else is a message to
 //! the actor: closing the connection, and listing, cancelling or terminating its SQL session. The pump ends with the actor.
 
+use crate::termination::Termination;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use futures_util::task::AtomicWaker;
@@ -11,7 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
 use trandb_sql::store::{Activity, Signal};
 
@@ -59,7 +59,7 @@ pub struct SqlControl {
     /// The task of the running statement. A signal wakes it, because a wait for a lock would not notice that otherwise.
     pub(crate) statement: AtomicWaker,
     /// Makes the pump roll back and close the connection.
-    pub(crate) terminated: CancellationToken,
+    pub(crate) termination: Arc<Termination>,
     /// Authorizes cancel requests.
     pub(crate) secret: i32,
     /// The current name of the session's user, who may have been renamed.
@@ -69,7 +69,7 @@ pub struct SqlControl {
 impl SqlControl {
     fn signal(&self, signal: Signal) {
         if signal == Signal::Terminate {
-            self.terminated.cancel();
+            self.termination.request();
         }
         self.is_cancelled.store(true, Ordering::Relaxed);
         self.statement.wake();

@@ -5,7 +5,7 @@ use crate::kv::sessions::Sessions;
 use crate::kv::store::{Source, TO_2000, User};
 use crate::options::SqlOptions;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use trandb_backend::Backend;
 use trandb_cluster::access::SignedIn;
 use trandb_sql::session::Shared;
@@ -17,8 +17,6 @@ pub struct SqlEngine(Arc<State>);
 struct State {
     backend: Arc<dyn Backend>,
     options: SqlOptions,
-    /// Shared by the sessions that were opened while the cluster had no users.
-    anonymous: Mutex<Option<Arc<Shared>>>,
     sessions: Arc<Sessions>,
     workers: OnceLock<Arc<Workers>>,
 }
@@ -37,7 +35,6 @@ impl SqlEngine {
             sessions,
             backend: backend.for_sql().unwrap_or(backend),
             options,
-            anonymous: Mutex::default(),
             workers: OnceLock::new(),
         }))
     }
@@ -53,6 +50,11 @@ impl SqlEngine {
     /// The node, as SQL accesses it.
     pub fn backend(&self) -> &Arc<dyn Backend> {
         &self.0.backend
+    }
+
+    /// The same for one session. Each statement clones it, which is slow if other threads use the same reference count.
+    pub(crate) fn session_backend(&self) -> Arc<dyn Backend> {
+        self.0.backend.for_sql().unwrap_or_else(|| self.0.backend.clone())
     }
 
     /// The settings and resources that it was created with.
@@ -72,13 +74,7 @@ impl SqlEngine {
     /// The database for a client's session.
     pub(crate) fn shared(&self, user: User) -> Arc<Shared> {
         self.0.sessions.note_use();
-        // A user may have been dropped and created again, so only the anonymous state is cached.
-        if user.signed.is_some() {
-            return self.new_shared(user);
-        }
-        let mut cached = self.0.anonymous.lock().unwrap_or_else(PoisonError::into_inner);
-        cached.take_if(|shared| shared.statement_bytes_max != self.0.options.statement_bytes_max());
-        cached.get_or_insert_with(|| self.new_shared(user)).clone()
+        self.new_shared(user)
     }
 
     /// The database for sessions that have no client.
@@ -87,8 +83,8 @@ impl SqlEngine {
     }
 
     fn new_shared(&self, user: User) -> Arc<Shared> {
-        let State { backend, options, sessions, .. } = &*self.0;
-        let source = Source::new(backend.clone(), user, options.clone());
+        let State { options, sessions, .. } = &*self.0;
+        let source = Source::new(self.session_backend(), user, options.clone());
         Arc::new(Shared::new(Arc::new(source), sessions.of_node.clone(), options.statement_bytes_max()))
     }
 }

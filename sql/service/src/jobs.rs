@@ -118,8 +118,7 @@ impl Scheduler {
     /// The user of the jobs' sessions. None on a read-only cluster, and on one that has never served SQL.
     fn identity(&self) -> Option<(Arc<Shared>, String)> {
         let backend = self.engine.backend();
-        let is_active =
-            backend.rules_for(None).0.check_writable().is_ok() && backend.keyspace(Some(CATALOG)).is_ok();
+        let is_active = !backend.is_read_only() && backend.keyspace(Some(CATALOG)).is_ok();
         let (user, name) = is_active.then(|| background_user(&**backend))??;
         Some((self.engine.shared_for_jobs(user), name))
     }

@@ -15,6 +15,7 @@ mod policies;
 mod renewal;
 mod service;
 pub mod session;
+mod termination;
 
 pub use engine::SqlEngine;
 pub use kv::errors::translated;

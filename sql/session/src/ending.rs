@@ -30,14 +30,19 @@ impl Open {
 }
 
 impl Session {
+    /// Whether [`Self::end_implicit`] has a transaction to commit.
+    pub fn has_implicit_transaction(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.is_implicit)
+    }
+
     /// Ends the transaction of statements that stand alone, if there is one.
     ///
     /// # Errors
     /// As of a commit.
     pub fn end_implicit(&mut self) -> BoxFuture<'_, Result<()>> {
-        match &self.open {
-            Some(open) if open.is_implicit => Box::pin(self.commit()),
-            _ => Box::pin(std::future::ready(Ok(()))),
+        match self.has_implicit_transaction() {
+            true => Box::pin(self.commit()),
+            false => Box::pin(std::future::ready(Ok(()))),
         }
     }
 
@@ -215,6 +220,9 @@ impl Session {
     }
 
     pub(super) async fn drop_keyspaces(&mut self, names: Vec<String>) {
+        if names.is_empty() {
+            return;
+        }
         let (temporary, permanent): (Vec<String>, Vec<String>) =
             names.into_iter().partition(|name| is_temporary(name));
         temporary.iter().for_each(|name| self.temporary.clear(name));

@@ -42,7 +42,7 @@ impl OfNode {
     }
 }
 
-/// What the sessions of one user share.
+/// What a session shares with its statements and nested sessions.
 pub struct Shared {
     /// The cluster.
     pub database: Arc<dyn Database>,
@@ -50,7 +50,7 @@ pub struct Shared {
     pub sequences: Arc<Sequences>,
     /// Bytes that one statement may gather.
     pub statement_bytes_max: usize,
-    /// What those of other users share, too.
+    /// The state of the whole node.
     pub of_node: Arc<OfNode>,
 }
 

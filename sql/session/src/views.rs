@@ -88,7 +88,13 @@ pub(super) struct Views {
 impl Views {
     /// Begins or ends the innermost statement.
     pub(super) fn reset(&mut self) {
-        self.current = View { snapshot: self.current.snapshot, ..View::default() };
+        let view = &mut self.current;
+        if view.images.is_empty() && view.pending.is_empty() && view.keyspaces.is_none() {
+            (view.reads_nothing, view.reads_one_key) = (false, false);
+            (view.hides_own_writes, view.shows_writes) = (false, false);
+        } else {
+            *view = View { snapshot: view.snapshot, ..View::default() };
+        }
     }
 
     pub(super) async fn enter(&mut self, store: &mut dyn KvTransaction) -> Result<()> {

@@ -71,6 +71,17 @@ impl Authorization for Database {
         (rules, user)
     }
 
+    fn are_rules_current(&self, known: &Rules, signed: Option<SignedIn>, user: Option<UserId>) -> bool {
+        let routes = self.context.routes.borrow();
+        let rules = routes.table.rules();
+        known.has_access_of(rules)
+            && signed.and_then(|signed| rules.user(signed, self.context.clock.now_ms())) == user
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.context.routes.borrow().table.rules().check_writable().is_err()
+    }
+
     fn change_acls(
         &self,
         changes: Vec<AclChange>,

@@ -96,7 +96,7 @@ impl KeyValue for Database {
 
     /// Needs no right: it reads no data.
     fn leads(&self, keyspace: &str, keys: &[Bytes]) -> bool {
-        let routes = self.routes.borrow();
+        let routes = self.context.routes.borrow();
         let Ok(keyspace) = routes.table.keyspace(Some(keyspace)) else { return false };
         keys.iter().all(|key| {
             let partition = routes.table.map().partition_of(&EncodedKey::from_parts(keyspace, key));

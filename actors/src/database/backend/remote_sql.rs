@@ -16,7 +16,7 @@ impl RemoteSql for Database {
 
     /// Needs no right: it reads no data.
     fn leader_of_key(&self, keyspace: &str, key: &[u8]) -> Option<NodeId> {
-        let routes = self.routes.borrow();
+        let routes = self.context.routes.borrow();
         let key = EncodedKey::from_parts(routes.table.keyspace(Some(keyspace)).ok()?, key);
         routes.leader(routes.table.map().partition_of(&key)?)
     }
@@ -29,7 +29,7 @@ impl RemoteSql for Database {
             return false;
         }
 
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let keyspaces = keyspaces.filter_map(|name| routes.table.keyspace(Some(name)).ok());
         let mut leaders =
             keyspaces.flat_map(|id| routes.table.map().partitions_of(id)).filter_map(|id| routes.leader(id));

@@ -372,7 +372,7 @@ impl Run {
                 }
                 if answer == Ok(TxnApplied::Refused(Conflict::Moved)) {
                     self.has_met_reshape = true;
-                    let table = self.database.routes.borrow().table.clone();
+                    let table = self.database.context.routes.borrow().table.clone();
                     return self.commit.moved(self.began.elapsed(), id, table.map());
                 }
                 self.commit.answered(self.began.elapsed(), id, answer)

@@ -149,7 +149,7 @@ impl Database {
             return None;
         }
         let partition = {
-            let routes = self.routes.borrow();
+            let routes = self.context.routes.borrow();
             let mut partitions = keys.iter().map(|lock| routes.table.map().partition_of(&lock.key));
             partitions.next()?.filter(|first| partitions.all(|other| other == Some(*first)))?
         };
@@ -180,7 +180,7 @@ impl Database {
         mut request: LockRequest,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let can_send = self.context.cluster_version() >= ClusterVersion::V9;
         let locate = |lock: &KeyLock| {
             if routes.table.is_forgotten(lock.key.keyspace()) {

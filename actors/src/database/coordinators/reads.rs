@@ -62,7 +62,7 @@ impl Database {
         keys_only: bool,
         context: &RequestContext,
     ) -> Result<Page, Error> {
-        if let Some(node) = self.oracle_that_leads(|| range.partitions(&self.routes.borrow().table)) {
+        if let Some(node) = self.oracle_that_leads(|| range.partitions(&self.context.routes.borrow().table)) {
             let Range { start, end, partition, is_reverse, .. } = range.clone();
             let target = ReadTarget::Range { start, end, partition, is_reverse, limit, keys_only };
             if let Some(SnapshotRead::Page(page)) = Box::pin(self.read_at_oracle(node, target, context)).await

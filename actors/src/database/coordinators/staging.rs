@@ -78,7 +78,7 @@ impl Database {
         for keyspace in written.into_keys() {
             let key = EncodedKey::from_parts(keyspace, b"");
             let lock = KeyLock { key, mode: LockMode::Exclusive, keep: Keep::All, held: None };
-            while self.routes.borrow().table.has_keyspace(keyspace) {
+            while self.context.routes.borrow().table.has_keyspace(keyspace) {
                 let when_busy = WhenBusy::Wait { ms: TURN_WAIT_MS, is_resumed: false };
                 let (txn, floor, keys) = (core.txn(), core.checks_at(), vec![lock.clone()]);
                 let wanted = LockRequest { txn, floor, keys, when_busy, condition: None };
@@ -99,7 +99,7 @@ impl Database {
         let request = RequestContext::until(Instant::now() + OPEN_MAX);
         let (mut anchor, mut partitions) = (None, BTreeSet::new());
         loop {
-            let table = self.routes.borrow().table.clone();
+            let table = self.context.routes.borrow().table.clone();
             let map = table.map();
             let spans = extents.iter().filter(|(keyspace, _)| table.has_keyspace(**keyspace));
             let needed: BTreeSet<PartitionId> = spans

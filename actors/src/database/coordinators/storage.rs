@@ -66,7 +66,7 @@ pub(super) struct SnapshotKeyspaces {
 
 impl SnapshotKeyspaces {
     pub(super) fn new(database: &Database, core: &Coordinator) -> Self {
-        let at_begin = (!core.wants_own_snapshots()).then(|| database.routes.borrow().table.clone());
+        let at_begin = (!core.wants_own_snapshots()).then(|| database.context.routes.borrow().table.clone());
         Self { at_begin, later: BTreeMap::new(), past: core.reads_chosen_past().then(|| core.read_at()) }
     }
 
@@ -104,7 +104,7 @@ fn count_conflict(cause: &'static str, error: &Error) {
 
 impl Storage for ClusterStorage<'_> {
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
-        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.database.routes.borrow().table);
+        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.database.context.routes.borrow().table);
         let current = self.database.keyspace(name)?;
         if let Some(name) = name.filter(|_| !self.keyspaces.at_begin.as_ref().is_some_and(is_unchanged)) {
             self.keyspaces.check(name, current).inspect_err(|error| count_conflict("dropped", error))?;

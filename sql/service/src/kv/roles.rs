@@ -24,15 +24,14 @@ pub(crate) struct AuthorityCache(Arc<Mutex<Option<Derived>>>);
 
 impl Source {
     pub(crate) fn current_authority(&self) -> Arc<Authority> {
-        let (rules, user) = self.backend.rules_for(self.user.signed);
         let mut cached = self.authority.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((known, known_user, authority)) = &*cached
-            && known.has_access_of(&rules)
-            && *known_user == user
+        if let Some((rules, user, authority)) = &*cached
+            && self.backend.are_rules_current(rules, self.user.signed, *user)
         {
             return authority.clone();
         }
 
+        let (rules, user) = self.backend.rules_for(self.user.signed);
         let authority = Arc::new(authority_of(&rules, user));
         *cached = Some((rules, user, authority.clone()));
         authority

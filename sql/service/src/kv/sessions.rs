@@ -6,6 +6,7 @@ use super::errors::translated;
 use super::store::Source;
 use crate::activity;
 use crate::connection::{SessionMessage, SqlControl};
+use crate::termination::Termination;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::task::AtomicWaker;
@@ -19,7 +20,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use trandb_backend::{Origin, SessionRequest};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
@@ -163,7 +163,7 @@ impl Sessions {
             activity: Mutex::new(activity),
             is_cancelled: session.is_cancelled.clone(),
             statement: AtomicWaker::new(),
-            terminated: CancellationToken::new(),
+            termination: Arc::default(),
             secret,
             user_name: session.user_name_source(),
         });
@@ -192,9 +192,9 @@ impl Registered {
         session.update_activity(&mut lock(&self.entry.activity), running);
     }
 
-    /// Cancelled by `pg_terminate_backend`.
-    pub(crate) fn terminated(&self) -> &CancellationToken {
-        &self.entry.terminated
+    /// Requested by `pg_terminate_backend`.
+    pub(crate) fn termination(&self) -> &Arc<Termination> {
+        &self.entry.termination
     }
 
     /// The time until the next tick of a clock that all sessions share, so that the node wakes once for all of them.

@@ -102,13 +102,13 @@ pub(crate) fn parse_policy(options: &PolicyOptions) -> Result<Policy> {
     Policy::parse(regions.as_deref(), replicas.as_deref(), leader_region.as_deref()).map_err(invalid_policy)
 }
 
-/// The database for the sessions of one user.
+/// The database for one session or job.
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) user: User,
     pub(crate) authority: AuthorityCache,
-    pub(super) options: SqlOptions,
+    pub(super) options: Arc<SqlOptions>,
     /// The last moment that somebody was told.
     last: Arc<AtomicI64>,
     /// Set if its session runs forwarded statements.
@@ -131,7 +131,7 @@ impl Source {
             backend,
             user,
             authority: AuthorityCache::default(),
-            options,
+            options: Arc::new(options),
             last: Arc::default(),
             worker: None,
         }
@@ -146,13 +146,13 @@ impl Source {
     pub(crate) fn begin_forwarded(&self, commit: Option<Arc<ForwardedCommit>>, now: i64) {
         let Some(worker) = &self.worker else { return };
         worker.replace_commit(commit);
-        worker.clock_offset.store(now - now.rem_euclid(1000) - self.clock(), Ordering::Relaxed);
+        worker.clock_offset.store(now - self.clock(), Ordering::Relaxed);
         self.last.store(now, Ordering::Relaxed);
     }
 
     /// This node's clock, in microseconds since 2000.
     fn clock(&self) -> i64 {
-        self.options.clock.now_ms() as i64 * 1000 - TO_2000
+        self.options.clock.now_micros() as i64 - TO_2000
     }
 
     /// Asks until there is an answer. While a partition has no leader, nothing that is asked of it is done.
@@ -288,7 +288,7 @@ impl Transactions for Source {
     }
 
     fn is_in_recovery(&self) -> bool {
-        self.backend.rules_for(None).0.check_writable().is_err()
+        self.backend.is_read_only()
     }
 
     fn replication(&self) -> Option<&dyn trandb_sql::kv::replication::Replication> {
@@ -543,7 +543,7 @@ impl Runtime for Source {
     }
 
     fn now(&self) -> i64 {
-        // The clock counts milliseconds. Each moment is told once, so that what is made later has a later time.
+        // A session never gets the same time twice, so that a later row has a later time.
         let offset = self.worker.as_ref().map_or(0, |worker| worker.clock_offset.load(Ordering::Relaxed));
         let clock = self.clock() + offset;
         let next =

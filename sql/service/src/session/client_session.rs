@@ -67,10 +67,10 @@ impl ClientSession {
             let (session, pid, _place) = admit(engine, &options).await?;
             let secret = engine.options().random.next_u64() as i32;
             let registered = engine.sessions().register(actor, &session, options.from.to_string(), secret);
-            interrupts.watch(registered.terminated());
+            interrupts.watch(registered.termination().clone());
 
             let (backend, user) =
-                (engine.backend().clone(), User { signed: options.user, from: options.from });
+                (engine.session_backend(), User { signed: options.user, from: options.from });
             Ok(Self {
                 consumer: options.consumer()?,
                 portals: Portals::default(),
@@ -265,8 +265,8 @@ impl ClientSession {
     /// Ends the batch, and commits its implicit transaction.
     #[inline(never)]
     pub fn sync<'a>(&'a mut self, client: &'a mut dyn Client) -> BoxFuture<'a, Result<(), End>> {
-        // In a transaction block it runs no SQL.
-        let scope = (self.status() != Status::Open).then(|| self.scope.clone());
+        // It runs SQL only to commit.
+        let scope = self.runner.session.has_implicit_transaction().then(|| self.scope.clone());
         let work = async move {
             self.runner.check_terminated()?;
             self.end_batch(client).await;

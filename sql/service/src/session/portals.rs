@@ -63,7 +63,7 @@ impl FunctionCall {
         own.prepare(runner, "", &text, &types).await?;
         own.bind(&mut runner.session, binding, client.encoding()).await?;
 
-        let portal = own.portals.remove("").ok_or_else(|| no_portal(""))?;
+        let portal = own.portal.take().ok_or_else(|| no_portal(""))?;
         if let Answer::Rows { fields, rows, names, .. } =
             runner.execute(client, &portal.prepared, &portal.params, true, None).await?
             && let [row] = &rows[..]
@@ -164,7 +164,9 @@ impl Portal {
 pub(super) struct Portals {
     /// Named statements belong to the [`Session`], where `DEALLOCATE` and `EXECUTE` find them too.
     unnamed: Option<Arc<Prepared>>,
-    portals: BTreeMap<String, Portal>,
+    /// The unnamed portal, which most statements use.
+    portal: Option<Portal>,
+    named: BTreeMap<String, Portal>,
 }
 
 fn no_portal(name: &str) -> SqlError {
@@ -177,14 +179,14 @@ impl Portals {
     }
 
     pub(super) fn close(&mut self, session: &mut Session, name: &str) {
-        if let Some(portal) = self.portals.remove(name) {
+        if let Some(portal) = if name.is_empty() { self.portal.take() } else { self.named.remove(name) } {
             portal.close(session);
         }
     }
 
     pub(super) fn close_all(&mut self, session: &mut Session) {
-        // Unlike `clear`, this keeps the map's node for the next statement.
-        while let Some((_, portal)) = self.portals.pop_first() {
+        self.close(session, "");
+        while let Some((_, portal)) = self.named.pop_first() {
             portal.close(session);
         }
     }
@@ -197,7 +199,8 @@ impl Portals {
     }
 
     pub(super) fn describe<'a>(&'a self, session: &'a Session, name: &str) -> Result<Option<RowFormat<'a>>> {
-        let (fields, codes) = match self.portals.get(name) {
+        let (fields, codes) = match if name.is_empty() { self.portal.as_ref() } else { self.named.get(name) }
+        {
             Some(portal) => (portal.prepared.fields.as_deref(), &portal.format_codes[..]),
             // Drivers describe cursors as if they were portals.
             None => (Some(session.cursor_fields(name).ok_or_else(|| no_portal(name))?), &[][..]),
@@ -295,10 +298,10 @@ impl Portals {
             })?);
         }
 
-        if !name.is_empty() && self.portals.contains_key(&name) {
+        if !name.is_empty() && self.named.contains_key(&name) {
             return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
-        if self.portals.len() >= PORTALS_MAX {
+        if self.named.len() + usize::from(self.portal.is_some()) >= PORTALS_MAX {
             let message = format!("a connection has at most {PORTALS_MAX} portals");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
@@ -306,7 +309,9 @@ impl Portals {
         let _charge = if name.is_empty() { None } else { Some(session.charge(Kind::Cursor, bytes())?) };
         let number = session.number_portal();
         let portal = Portal { prepared, params, format_codes, number, has_run: false, result: None, _charge };
-        if let Some(replaced) = self.portals.insert(name, portal) {
+        if !name.is_empty() {
+            self.named.insert(name, portal);
+        } else if let Some(replaced) = self.portal.replace(portal) {
             replaced.close(session);
         }
         Ok(())
@@ -320,7 +325,8 @@ impl Portals {
         rows_max: Option<usize>,
         is_last: bool,
     ) -> Result<(), Abort> {
-        let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
+        let portal = if name.is_empty() { self.portal.as_mut() } else { self.named.get_mut(name) };
+        let portal = portal.ok_or_else(|| no_portal(name))?;
         runner.session.check_not_failed(&portal.prepared)?;
         let (mut count, mut is_resumed) = (0, portal.result.is_some());
         if !is_resumed {
@@ -341,7 +347,7 @@ impl Portals {
             is_resumed = true;
         }
         // The tag counts the rows of this execution.
-        match tag.rsplit_once(' ').filter(|_| is_resumed) {
+        match is_resumed.then(|| tag.rsplit_once(' ')).flatten() {
             _ if rows_max == Some(count) => client.suspended(),
             Some((command, _)) => client.complete(&format!("{command} {count}")),
             None => client.complete(tag),

@@ -78,7 +78,7 @@ impl Runner {
     }
 
     pub(super) fn check_terminated(&self) -> Result<(), End> {
-        check_terminated(self.registered.terminated())
+        check_terminated(self.registered.termination())
     }
 
     /// Runs the statements of a text, up to the first error.
@@ -246,7 +246,7 @@ impl Runner {
     ) -> Result<Answer> {
         loop {
             let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
-            let terminated = self.registered.terminated();
+            let termination = self.registered.termination();
             let at_most = |check: Duration| {
                 until.map_or(check, |until| until.saturating_duration_since(Instant::now()).min(check))
             };
@@ -271,7 +271,7 @@ impl Runner {
                             is_late = until.is_some_and(|until| Instant::now() >= until);
                             // While the client is locked, a send is in progress, which detects a disconnect by itself.
                             if is_late
-                                || terminated.is_cancelled()
+                                || termination.is_requested()
                                 || client.try_lock().is_ok_and(|mut client| client.has_disconnected())
                             {
                                 is_cancelled.store(true, Ordering::Relaxed);
@@ -372,7 +372,8 @@ impl Runner {
 
     /// Ends the batch. Commits its transaction, unless `BEGIN` has made that explicit.
     pub(super) async fn finish(&mut self, client: &mut dyn Client) {
-        match self.session.end_implicit().await {
+        let has_transaction = self.session.has_implicit_transaction();
+        match if has_transaction { self.session.end_implicit().await } else { Ok(()) } {
             Err(error) => Box::pin(self.fail(client, error)).await,
             Ok(()) if self.session.status() == Status::Idle => self.end_transaction(),
             Ok(()) => {}

@@ -44,7 +44,7 @@ impl Database {
         if batch.id.is_some() || self.is_job || self.is_sql {
             return None;
         }
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let partition_of = |op| {
             let key = key_of(op)?;
             let keyspace = routes.table.keyspace(key.keyspace.as_deref()).ok()?;

@@ -74,7 +74,7 @@ impl Database {
         keyspaces: &mut dyn Iterator<Item = &str>,
         user: Option<SignedIn>,
     ) -> Option<Leader> {
-        let routes = self.routes.borrow().clone();
+        let routes = self.context.routes.borrow().clone();
         let table = &routes.table;
 
         // These limits count for each node. At the leader, the user's connections to all nodes would share one.
@@ -131,7 +131,7 @@ impl Database {
             false => None,
         };
 
-        let (call, epoch) = (context.random.next_u64(), self.routes.borrow().table.epoch());
+        let (call, epoch) = (context.random.next_u64(), self.context.routes.borrow().table.epoch());
         let pending = context.transactions.forwarding.register(call, is_cancelled.clone());
         let is_cancelled = || is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
         let anchor =
@@ -167,7 +167,7 @@ impl Database {
     }
 
     fn still_leads(&self, leader: Leader) -> bool {
-        self.routes.borrow().leader(leader.partition) == Some(leader.node)
+        self.context.routes.borrow().leader(leader.partition) == Some(leader.node)
     }
 
     async fn until_silent(
