@@ -13,3 +13,7 @@ CREATE TABLE logins (name citext REFERENCES accounts);
 INSERT INTO logins VALUES ('AL');
 SELECT a.name, l.name FROM accounts a JOIN logins l ON a.name = l.name;
 DELETE FROM accounts;
+CREATE VIEW caseless AS SELECT min(name), max(strpos(name, 'a')) AS at, max(replace(name, 'a', 'b')) AS replaced, max(replace(name, name::text, 'b'::text)) AS plain FROM accounts;
+SET search_path = '';
+SELECT pg_get_viewdef('public.caseless');
+RESET search_path;

@@ -193,3 +193,5 @@ DROP COLLATION nordic.svenska CASCADE;
 SELECT *, to_regclass('v'), to_regclass('by_swedish'), NULL::pair FROM t ORDER BY de LIMIT 1;
 DROP COLLATION "natural", shifted;
 DROP COLLATION shifted;
+CREATE TABLE late_clause (own text DEFAULT 'a' || 'b' COLLATE "POSIX", inner_one text DEFAULT 'a' || ('b' COLLATE "POSIX"));
+SELECT attname, collname FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation WHERE attrelid = 'late_clause'::regclass ORDER BY 1;

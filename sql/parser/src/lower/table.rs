@@ -5,7 +5,7 @@ use super::partition::is_bound;
 use super::{Lowering, operands, unsupported_in};
 use crate::ast::{
     ColumnDef, ColumnValue, CreateTable, CreateTableAs, Ddl, Expr, Identity, Like, LikeOption, OnCommit,
-    Span, TypeName,
+    QualifiedName, Span, TypeName,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -22,6 +22,22 @@ const LIKE_OPTIONS: [(SyntaxKind, LikeOption); 9] = [
     (PROPERTY_STATISTICS, LikeOption::Statistics),
     (PROPERTY_STORAGE, LikeOption::Storage),
 ];
+
+/// Removes the `COLLATE` clause with which an expression ends.
+fn take_last_collation(expr: &mut Expr) -> Option<QualifiedName> {
+    match expr {
+        Expr::Prefix { operand: last, .. }
+        | Expr::Binary { right: last, .. }
+        | Expr::IsDistinctFrom { right: last, .. } => take_last_collation(last),
+        Expr::Collate { operand, collation } => {
+            let (operand, collation) =
+                (std::mem::replace(&mut **operand, Expr::Default), (**collation).clone());
+            *expr = operand;
+            Some(collation)
+        }
+        _ => None,
+    }
+}
 
 impl Lowering<'_> {
     /// Also lowers `CREATE TABLE AS` and `CREATE MATERIALIZED VIEW`.
@@ -151,14 +167,13 @@ impl Lowering<'_> {
                 NOT_NULL_CONSTRAINT => column.not_null = true,
                 DEFAULT_CONSTRAINT => {
                     let written = part.required(details.next())?;
-                    let value = match self.expr(written)? {
-                        // Outside parentheses, the clause belongs to the column.
-                        Expr::Collate { operand, collation } if written.kind() != PAREN_EXPR => {
-                            column.collation = Some(*collation);
-                            *operand
-                        }
-                        value => value,
-                    };
+                    let mut value = self.expr(written)?;
+                    // Outside parentheses, the clause belongs to the column.
+                    if !written.text().trim_end().ends_with(')')
+                        && let Some(collation) = take_last_collation(&mut value)
+                    {
+                        column.collation = Some(collation);
+                    }
                     column.value = Some(ColumnValue::Default(value));
                 }
                 GENERATED_CONSTRAINT => column.value = Some(self.generated(part.required(details.next())?)?),

@@ -67,6 +67,23 @@ fn parameter_types(name: &str, given: &[Type], bound: &Expr) -> Vec<Type> {
     given.iter().enumerate().map(parameter).collect()
 }
 
+/// Whether PostgreSQL has this call in the extension `citext`. Without that schema, it would find the function for `text`.
+fn ignores_case(name: &str, args: &[Term]) -> bool {
+    let [first, rest @ ..] = args else { return false };
+    let has_pattern = rest.first().is_some_and(|arg| matches!(arg.ty, Type::Citext | Type::Unknown));
+    first.ty == Type::Citext
+        && match name {
+            "min" | "max" => true,
+            "replace" | "split_part" | "strpos" | "translate" => has_pattern,
+            "regexp_match"
+            | "regexp_matches"
+            | "regexp_replace"
+            | "regexp_split_to_array"
+            | "regexp_split_to_table" => has_pattern && !rest.iter().any(|arg| arg.ty.is_integer()),
+            _ => false,
+        }
+}
+
 impl Printer<'_> {
     /// Casts the arguments of a built-in function.
     pub(super) fn arguments(&self, name: &str, args: Vec<Term>, bound: &Expr) -> Result<Vec<Term>> {
@@ -273,8 +290,8 @@ impl Printer<'_> {
             found.filter(|found| !found.is_native()).map(|found| found.id)
                 == routine.map(|routine| routine.id)
         });
-        let extension =
-            extension_of(&name).filter(|extension| routine.is_none() && catalog.has_extension(extension));
+        let extension = if ignores_case(&name, args) { Some("citext") } else { extension_of(&name) };
+        let extension = extension.filter(|extension| routine.is_none() && catalog.has_extension(extension));
         let schema = routine
             .map(|routine| routine.schema)
             .or(extension.map(|extension| catalog.extension_schema(extension)));
