@@ -14,7 +14,6 @@
 //! mailboxes                        what actors are sent
 //! ```
 
-mod alarm_clock;
 mod alarms;
 mod context;
 mod control;

@@ -6,7 +6,6 @@
 //!
 //! Publishing copies the leaders of all groups, so a cluster with many of them publishes its changes in batches.
 
-use crate::alarm_clock::AlarmClock;
 use crate::context::limits::{self, Told};
 use crate::context::{Impaired, NodeContext, Routes};
 use crate::leaders::{GATHER, Leaders};
@@ -22,6 +21,7 @@ use trandb_cluster::placement::CpuReport;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{NodeId, PartitionId, wire};
+use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::{Planted, is_planted, pace};
 
 /// With up to so many groups, every change is published at once.

@@ -1,5 +1,6 @@
 //! The outside world behind small doors, and the toolkit that actors are built with.
 
+pub mod alarm_clock;
 pub mod audit;
 pub mod backup;
 pub mod calendar;
@@ -28,6 +29,7 @@ pub mod peer;
 pub mod pool;
 mod priority;
 pub mod process_control;
+pub mod published;
 pub mod raft;
 pub mod random;
 pub mod rpc;

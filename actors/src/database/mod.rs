@@ -73,7 +73,7 @@ pub(crate) use scan::Range;
 pub(crate) use sessions::serve_sessions;
 pub(crate) use txn::ended;
 
-use crate::context::{NodeContext};
+use crate::context::NodeContext;
 use crate::mailboxes::{Answer, Execute, LocalPartition, PartitionMessage};
 use crate::partition::deliver;
 use futures_util::future::join_all;

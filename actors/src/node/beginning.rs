@@ -11,9 +11,9 @@ use super::{
 };
 use crate::alarms::Alarms;
 use crate::context::{
-    ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, Published,
-    ReplicaHealth, SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads,
-    watch_clocks, watch_cpu, watch_memory, watch_storage,
+    ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
+    SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads, watch_clocks,
+    watch_cpu, watch_memory, watch_storage,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
@@ -39,6 +39,7 @@ use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::jwt::Issuer;
 use trandb_runtime::memory::Meter;
 use trandb_runtime::peer::{PeerHub, Token};
+use trandb_runtime::published::Published;
 use trandb_runtime::random::Random;
 
 /// A node that has taken its resources.

@@ -41,7 +41,6 @@ pub(crate) use slot::{checkpoint_index, forget, listed_runs};
 pub(crate) use slot::{checkpoint_meta, make_valid};
 pub(crate) use trace::step;
 
-use crate::alarm_clock::AlarmClock;
 use crate::context::{NodeContext, ReplicaState};
 use crate::mailboxes::{Asker, DigestReply, Lead, LocalPartition, PartitionMessage, Port, Seat};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -54,6 +53,7 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::settings::SPLIT_RATE;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_replica::{Input, Replica};
+use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::pace;
 use trandb_runtime::raft::witness;
 

@@ -4,12 +4,12 @@
 //! still move GC floors, scrub memory, compare digests and move runs to the cold tier.
 
 use super::Partition;
-use crate::alarm_clock::AlarmClock;
 use crate::mailboxes::{LocalPartition, PartitionMessage};
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use trandb_cluster::raft::Idleness;
 use trandb_cluster::version::ClusterVersion;
+use trandb_runtime::alarm_clock::AlarmClock;
 
 /// Between two ticks of a partition that does not rest.
 const TICK: Duration = Duration::from_secs(1);

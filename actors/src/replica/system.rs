@@ -1,7 +1,6 @@
 //! The system group's state on this node: small enough to be written whole, so it needs no actor of its own.
 //! Every change is published; the router, the controller and the replicas follow it.
 
-use crate::context::Published;
 use crate::context::{ExpectedSystem, NodeContext};
 use crate::mailboxes::SystemMessage;
 use arc_swap::ArcSwapOption;
@@ -14,6 +13,7 @@ use trandb_cluster::stored::Applied;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine;
+use trandb_runtime::published::Published;
 use trandb_runtime::raft::witness;
 
 /// The last log index that the system group's checkpoint holds; none if there is no checkpoint.

@@ -3,7 +3,6 @@
 //! The state is small, so it travels whole with Raft's own message where a replica lacks entries.
 
 use super::system::SystemMachine;
-use crate::alarm_clock::AlarmClock;
 use crate::context::NodeContext;
 use crate::mailboxes::{
     ControlCall, ControlMessage, Lead, LocalOracle, OracleMessage, Proposer, RouterMessage, SystemMessage,
@@ -17,6 +16,7 @@ use std::time::Duration;
 use trandb_cluster::raft::{Group, GroupMessage, LogId, MembershipAt, Output, SnapshotOffer};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId, wire};
+use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::pace;
 use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::Journal;

@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 /// A watch channel whose current value can be read without a lock. The channel's own lock would make all cores write to one cache line.
 #[derive(Clone)]
-pub(crate) struct Published<T> {
+pub struct Published<T> {
     current: Arc<ArcSwap<T>>,
     changes: watch::Sender<Arc<T>>,
 }
@@ -20,16 +20,17 @@ impl<T: Default> Default for Published<T> {
 
 impl<T> Published<T> {
     /// The current value. Clone it to keep it across an `await`, because a thread has only a few fast guards.
-    pub(crate) fn borrow(&self) -> Guard<Arc<T>> {
+    pub fn borrow(&self) -> Guard<Arc<T>> {
         self.current.load()
     }
 
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<T>> {
+    /// A receiver for waiting until the value changes.
+    pub fn subscribe(&self) -> watch::Receiver<Arc<T>> {
         self.changes.subscribe()
     }
 
     /// Replaces the value. Subscribers are woken only if it `is_news`.
-    pub(crate) fn replace(&self, value: T, is_news: bool) {
+    pub fn replace(&self, value: T, is_news: bool) {
         let value = Arc::new(value);
         // Under the channel's lock, so that no reader sees the new value in one place and then the old one in the other.
         self.changes.send_if_modified(|published| {

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct AlarmClock {
+pub struct AlarmClock {
     at: Option<Duration>,
 }
 
 impl AlarmClock {
     /// Has the actor woken at that time. Whether a timer is to be set for it.
-    pub(crate) fn set(&mut self, at: Duration) -> bool {
+    pub fn set(&mut self, at: Duration) -> bool {
         let is_earlier = at != Duration::MAX && self.at.is_none_or(|before| at < before);
         if is_earlier {
             self.at = Some(at);
@@ -20,7 +20,7 @@ impl AlarmClock {
     }
 
     /// The timer for that time has run out. Whether it is the one that counts.
-    pub(crate) fn rings(&mut self, at: Duration) -> bool {
+    pub fn rings(&mut self, at: Duration) -> bool {
         self.at.take_if(|expected| *expected == at).is_some()
     }
 }
