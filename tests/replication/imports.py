@@ -170,6 +170,8 @@ def a_revert_compares_whole_definitions(lab):
         CREATE ROLE defined_reader; GRANT SELECT ON t TO defined_reader; CREATE POLICY p ON t USING (n > 1); CREATE POLICY q ON t USING (true);
         CREATE DOMAIN few AS int CONSTRAINT low CHECK (VALUE < 3); CREATE INDEX two ON t ((n + 1), (m + 1));
         CREATE INDEX words ON t USING gin (setweight(to_tsvector('english', label), 'A'));
+        CREATE TRIGGER lazy BEFORE UPDATE ON t FOR EACH ROW WHEN (old.n > 1 AND old.label IN ('a', 'b') AND old.* IS DISTINCT FROM new.*)
+            EXECUTE FUNCTION suppress_redundant_updates_trigger();
         CREATE TABLE names (name text COLLATE "en-x-icu" DEFAULT '' PRIMARY KEY); INSERT INTO names VALUES ('a'), ('B')"""
     source, target, _ = moved_with_a_way_back(lab, "defined", schema)
     assert target.value("SELECT min(name) FROM names") == "a"
@@ -182,6 +184,8 @@ def a_revert_compares_whole_definitions(lab):
         "foreign keys": "ALTER TABLE t DROP CONSTRAINT link, ADD CONSTRAINT link FOREIGN KEY (other) REFERENCES t ON DELETE CASCADE",
         "public.few, check low": "ALTER DOMAIN few DROP CONSTRAINT low; ALTER DOMAIN few ADD CONSTRAINT low CHECK (VALUE < 4)",
         "keys of public.two": "DROP INDEX two; CREATE INDEX two ON t ((n + 1), (m + 2))",
+        "WHEN of lazy": """CREATE OR REPLACE TRIGGER lazy BEFORE UPDATE ON t FOR EACH ROW
+            WHEN (old.n > 2 AND old.label IN ('a', 'b') AND old.* IS DISTINCT FROM new.*) EXECUTE FUNCTION suppress_redundant_updates_trigger()""",
         "security_invoker": "ALTER VIEW v SET (security_invoker)",
         "USING of p": "ALTER POLICY p ON t USING (n >= 1)",
         "roles of policies": "ALTER POLICY q ON t TO defined_reader",

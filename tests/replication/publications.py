@@ -308,6 +308,13 @@ def slot_outlasts_history_splits_and_restarts(lab):
     cluster.kill()
 
 
+def _replace(postgres, folder, original):
+    postgres.kill()
+    shutil.rmtree(folder, ignore_errors=True)
+    subprocess.run(["cp", "-a", original, folder], check=True)
+    postgres.start()
+
+
 def a_subscriber_stops_if_restored_but_not_after_skipped_transactions(lab):
     postgres = lab.new_postgres(wal_retrieve_retry_interval=300)
     source, target, copy = lab.cluster.create_database("rolled_back"), postgres.admin, postgres.folder / "copy"
@@ -323,22 +330,43 @@ def a_subscriber_stops_if_restored_but_not_after_skipped_transactions(lab):
             source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'rolled_back'")
         return target.value(f"SELECT array_agg(n ORDER BY n) FROM {table}")
 
-    def replace(folder, original):
-        postgres.kill()
-        shutil.rmtree(folder, ignore_errors=True)
-        subprocess.run(["cp", "-a", original, folder], check=True)
-        postgres.start()
-
     assert write("t", 1, 2) == [1, 2] and write("unsubscribed", 1, 2) is None
     target.sql("ALTER SUBSCRIPTION rolled_back REFRESH PUBLICATION WITH (copy_data = false)", "CHECKPOINT")
-    replace(copy, postgres.data)
+    _replace(postgres, copy, postgres.data)
     assert write("unsubscribed", 3) == [3] and write("t", 3, 4, 5) == [1, 2, 3, 4, 5]
 
-    replace(postgres.data, copy)
+    _replace(postgres, postgres.data, copy)
     eventually("the error", lambda: "has lost transactions" in postgres.logs())
     source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
     assert write("t", 6) == [1, 2, 6]
     target.sql("DROP SUBSCRIPTION rolled_back")
+    postgres.kill()
+
+
+def a_strict_subscriber_stops_without_proof(lab):
+    postgres = lab.new_postgres(wal_retrieve_retry_interval=300)
+    source, target, copy = lab.cluster.create_database("doubted"), postgres.admin, postgres.folder / "copy"
+    for database in source, target:
+        database.sql("CREATE TABLE t (n int)")
+    source.sql("CREATE PUBLICATION p FOR TABLE t", "ALTER DATABASE doubted SET trandb.strict_subscriber = on")
+    target.sql(f"CREATE SUBSCRIPTION doubted CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false, synchronous_commit = on)", "CHECKPOINT")
+
+    def write(number):
+        lsn = source.sql(f"INSERT INTO t VALUES ({number})", "SELECT pg_current_wal_lsn()::text")[0][0]
+        source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'doubted'")
+        return target.value("SELECT array_agg(n ORDER BY n) FROM t")
+
+    _replace(postgres, copy, postgres.data)
+    assert write(1) == [1]
+    postgres.kill()
+    postgres.start()
+    assert write(2) == [1, 2] and "lost transactions" not in postgres.logs()
+
+    _replace(postgres, postgres.data, copy)
+    eventually("the error", lambda: "may have lost transactions" in postgres.logs())
+    source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
+    assert write(3) == [3]
+    target.sql("DROP SUBSCRIPTION doubted")
     postgres.kill()
 
 
@@ -431,6 +459,7 @@ if __name__ == "__main__":
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,
             a_subscriber_stops_if_restored_but_not_after_skipped_transactions,
+            a_strict_subscriber_stops_without_proof,
             unused_slot_expires,
             a_switchover_loses_slots_and_names_them,
             a_recovery_and_a_restore_lose_slots,

@@ -509,6 +509,22 @@ def a_ring_stops_before_a_change_returns(lab):
             first.wait_for("SELECT last_error ~ 'has received from this database' FROM trandb_subscriptions WHERE subname = current_database()")
 
 
+def a_ring_stops_although_a_trigger_alters_each_change(lab):
+    trandb, postgres = lab.cluster, lab.postgres
+    for writer, altered in (0, "n"), (1, "n"), (0, "id"):
+        with chain(lab, [trandb, postgres, postgres], True) as databases:
+            databases[2].sql(
+                f"CREATE FUNCTION alter_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.{altered} = new.{altered} + 1; RETURN new; END'",
+                f"CREATE TRIGGER altering BEFORE {'INSERT' if altered == 'id' else 'UPDATE'} ON items FOR EACH ROW EXECUTE FUNCTION alter_row()",
+            )
+            if altered == "n":
+                for database in databases:
+                    database.sql("ALTER PUBLICATION p SET (publish = 'update')", "INSERT INTO items VALUES (1, 0)")
+            databases[2].sql("ALTER TABLE items ENABLE ALWAYS TRIGGER altering")
+            databases[writer].sql("UPDATE items SET n = 1" if altered == "n" else "INSERT INTO items VALUES (1, 0)")
+            databases[0].wait_for("SELECT last_error ~ 'has received from this database' FROM trandb_subscriptions WHERE subname = current_database()")
+
+
 def a_long_chain_is_no_ring(lab):
     trandb, postgres = lab.cluster, lab.postgres
     for servers in [postgres, postgres, trandb, postgres], [trandb, postgres, trandb, postgres]:
@@ -636,6 +652,7 @@ if __name__ == "__main__":
             the_slot_of_another_server_is_applied_from_its_start,
             a_loop_stays_refused_when_one_side_is_dropped,
             a_ring_stops_before_a_change_returns,
+            a_ring_stops_although_a_trigger_alters_each_change,
             a_long_chain_is_no_ring,
             a_change_whose_origin_is_forgotten_does_not_return,
             a_slot_asks_a_publisher_with_the_latest_connection,

@@ -27,6 +27,12 @@ fn read(database: &mut Connection) -> Result<Definitions> {
         format!(
             "SELECT c.oid::regclass, 'query', pg_get_viewdef(c.oid) FROM {RELATIONS} AND relkind IN ('v', 'm')"
         ),
+        format!(
+            r"SELECT tgrelid::regclass, 'WHEN of ' || quote_ident(tgname),
+                'SELECT (' || substring(pg_get_triggerdef(oid) FROM ' FOR EACH \w+ WHEN \((.*)\) EXECUTE FUNCTION ')
+                    || format(') AS holds FROM ONLY %s old, ONLY %1$s new', tgrelid::regclass)
+             FROM pg_trigger WHERE NOT tgisinternal AND tgparentid = 0 AND tgrelid IN (SELECT c.oid FROM {RELATIONS})"
+        ),
         of_table(
             "pg_attrdef JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum",
             "adrelid",
@@ -106,7 +112,7 @@ fn excerpts(texts: [&str; 2]) -> [String; 2] {
     [one, other].map(|words| escaped(&words[start..].join(" "), 200))
 }
 
-/// One line for each definition that both servers have, with different meanings. Neither session may have an open transaction.
+/// One line for each definition that both servers have, and whose meanings differ or cannot be compared. Neither session may have an open transaction.
 pub(super) fn differences(postgres: &mut Connection, trandb: &mut Connection) -> Result<Vec<String>> {
     let (others, mut lines) = (read(trandb)?, Vec::new());
     for (key @ (object, property), own) in &read(postgres)? {
@@ -119,7 +125,7 @@ pub(super) fn differences(postgres: &mut Connection, trandb: &mut Connection) ->
         match (verdict, agrees([other, own], trandb)?) {
             (_, Ok(true)) => {}
             (Err(reason), Err(_)) => {
-                eprintln!("trandb: warning: cannot compare {name}: {}", escaped(&reason, 400))
+                lines.push(format!("{name}: cannot be compared: {}", escaped(&reason, 400)));
             }
             _ => {
                 let [own, other] = excerpts([own, other]);

@@ -139,9 +139,14 @@ impl Connection<'_> {
             let position = lsn::timestamp(flushed_lsn).min(self.sent);
             let confirmed = self.unconfirmed.partition_point(|at| *at <= position);
             let last_sent = self.unconfirmed.drain(..confirmed).next_back().unwrap_or(self.forgotten);
+            let restart = self.progress.restart;
             self.progress.confirm(position, last_sent);
             if self.consumer == Consumer::ApplyWorker {
-                self.follow_commits(position, lsn::timestamp(applied_lsn));
+                if !self.session.settings().known().has_strict_subscriber {
+                    self.follow_commits(position, lsn::timestamp(applied_lsn));
+                } else if self.progress.restart > restart {
+                    self.progress.recorded = Some(self.progress.restart);
+                }
             }
             if reply_requested {
                 self.push_keepalive()?;

@@ -1,7 +1,8 @@
 //! Checks the position at which a consumer asks a slot to start.
 //!
 //! PostgreSQL's apply worker asks for the end of the last transaction that has changed its rows. If it has confirmed later ones, either they
-//! changed nothing, or it was restored from a backup. Only a position before [`Progress::recorded`] proves the latter.
+//! changed nothing, or it was restored from a backup. Only a position before [`Progress::recorded`] proves the latter. With
+//! `trandb.strict_subscriber`, every confirmed transaction counts as recorded.
 
 use crate::Session;
 use trandb_sql_exec::kv::lsn;
@@ -29,16 +30,20 @@ impl Session {
         let [from, upto, confirmed] = [start, restart, confirmed].map(|at| Lsn(lsn::end(at)));
 
         // A new subscription that takes the slot over has no position.
-        if is_behind && start > 0 && !self.has_table_copies(slot).await? {
+        let is_strict = self.settings.known().has_strict_subscriber;
+        if is_behind && (is_strict || start > 0 && !self.has_table_copies(slot).await?) {
+            let has = if is_strict { "may have" } else { "has" };
             let message = format!(
-                "the subscriber has lost transactions after {from} that it had confirmed to replication slot \"{name}\""
+                "the subscriber {has} lost transactions after {from} that it had confirmed to replication slot \"{name}\""
             );
             let hint = format!(
                 "If it was restored, copy the tables again. To accept the gap, run SELECT pg_replication_slot_advance('{name}', '{confirmed}')."
             );
             return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
         }
-        if is_behind || transactions > 0 && (1..restart).contains(&start) {
+        // Other consumers ask for position zero to continue where the slot is.
+        let has_position = start > 0 || consumer == Consumer::ApplyWorker;
+        if is_behind || transactions > 0 && has_position && start < restart {
             let warning = format!(
                 "replication slot \"{name}\" does not send the confirmed transactions between {from} and {upto} again; if its consumer was restored, copy the tables again"
             );

@@ -75,6 +75,8 @@ pub struct Known {
     pub as_of: Option<AsOf>,
     /// How old the snapshot of a read-only transaction may be.
     pub(crate) staleness: Option<Duration>,
+    /// `trandb.strict_subscriber`.
+    pub has_strict_subscriber: bool,
     /// Optimizer rules that do not run.
     pub(crate) disabled_rules: RuleSet,
     pub(crate) lock_timeout: LockTimeout,
@@ -169,6 +171,7 @@ impl Known {
             style: OutputStyle::of_settings(all),
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
             staleness: time("trandb.staleness").filter(|age| !age.is_zero()),
+            has_strict_subscriber: text("trandb.strict_subscriber") == "on",
             disabled_rules: RuleSet::parse(text("trandb.disabled_rules")).unwrap_or_default(),
             lock_timeout: LockTimeout::new(all.get("lock_timeout")),
             is_deferrable: text("default_transaction_deferrable") == "on",

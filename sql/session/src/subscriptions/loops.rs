@@ -1,7 +1,7 @@
 //! Keeps a subscription from applying the changes that its publisher has received from this database.
 //!
 //! A transaction's origin names only the last hop, and PostgreSQL forgets it when that subscription is dropped. Its commit time survives both.
-//! So a change has also returned if this database has logged an equal one at that time.
+//! So a change has also returned if this database has logged an equal one at that time, or if its [`Streak`] is too long for a coincidence.
 
 use super::batch::RowChange;
 use super::publisher::Publisher;
@@ -20,6 +20,9 @@ use trandb_sql_types::value::to_text;
 
 /// The remembered origins. At the limit they are forgotten.
 const ORIGINS_MAX: usize = 1024;
+
+/// The length of a [`Streak`] that proves a ring.
+const STREAK_MAX: u32 = 32;
 
 /// Whether each origin that the publisher has named is its subscription to this database.
 #[derive(Default)]
@@ -53,17 +56,45 @@ impl Origins {
     }
 }
 
+/// Counts the consecutive forwarded transactions at whose commit times this database has changed the same table. That finds a ring whose
+/// triggers alter each change, so that no values are equal.
+#[derive(Default, Clone, Copy)]
+pub(super) struct Streak {
+    length: u32,
+    /// The last time that was counted, until the worker commits. Many transactions of another cluster can share one.
+    counted: Option<i64>,
+}
+
+impl Streak {
+    /// At the end of a transaction.
+    pub(super) fn add(&mut self, suspect: &Suspect) {
+        match suspect.has_same_time.filter(|_| suspect.is_forwarded) {
+            Some(true) => self.length += u32::from(self.counted.replace(suspect.time) != Some(suspect.time)),
+            Some(false) => self.length = 0,
+            None => {}
+        }
+    }
+
+    pub(super) fn committed(&mut self) {
+        self.counted = None;
+    }
+}
+
 /// A transaction whose commit time may be one of this database.
 pub(super) struct Suspect {
     time: i64,
     /// It has an origin, so it may be one that this database has passed on.
     is_forwarded: bool,
+    /// The transactions before it.
+    streak: Streak,
+    /// Whether this database has changed one of its tables at that time. None until it changes a published table.
+    has_same_time: Option<bool>,
     sent: BTreeMap<ObjectId, Sent>,
 }
 
 impl Suspect {
-    pub(super) fn new(time: i64, is_forwarded: bool) -> Self {
-        Self { time, is_forwarded, sent: BTreeMap::new() }
+    pub(super) fn new(time: i64, is_forwarded: bool, streak: Streak) -> Self {
+        Self { time, is_forwarded, streak, has_same_time: None, sent: BTreeMap::new() }
     }
 
     /// Whether this database has sent one of its changes: that of a row, or else a truncation.
@@ -75,12 +106,16 @@ impl Suspect {
     ) -> Result<bool> {
         let catalog = session.cached_catalog();
         if let Entry::Vacant(entry) = self.sent.entry(table.id) {
-            entry.insert(match is_published(table, &catalog) {
-                true => Sent::at(self.time, table, self.is_forwarded, session).await?,
-                false => Sent::default(),
-            });
+            let sent = entry.insert(Sent::default());
+            if is_published(table, &catalog) {
+                *sent = Sent::at(self.time, table, self.is_forwarded, session).await?;
+                *self.has_same_time.get_or_insert_default() |= !sent.rows.is_empty();
+            }
         }
         let Sent { rows, has_truncation } = &self.sent[&table.id];
+        if self.is_forwarded && self.streak.length >= STREAK_MAX && !rows.is_empty() {
+            return Ok(true);
+        }
         let Some((relation, change)) = change else { return Ok(*has_truncation) };
         let Some(tuple) = change.new.as_ref().or(change.old.as_ref()).filter(|_| !rows.is_empty()) else {
             return Ok(false);
@@ -141,6 +176,7 @@ pub(super) fn check_returned_change(table: &Table, catalog: &Catalog) -> Result<
             table.name
         );
         let hint = "Leave them out with ALTER SUBSCRIPTION ... SET (origin = none). \
+            If they return through further databases, compare the tables: rows may have been overwritten. \
             If the publisher has dropped its own subscription since, empty the tables and create the subscription again.";
         return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
     }

@@ -2,7 +2,7 @@
 
 use super::apply::Applier;
 use super::lineage::Replay;
-use super::loops::{Origins, Suspect};
+use super::loops::{Origins, Streak, Suspect};
 use super::position::Position;
 use super::publisher::Publisher;
 use super::worker::Worker;
@@ -31,6 +31,7 @@ pub(super) struct Stream {
     /// The last transaction that has begun, in this run or an earlier one.
     last_commit: Option<AppliedCommit>,
     origins: Origins,
+    streak: Streak,
     /// The publisher is a TranDB cluster, which forgets no origin.
     keeps_origins: bool,
     /// The current transaction is left out for its origin.
@@ -180,7 +181,12 @@ impl Stream {
                 }
                 Ok(())
             }
-            Message::Commit { end_lsn, .. } => self.position.end(end_lsn, now),
+            Message::Commit { end_lsn, .. } => {
+                if let Some(suspect) = &self.applier.suspect {
+                    self.streak.add(suspect);
+                }
+                self.position.end(end_lsn, now)
+            }
             Message::Relation(relation) => self.applier.define(relation, worker.session).await,
             Message::Origin { name, .. } => {
                 let filter = worker.subscription.origin;
@@ -206,7 +212,7 @@ impl Stream {
             worker.subscription.origin != Some(OriginFilter::Any) && (is_forwarded || !self.keeps_origins);
         let commit = self.last_commit.filter(|commit| is_checked && commit.may_be_of_trandb())?;
         let is_ignored = worker.session.shared.database.is_planted(Fault::SubscriptionIgnoresRings);
-        (!is_ignored).then(|| Suspect::new(commit.time, is_forwarded))
+        (!is_ignored).then(|| Suspect::new(commit.time, is_forwarded, self.streak))
     }
 
     async fn commit(&mut self, worker: &mut Worker<'_>, now: i64) -> Result<()> {
@@ -220,6 +226,7 @@ impl Stream {
         };
         worker.commit(&advance).await?;
         self.position.committed();
+        self.streak.committed();
         self.committed_at = now;
         Ok(())
     }
