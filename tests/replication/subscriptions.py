@@ -8,6 +8,7 @@ import random
 import re
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 from harness import PASSWORD, POSTGRES_BIN, eventually, free_port, main
@@ -520,9 +521,17 @@ def a_ring_stops_although_a_trigger_alters_each_change(lab):
             if altered == "n":
                 for database in databases:
                     database.sql("ALTER PUBLICATION p SET (publish = 'update')", "INSERT INTO items VALUES (1, 0)")
-            databases[2].sql("ALTER TABLE items ENABLE ALWAYS TRIGGER altering")
+            for database in databases[0], databases[2]:
+                database.sql("CREATE TABLE beats (id int PRIMARY KEY, n int)", "INSERT INTO beats VALUES (1, 0)")
+            databases[2].sql("ALTER TABLE items ENABLE ALWAYS TRIGGER altering", "ALTER PUBLICATION p ADD TABLE beats")
+            databases[0].sql(f"ALTER SUBSCRIPTION {databases[0].name} REFRESH PUBLICATION WITH (copy_data = false)")
             databases[writer].sql("UPDATE items SET n = 1" if altered == "n" else "INSERT INTO items VALUES (1, 0)")
-            databases[0].wait_for("SELECT last_error ~ 'has received from this database' FROM trandb_subscriptions WHERE subname = current_database()")
+            # The publisher's own transactions share the worker's commits with the circling one.
+            def has_stopped(databases=databases):
+                databases[2].sql(*["UPDATE beats SET n = n + 1"] * 10)
+                return databases[0].value("SELECT last_error ~ 'has received from this database' FROM trandb_subscriptions WHERE subname = current_database()")
+
+            eventually("the error", has_stopped, 120)
 
 
 def a_long_chain_is_no_ring(lab):
@@ -531,6 +540,18 @@ def a_long_chain_is_no_ring(lab):
         with chain(lab, servers, False) as (first, *_, last):
             first.sql("INSERT INTO items VALUES (1, 0)", *["UPDATE items SET n = n + 1", "UPDATE items SET at = NULL", "UPDATE items SET at = now()"] * 1500)
             last.wait_for("SELECT n FROM items", [(1500,)])
+
+
+def local_writes_beside_a_chain_are_no_ring(lab):
+    trandb, postgres = lab.cluster, lab.postgres
+    with chain(lab, [trandb, postgres, trandb, postgres], False) as (first, _, third, last):
+
+        def write(database, row):
+            database.sql(f"INSERT INTO items VALUES ({row}, 0)", *[f"UPDATE items SET n = n + 1 WHERE id = {row}"] * 1000)
+
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(write, [first, third], [1, 2]))
+        last.wait_for("SELECT n FROM items", [(1000,), (1000,)])
 
 
 def a_change_whose_origin_is_forgotten_does_not_return(lab):
@@ -654,6 +675,7 @@ if __name__ == "__main__":
             a_ring_stops_before_a_change_returns,
             a_ring_stops_although_a_trigger_alters_each_change,
             a_long_chain_is_no_ring,
+            local_writes_beside_a_chain_are_no_ring,
             a_change_whose_origin_is_forgotten_does_not_return,
             a_slot_asks_a_publisher_with_the_latest_connection,
             disables_itself_at_a_position,

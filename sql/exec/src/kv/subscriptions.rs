@@ -74,6 +74,18 @@ impl AppliedCommit {
     }
 }
 
+/// A commit time of this database that has arrived from the publisher. That may be a coincidence, so the subscription passes it on again
+/// and counts its returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RingProbe {
+    pub time: i64,
+    /// The commits of the worker that have included a transaction with that time.
+    pub arrivals: u32,
+    /// The position after the last of them, and when it was made.
+    pub lsn: u64,
+    pub arrived_at: i64,
+}
+
 /// The position and the statistics of a subscription.
 #[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub struct Progress {
@@ -112,6 +124,8 @@ pub struct Progress {
     /// The commit LSN of the last transaction that was refused because it came from this database.
     #[serde(default)]
     pub returned_lsn: u64,
+    #[serde(default)]
+    pub probe: Option<RingProbe>,
 }
 
 impl Progress {

@@ -153,8 +153,11 @@ pub(super) async fn check_table_copy(slot: &str, session: &Session) -> Result<()
     Ok(())
 }
 
-/// The commit time with which an applied transaction is sent, if not its own: that of another TranDB cluster, which recognizes it.
+/// The commit time with which an applied transaction is sent, if not its own: that of a probe, or of another TranDB cluster, which recognizes it.
 pub(super) fn kept_time(progress: &Progress, own_time: i64) -> Option<i64> {
+    if let Some(probe) = progress.probe.filter(|probe| probe.lsn == progress.lsn) {
+        return Some(probe.time);
+    }
     let time = progress.last_commit.filter(|last| last.may_be_of_trandb())?.time;
     (time.abs_diff(own_time) < KEPT_MICROS_MAX).then_some(time)
 }
@@ -175,8 +178,9 @@ pub(super) async fn applied_by<'c>(
             // `ALTER SUBSCRIPTION` writes the progress too, but without a worker.
             let mut progress = Progress::decode(&value)?;
             if progress.pid != 0 {
-                let has_copied = written.next(history).await?.is_some();
-                progress.last_commit.take_if(|_| has_copied);
+                if written.next(history).await?.is_some() {
+                    (progress.last_commit, progress.probe) = (None, None);
+                }
                 return Ok(Some((subscription, progress)));
             }
         }

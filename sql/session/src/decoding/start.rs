@@ -23,6 +23,14 @@ impl Session {
     /// Refuses a subscriber that has lost transactions, and warns a consumer that may have.
     pub(super) async fn check_start(&mut self, slot: &Slot, start: u64, consumer: Consumer) -> Result<()> {
         let (name, Progress { confirmed, restart, transactions, recorded, .. }) = (&slot.name, slot.progress);
+        let is_strict = consumer == Consumer::ApplyWorker && self.settings.known().has_strict_subscriber;
+        if is_strict && !self.shared.database.has_version_12() {
+            let error = SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "trandb.strict_subscriber needs cluster version 12",
+            );
+            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
+        }
         if start > confirmed {
             return self.replication()?.check_position(start).await;
         }
@@ -30,7 +38,6 @@ impl Session {
         let [from, upto, confirmed] = [start, restart, confirmed].map(|at| Lsn(lsn::end(at)));
 
         // A new subscription that takes the slot over has no position.
-        let is_strict = self.settings.known().has_strict_subscriber;
         if is_behind && (is_strict || start > 0 && !self.has_table_copies(slot).await?) {
             let has = if is_strict { "may have" } else { "has" };
             let message = format!(
@@ -45,7 +52,7 @@ impl Session {
         let has_position = start > 0 || consumer == Consumer::ApplyWorker;
         if is_behind || transactions > 0 && has_position && start < restart {
             let warning = format!(
-                "replication slot \"{name}\" does not send the confirmed transactions between {from} and {upto} again; if its consumer was restored, copy the tables again"
+                "replication slot \"{name}\" does not send again what was confirmed between {from} and {upto}; if its consumer was restored, copy the tables again"
             );
             self.notices.push(("WARNING", warning));
         }

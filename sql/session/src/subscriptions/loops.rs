@@ -1,7 +1,8 @@
 //! Keeps a subscription from applying the changes that its publisher has received from this database.
 //!
 //! A transaction's origin names only the last hop, and PostgreSQL forgets it when that subscription is dropped. Its commit time survives both.
-//! So a change has also returned if this database has logged an equal one at that time, or if its [`Streak`] is too long for a coincidence.
+//! So a change has also returned if this database has logged an equal one at that time. Triggers may alter the values, but not the time,
+//! so a [`RingProbe`] finds the remaining rings.
 
 use super::batch::RowChange;
 use super::publisher::Publisher;
@@ -11,6 +12,7 @@ use crate::decoding::{Sent, SentRow};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_exec::kv::subscriptions::RingProbe;
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Binder;
@@ -21,8 +23,11 @@ use trandb_sql_types::value::to_text;
 /// The remembered origins. At the limit they are forgotten.
 const ORIGINS_MAX: usize = 1024;
 
-/// The length of a [`Streak`] that proves a ring.
-const STREAK_MAX: u32 = 32;
+/// The arrivals of a probe that prove a ring. Without one, the transactions of a millisecond do not span so many commits of the worker.
+const ARRIVALS_MAX: u32 = 100;
+
+/// A probe that has not returned for this long may be replaced.
+const PROBE_MICROS_MAX: u64 = 60_000_000;
 
 /// Whether each origin that the publisher has named is its subscription to this database.
 #[derive(Default)]
@@ -56,45 +61,37 @@ impl Origins {
     }
 }
 
-/// Counts the consecutive forwarded transactions at whose commit times this database has changed the same table. That finds a ring whose
-/// triggers alter each change, so that no values are equal.
-#[derive(Default, Clone, Copy)]
-pub(super) struct Streak {
-    length: u32,
-    /// The last time that was counted, until the worker commits. Many transactions of another cluster can share one.
-    counted: Option<i64>,
-}
-
-impl Streak {
-    /// At the end of a transaction.
-    pub(super) fn add(&mut self, suspect: &Suspect) {
-        match suspect.has_same_time.filter(|_| suspect.is_forwarded) {
-            Some(true) => self.length += u32::from(self.counted.replace(suspect.time) != Some(suspect.time)),
-            Some(false) => self.length = 0,
-            None => {}
-        }
-    }
-
-    pub(super) fn committed(&mut self) {
-        self.counted = None;
-    }
-}
-
 /// A transaction whose commit time may be one of this database.
 pub(super) struct Suspect {
     time: i64,
     /// It has an origin, so it may be one that this database has passed on.
     is_forwarded: bool,
-    /// The transactions before it.
-    streak: Streak,
-    /// Whether this database has changed one of its tables at that time. None until it changes a published table.
-    has_same_time: Option<bool>,
+    probe: Option<RingProbe>,
+    /// It has changed a table that this database publishes.
+    is_passed_on: bool,
     sent: BTreeMap<ObjectId, Sent>,
 }
 
 impl Suspect {
-    pub(super) fn new(time: i64, is_forwarded: bool, streak: Streak) -> Self {
-        Self { time, is_forwarded, streak, has_same_time: None, sent: BTreeMap::new() }
+    pub(super) fn new(time: i64, is_forwarded: bool, probe: Option<RingProbe>) -> Self {
+        Self { time, is_forwarded, probe, is_passed_on: false, sent: BTreeMap::new() }
+    }
+
+    /// After its last change: the probe that it continues or starts, without a position.
+    pub(super) fn next_probe(&self, now: i64) -> Option<RingProbe> {
+        let arrivals = match self.probe {
+            _ if !self.is_forwarded || !self.is_passed_on => return None,
+            Some(probe) if probe.time == self.time => probe.arrivals + 1,
+            Some(probe) if probe.arrived_at.abs_diff(now) < PROBE_MICROS_MAX => return None,
+            _ if self.sent.values().all(|sent| sent.rows.is_empty()) => return None,
+            _ => 1,
+        };
+        Some(RingProbe { time: self.time, arrivals, lsn: 0, arrived_at: now })
+    }
+
+    fn has_circled(&self) -> bool {
+        let is_proof = |probe: RingProbe| probe.time == self.time && probe.arrivals >= ARRIVALS_MAX;
+        self.is_forwarded && self.is_passed_on && self.probe.is_some_and(is_proof)
     }
 
     /// Whether this database has sent one of its changes: that of a row, or else a truncation.
@@ -106,16 +103,17 @@ impl Suspect {
     ) -> Result<bool> {
         let catalog = session.cached_catalog();
         if let Entry::Vacant(entry) = self.sent.entry(table.id) {
-            let sent = entry.insert(Sent::default());
-            if is_published(table, &catalog) {
-                *sent = Sent::at(self.time, table, self.is_forwarded, session).await?;
-                *self.has_same_time.get_or_insert_default() |= !sent.rows.is_empty();
-            }
+            let is_published = is_published(table, &catalog);
+            self.is_passed_on |= is_published;
+            entry.insert(match is_published {
+                true => Sent::at(self.time, table, self.is_forwarded, session).await?,
+                false => Sent::default(),
+            });
         }
-        let Sent { rows, has_truncation } = &self.sent[&table.id];
-        if self.is_forwarded && self.streak.length >= STREAK_MAX && !rows.is_empty() {
+        if self.has_circled() {
             return Ok(true);
         }
+        let Sent { rows, has_truncation } = &self.sent[&table.id];
         let Some((relation, change)) = change else { return Ok(*has_truncation) };
         let Some(tuple) = change.new.as_ref().or(change.old.as_ref()).filter(|_| !rows.is_empty()) else {
             return Ok(false);

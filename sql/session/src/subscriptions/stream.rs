@@ -2,12 +2,12 @@
 
 use super::apply::Applier;
 use super::lineage::Replay;
-use super::loops::{Origins, Streak, Suspect};
+use super::loops::{Origins, Suspect};
 use super::position::Position;
 use super::publisher::Publisher;
 use super::worker::Worker;
 use trandb_sql_catalog::catalog::subscriptions::OriginFilter;
-use trandb_sql_exec::kv::subscriptions::{AppliedCommit, Progress, StartPositions};
+use trandb_sql_exec::kv::subscriptions::{AppliedCommit, Progress, RingProbe, StartPositions};
 use trandb_sql_exec::kv::{CopyOutput, Fault};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::pgoutput::{Frame, Message};
@@ -31,7 +31,8 @@ pub(super) struct Stream {
     /// The last transaction that has begun, in this run or an earlier one.
     last_commit: Option<AppliedCommit>,
     origins: Origins,
-    streak: Streak,
+    /// The probe among the uncommitted transactions.
+    probe: Option<RingProbe>,
     /// The publisher is a TranDB cluster, which forgets no origin.
     keeps_origins: bool,
     /// The current transaction is left out for its origin.
@@ -182,9 +183,7 @@ impl Stream {
                 Ok(())
             }
             Message::Commit { end_lsn, .. } => {
-                if let Some(suspect) = &self.applier.suspect {
-                    self.streak.add(suspect);
-                }
+                self.probe = self.probe.or_else(|| self.applier.suspect.as_ref()?.next_probe(now));
                 self.position.end(end_lsn, now)
             }
             Message::Relation(relation) => self.applier.define(relation, worker.session).await,
@@ -212,7 +211,7 @@ impl Stream {
             worker.subscription.origin != Some(OriginFilter::Any) && (is_forwarded || !self.keeps_origins);
         let commit = self.last_commit.filter(|commit| is_checked && commit.may_be_of_trandb())?;
         let is_ignored = worker.session.shared.database.is_planted(Fault::SubscriptionIgnoresRings);
-        (!is_ignored).then(|| Suspect::new(commit.time, is_forwarded, self.streak))
+        (!is_ignored).then(|| Suspect::new(commit.time, is_forwarded, worker.progress.probe))
     }
 
     async fn commit(&mut self, worker: &mut Worker<'_>, now: i64) -> Result<()> {
@@ -220,14 +219,16 @@ impl Stream {
         let advance = |progress: &mut Progress| {
             (progress.lsn, progress.last_commit, progress.message_times) =
                 (self.position.lsn, self.last_commit, self.message_times);
+            if let Some(probe) = self.probe {
+                progress.probe = Some(RingProbe { lsn: progress.lsn, ..probe });
+            }
             if progress.lsn > progress.failed_lsn && !self.lacks_copy {
                 (progress.failed_lsn, progress.last_error) = (0, None);
             }
         };
         worker.commit(&advance).await?;
         self.position.committed();
-        self.streak.committed();
-        self.committed_at = now;
+        (self.probe, self.committed_at) = (None, now);
         Ok(())
     }
 }
