@@ -17,6 +17,7 @@
 pub mod exec;
 pub mod explain;
 pub mod kv;
+pub mod lazy;
 pub mod locks;
 mod row_ids;
 pub mod sequences;

@@ -5,11 +5,11 @@
 use crate::Shared;
 use crate::sorted_runs::{Entries, File, Run, Window, bytes_of};
 use bytes::Bytes;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_memory::{Account, Charge, Kind};
 use trandb_sql_catalog::store::{Page, Range};
 use trandb_sql_exec::exec::spill_bytes;
+use trandb_sql_exec::lazy::LazyMap;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The images that correct one page. The page ends before any further one.
@@ -25,7 +25,7 @@ struct OfKeyspace {
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct BeforeImages {
-    keyspaces: BTreeMap<Arc<str>, OfKeyspace>,
+    keyspaces: LazyMap<Arc<str>, OfKeyspace>,
     /// The size of the recent images.
     bytes: usize,
     charge: Option<Box<Charge>>,

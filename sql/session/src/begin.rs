@@ -4,7 +4,6 @@ use super::channels::Wanted;
 use super::ingest::Ingesting;
 use super::modified_rows::UncommittedRows;
 use super::{Open, Session};
-use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
@@ -133,7 +132,7 @@ impl Session {
             has_new_catalog: begin.at.is_some() && !is_stale,
             changed: Arc::default(),
             logged: Default::default(),
-            share_locked: BTreeSet::new(),
+            share_locked: Default::default(),
             oids: None,
             keyspaces: Keyspaces::default(),
             staged: Vec::new(),

@@ -99,11 +99,14 @@ impl Session {
                 None => self.channels = BTreeSet::new(),
             }
         }
+        if notifications.is_empty() {
+            return Ok(());
+        }
         // The same is told once.
         let mut known = BTreeSet::new();
         let new: Vec<Notification> =
             notifications.into_iter().filter(|one| known.insert(one.clone())).collect();
-        if new.is_empty() { Ok(()) } else { self.shared.database.notify(new).await }
+        self.shared.database.notify(new).await
     }
 
     /// Whether it may be told now what others tell: between transactions.

@@ -104,6 +104,7 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_ddl::{Keyspaces, OidAllocator};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::lazy::LazySet;
 use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::Given;
 use trandb_sql_expr::functions::access::role_id;
@@ -153,7 +154,7 @@ struct Open {
     changed: Arc<BTreeSet<ObjectId>>,
     logged: change_log::Logged,
     /// The resources that its schema changes have locked in share mode, and then found unchanged.
-    share_locked: BTreeSet<Resource>,
+    share_locked: LazySet<Resource>,
     /// None until its first schema change.
     oids: Option<Arc<OidAllocator>>,
     keyspaces: Keyspaces,

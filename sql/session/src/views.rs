@@ -8,11 +8,12 @@
 use super::Shared;
 use super::before_images::BeforeImages;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use trandb_memory::Account;
 use trandb_sql_catalog::store::{Amendment, Page, Range, Reading};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::lazy::LazyMap;
 use trandb_sql_types::error::{Result, SqlError};
 
 /// What one running statement sees.
@@ -31,7 +32,7 @@ pub(super) struct View {
     keyspaces: Option<BTreeSet<Arc<str>>>,
     images: BeforeImages,
     /// Keys whose writes are still buffered. The store has their before-images until the flush.
-    pending: BTreeMap<Arc<str>, BTreeSet<Bytes>>,
+    pending: LazyMap<Arc<str>, BTreeSet<Bytes>>,
 }
 
 impl View {
@@ -88,13 +89,7 @@ pub(super) struct Views {
 impl Views {
     /// Begins or ends the innermost statement.
     pub(super) fn reset(&mut self) {
-        let view = &mut self.current;
-        if view.images.is_empty() && view.pending.is_empty() && view.keyspaces.is_none() {
-            (view.reads_nothing, view.reads_one_key) = (false, false);
-            (view.hides_own_writes, view.shows_writes) = (false, false);
-        } else {
-            *view = View { snapshot: view.snapshot, ..View::default() };
-        }
+        self.current = View { snapshot: self.current.snapshot, ..View::default() };
     }
 
     pub(super) async fn enter(&mut self, store: &mut dyn KvTransaction) -> Result<()> {

@@ -58,6 +58,7 @@ pub use suspended::{PlanOwner, SuspendedQuery};
 
 use crate::exec::dml::Written;
 use crate::kv::{Database, Scratch};
+use crate::lazy::LazyMap;
 use crate::locks::Locks;
 use crate::sequences::Sequences;
 use futures_util::future::BoxFuture;
@@ -126,12 +127,12 @@ pub struct Exec<'a> {
     /// The slots of the functions, which are valid while [`Environment::setting_changes`] has this value.
     function_slots: Vec<usize>,
     setting_changes: u64,
-    sets: BTreeMap<usize, Arc<subplan::Found>>,
-    named: BTreeMap<usize, Shared>,
-    volatile_ctes: BTreeMap<usize, volatile_cte::VolatileCte>,
-    system_rows: BTreeMap<trandb_sql_catalog::catalog::ObjectId, system_scan::SystemRows>,
+    sets: LazyMap<usize, Arc<subplan::Found>>,
+    named: LazyMap<usize, Shared>,
+    volatile_ctes: LazyMap<usize, volatile_cte::VolatileCte>,
+    system_rows: LazyMap<trandb_sql_catalog::catalog::ObjectId, system_scan::SystemRows>,
     /// By where their plan is.
-    lookups: BTreeMap<usize, lookup::Known>,
+    lookups: LazyMap<usize, lookup::Known>,
     /// The same, if somebody wants to know.
     measured: Option<BTreeMap<usize, Measured>>,
     /// Where rows are kept that are too many for memory, once there are some.
@@ -171,11 +172,11 @@ impl<'a> Exec<'a> {
             slots: BTreeMap::new(),
             function_slots: Vec::new(),
             setting_changes: 0,
-            sets: BTreeMap::new(),
-            named: BTreeMap::new(),
-            volatile_ctes: BTreeMap::new(),
-            lookups: BTreeMap::new(),
-            system_rows: BTreeMap::new(),
+            sets: LazyMap::default(),
+            named: LazyMap::default(),
+            volatile_ctes: LazyMap::default(),
+            lookups: LazyMap::default(),
+            system_rows: LazyMap::default(),
             measured: None,
             scratch: None,
         }

@@ -5,6 +5,7 @@
 use super::spill::Shared;
 use super::{Exec, Operator, Outer, lookup, subplan, system_scan, volatile_cte};
 use crate::kv::Scratch;
+use crate::lazy::LazyMap;
 use std::collections::BTreeMap;
 use std::mem::swap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,11 +35,11 @@ struct State {
     slots: BTreeMap<usize, Slot>,
     function_slots: Vec<usize>,
     setting_changes: u64,
-    sets: BTreeMap<usize, Arc<subplan::Found>>,
-    named: BTreeMap<usize, Shared>,
-    volatile_ctes: BTreeMap<usize, volatile_cte::VolatileCte>,
-    system_rows: BTreeMap<ObjectId, system_scan::SystemRows>,
-    lookups: BTreeMap<usize, lookup::Known>,
+    sets: LazyMap<usize, Arc<subplan::Found>>,
+    named: LazyMap<usize, Shared>,
+    volatile_ctes: LazyMap<usize, volatile_cte::VolatileCte>,
+    system_rows: LazyMap<ObjectId, system_scan::SystemRows>,
+    lookups: LazyMap<usize, lookup::Known>,
     scratch: Option<Box<dyn Scratch>>,
 }
 
@@ -123,11 +124,11 @@ impl SuspendedQuery {
             slots: BTreeMap::new(),
             function_slots: Vec::new(),
             setting_changes: 0,
-            sets: BTreeMap::new(),
-            named: BTreeMap::new(),
-            volatile_ctes: BTreeMap::new(),
-            system_rows: BTreeMap::new(),
-            lookups: BTreeMap::new(),
+            sets: LazyMap::default(),
+            named: LazyMap::default(),
+            volatile_ctes: LazyMap::default(),
+            system_rows: LazyMap::default(),
+            lookups: LazyMap::default(),
             scratch: None,
         }
     }

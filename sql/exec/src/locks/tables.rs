@@ -4,8 +4,9 @@
 //! `LOCK TABLE` or a schema change. Its keys are locked by a companion transaction, so that it neither takes the snapshot nor ends with the commit.
 
 use crate::kv::KvTransaction;
+use crate::lazy::LazySet;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Excluded, ObjectId};
 use trandb_sql_catalog::store::LockMode::{self, Exclusive, Share, Update};
 use trandb_sql_catalog::store::{Listed, ListedLock};
@@ -90,7 +91,7 @@ pub struct HeldTables {
     uses: BTreeMap<(ObjectId, TableMode), (usize, Use)>,
     /// The oldest first.
     grants: Vec<(usize, Grant)>,
-    granted: BTreeSet<(ObjectId, TableRequest)>,
+    granted: LazySet<(ObjectId, TableRequest)>,
     savepoints: usize,
     pub companion: Option<Box<dyn KvTransaction>>,
 }

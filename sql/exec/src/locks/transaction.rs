@@ -3,7 +3,7 @@
 use super::advisory::are_held;
 use super::{HeldTables, Locks, Numbers};
 use crate::kv::lost_locks;
-use std::collections::BTreeMap;
+use crate::lazy::LazyMap;
 use trandb_sql_catalog::row_version::checksum;
 use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed};
 use trandb_sql_types::error::Result;
@@ -21,9 +21,9 @@ type Noted<T> = (usize, Listed<T>);
 
 pub struct TransactionLocks {
     /// Its acquisitions among the session's advisory locks, each with the number of savepoints at that time.
-    advisory: BTreeMap<(Numbers, AdvisoryMode), usize>,
+    advisory: LazyMap<(Numbers, AdvisoryMode), usize>,
     pub tables: HeldTables,
-    unchanged_rows: BTreeMap<u32, Noted<u32>>,
+    unchanged_rows: LazyMap<u32, Noted<u32>>,
     savepoints: usize,
     session: Locks,
 }
@@ -32,9 +32,9 @@ impl TransactionLocks {
     pub fn new(session: &Locks) -> Self {
         session.begin_transaction();
         Self {
-            advisory: BTreeMap::new(),
+            advisory: LazyMap::default(),
             tables: HeldTables::default(),
-            unchanged_rows: BTreeMap::new(),
+            unchanged_rows: LazyMap::default(),
             savepoints: 0,
             session: session.clone(),
         }

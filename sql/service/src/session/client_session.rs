@@ -52,6 +52,16 @@ impl Scope {
         let work = watched(self.watch.clone(), self.zone.within(work));
         Box::pin(async move { self.cpu.run(work).await })
     }
+
+    fn run_if_any<'a, T>(
+        scope: Option<Arc<Self>>,
+        work: impl Future<Output = T> + Send + 'a,
+    ) -> BoxFuture<'a, T> {
+        match scope {
+            Some(scope) => scope.run(work),
+            None => Box::pin(work),
+        }
+    }
 }
 
 impl ClientSession {
@@ -193,11 +203,19 @@ impl ClientSession {
         client: &'a mut dyn Client,
         binding: Binding,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        let prepared = self.statement(&binding.statement);
+        let is_trivial = prepared.as_ref().is_ok_and(|prepared| binding.is_trivial(&prepared.params));
+        let scope = (!is_trivial).then(|| self.scope.clone());
+        Scope::run_if_any(scope, async move {
             if !self.begin_step()? {
                 return Ok(());
             }
-            let result = self.portals.bind(&mut self.runner.session, binding, client.encoding()).await;
+            let result = match prepared {
+                Ok(prepared) => {
+                    self.portals.bind(&mut self.runner.session, prepared, binding, client.encoding()).await
+                }
+                Err(error) => Err(error),
+            };
             self.end_step(client, result.map_err(Abort::Statement)).await
         })
     }
@@ -267,15 +285,11 @@ impl ClientSession {
     pub fn sync<'a>(&'a mut self, client: &'a mut dyn Client) -> BoxFuture<'a, Result<(), End>> {
         // It runs SQL only to commit.
         let scope = self.runner.session.has_implicit_transaction().then(|| self.scope.clone());
-        let work = async move {
+        Scope::run_if_any(scope, async move {
             self.runner.check_terminated()?;
             self.end_batch(client).await;
             Ok(())
-        };
-        match scope {
-            Some(scope) => scope.run(work),
-            None => Box::pin(work),
-        }
+        })
     }
 
     /// A prepared statement, with its parameter types and columns.

@@ -19,6 +19,9 @@ use trandb_sql::{Result, SqlError, state};
 /// Binding a further portal fails.
 const PORTALS_MAX: usize = 10_000;
 
+/// The size of the parameters that are bound without accounting for the work.
+const TRIVIAL_BYTES_MAX: usize = 4 << 10;
+
 /// A parameter of a statement.
 #[derive(Debug)]
 pub enum Parameter {
@@ -43,6 +46,18 @@ pub struct Binding {
     pub format_codes: Vec<i16>,
 }
 
+impl Binding {
+    /// Whether its parameters, of these types, are quick to read and depend on no setting.
+    pub(super) fn is_trivial(&self, types: &[Type]) -> bool {
+        let bytes = |parameter: &Parameter| match parameter {
+            Parameter::Value(value) => value.weight(),
+            Parameter::Text(bytes) | Parameter::Binary(bytes) => size_of::<Value>() + bytes.len(),
+        };
+        types.iter().all(|ty| ty.is_integer() || matches!(ty, Type::Bool | Type::Text | Type::Varchar))
+            && self.parameters.iter().map(bytes).sum::<usize>() <= TRIVIAL_BYTES_MAX
+    }
+}
+
 /// A call through PostgreSQL's fast-path interface.
 #[derive(Debug)]
 pub struct FunctionCall {
@@ -61,7 +76,8 @@ impl FunctionCall {
         let (mut own, binding) =
             (Portals::default(), Binding { parameters: self.arguments, ..Binding::default() });
         own.prepare(runner, "", &text, &types).await?;
-        own.bind(&mut runner.session, binding, client.encoding()).await?;
+        let prepared = own.statement(&runner.session, "")?;
+        own.bind(&mut runner.session, prepared, binding, client.encoding()).await?;
 
         let portal = own.portal.take().ok_or_else(|| no_portal(""))?;
         if let Answer::Rows { fields, rows, names, .. } =
@@ -263,11 +279,11 @@ impl Portals {
     pub(super) async fn bind(
         &mut self,
         session: &mut Session,
+        prepared: Arc<Prepared>,
         binding: Binding,
         encoding: Encoding,
     ) -> Result<()> {
         let Binding { portal: name, statement, parameters, format_codes } = binding;
-        let prepared = self.statement(session, &statement)?;
         session.check_not_failed(&prepared)?;
         if parameters.len() != prepared.params.len() {
             let message = format!(

@@ -14,7 +14,7 @@ use super::migration::replaced;
 use super::views::{CursorView, Views};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_memory::Account;
@@ -24,6 +24,7 @@ use trandb_sql_catalog::store::{
     Values, is_temporary, table_of_keyspace,
 };
 use trandb_sql_exec::kv::{KvTransaction, lock_latest};
+use trandb_sql_exec::lazy::{LazyMap, LazySet};
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -72,11 +73,11 @@ pub(super) struct WriteBuffer {
     /// See [`Self::has_one_statement`].
     has_one_statement: bool,
     /// Keyspaces that something was written to.
-    written: BTreeSet<Arc<str>>,
+    written: LazySet<Arc<str>>,
     /// Keyspaces that were read from their first key on, and must not have changed.
-    read_whole: BTreeSet<Arc<str>>,
+    read_whole: LazySet<Arc<str>>,
     /// Keyspaces that are newer than the snapshot, with the name of their table.
-    refused: BTreeMap<Arc<str>, String>,
+    refused: LazyMap<Arc<str>, String>,
     /// The committed catalog at the start of the client's statement.
     pub(super) catalog: Option<Arc<Catalog>>,
     automatic: AutomaticWrites,
@@ -110,7 +111,7 @@ impl WriteBuffer {
             has_one_statement: false,
             written,
             read_whole,
-            refused: BTreeMap::new(),
+            refused: LazyMap::default(),
             catalog: None,
             automatic: AutomaticWrites::default(),
             point_reads: Default::default(),
@@ -216,7 +217,7 @@ impl WriteBuffer {
     }
 
     pub(super) fn written_keyspaces(&self) -> BTreeSet<Arc<str>> {
-        self.written.clone()
+        (*self.written).clone()
     }
 
     /// Fails if another session holds one of the transaction's advisory locks.

@@ -2,11 +2,11 @@
 
 use super::WriteBuffer;
 use bytes::Bytes;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::store::{Amendment, CATALOG, Range, Reading, is_temporary};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::lazy::LazySet;
 use trandb_sql_types::error::Result;
 
 /// Beyond this many keys, a keyspace counts as scanned instead.
@@ -15,7 +15,7 @@ const KEYS_MAX: usize = 1024;
 #[derive(Default)]
 pub(super) struct PointReads {
     values: Vec<(Arc<str>, Bytes, Option<Bytes>)>,
-    scanned: BTreeSet<Arc<str>>,
+    scanned: LazySet<Arc<str>>,
 }
 
 impl WriteBuffer {
