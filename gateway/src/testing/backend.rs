@@ -202,6 +202,14 @@ impl Authorization for FakeDatabase {
         (Arc::default(), None)
     }
 
+    fn are_rules_current(&self, _known: &Rules, _signed: Option<SignedIn>, _user: Option<UserId>) -> bool {
+        false
+    }
+
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
     fn change_acls(
         &self,
         _changes: Vec<AclChange>,
