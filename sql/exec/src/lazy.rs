@@ -19,6 +19,18 @@ impl<T> Default for Lazy<T> {
     }
 }
 
+impl<T> Lazy<T> {
+    /// Empties it, without creating it first.
+    pub fn clear(&mut self) {
+        self.0 = None;
+    }
+
+    /// Takes the collection, if it has been created.
+    pub fn take_created(&mut self) -> Option<T> {
+        self.0.take().map(|created| *created)
+    }
+}
+
 impl<K, V> Deref for LazyMap<K, V> {
     type Target = BTreeMap<K, V>;
 

@@ -80,8 +80,8 @@ impl Exec<'_> {
 
     /// The size from which the statement spills.
     pub fn spill_bytes(&self) -> usize {
-        let unused =
-            self.charge.spill_bytes().saturating_sub(self.transit).max(self.charge.spill_bytes() / 2);
+        let share = self.charge.spill_bytes();
+        let unused = share.saturating_sub(self.transit).max(share / 2);
         spill_bytes(self.memory_max, &self.charge, &*self.database).min(unused)
     }
 

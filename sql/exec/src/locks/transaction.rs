@@ -46,6 +46,9 @@ impl TransactionLocks {
 
     /// Releases the advisory locks that were taken with at least so many savepoints.
     async fn release_advisory(&mut self, savepoints: usize) {
+        if self.advisory.is_empty() {
+            return;
+        }
         let released = self.advisory.extract_if(.., |_, depth| *depth >= savepoints);
         let released: Vec<_> = released.map(|(lock, _)| lock).collect();
         if !released.is_empty() {

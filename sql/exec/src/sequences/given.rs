@@ -2,6 +2,7 @@
 
 use super::cache::Grant;
 use super::reserve::Reserve;
+use crate::lazy::LazyMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Sequence};
@@ -18,11 +19,11 @@ pub struct Given {
     /// The values that a forwarded statement has drawn. None in the client's own session.
     drawn: Option<Vec<(ObjectId, i64)>>,
     /// The values of an earlier attempt at the running statement, in order.
-    spares: BTreeMap<ObjectId, VecDeque<i64>>,
+    spares: LazyMap<ObjectId, VecDeque<i64>>,
     /// The version of the catalog in that attempt. A later one may have restarted their sequences.
     spares_version: i64,
     /// Those of the running statement.
-    reserves: BTreeMap<ObjectId, Reserve>,
+    reserves: LazyMap<ObjectId, Reserve>,
     /// The session may have drawn values on another node, which are ahead of this node's.
     pub has_used_other_nodes: bool,
 }
@@ -112,7 +113,9 @@ impl Given {
 
     /// Precedes anything by which the statement could notice the later values of other sessions.
     pub fn expire_reserves(&mut self) {
-        self.reserves.values_mut().for_each(Reserve::expire);
+        if !self.reserves.is_empty() {
+            self.reserves.values_mut().for_each(Reserve::expire);
+        }
     }
 
     /// Drops the values that were taken ahead. They leave a gap.
@@ -121,8 +124,8 @@ impl Given {
     }
 
     pub(super) fn take_unused(&mut self) -> Vec<(Arc<Sequence>, Grant)> {
-        let reserves = std::mem::take(&mut self.reserves).into_values();
-        reserves.filter_map(|reserve| Some((reserve.sequence, reserve.unused?))).collect()
+        let Some(reserves) = self.reserves.take_created() else { return Vec::new() };
+        reserves.into_values().filter_map(|reserve| Some((reserve.sequence, reserve.unused?))).collect()
     }
 
     pub(super) fn last_of(&self, id: ObjectId) -> Option<i64> {

@@ -344,7 +344,9 @@ impl Runner {
 
     fn record(&mut self, prepared: &Prepared, took: Duration, result: &Result<Answer>) {
         let state = result.as_ref().err().map_or("00000", SqlError::state);
-        self.meters.plans.increment(self.session.count(prepared, took, result));
+        if let plans @ 1.. = self.session.count(prepared, took, result) {
+            self.meters.plans.increment(plans);
+        }
         self.meters.count(prepared.kind(), state, took);
         if self.session.settings().known().slow_after.is_some_and(|limit| took >= limit) {
             let took_ms = took.as_millis() as u64;

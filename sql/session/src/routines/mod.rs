@@ -27,10 +27,10 @@ pub(super) use convert::{check_structure, convert, record_of, with_field_types};
 pub(super) use detached::detached_session;
 pub(super) use statements::Outcome;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_exec::lazy::LazyMap;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::Frame;
 use trandb_sql_types::types::Type;
@@ -83,7 +83,7 @@ pub(super) type Location = (Arc<str>, usize, &'static str);
 pub(super) struct Routines {
     pub(super) cache: CodeCache,
     /// The last environment at each depth, for the next call or nested statement within the client's statement.
-    pub(super) environments: BTreeMap<usize, Arc<Environment>>,
+    pub(super) environments: LazyMap<usize, Arc<Environment>>,
     pub(super) stack: Vec<Location>,
     /// The client's statement has ended a transaction, so it cannot be retried.
     pub(super) has_committed: bool,
