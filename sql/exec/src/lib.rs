@@ -4,6 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `lazy` | maps and sets that are created on first use |
 //! | `kv` | the traits of the key-value database |
 //! | `locks` | advisory and table locks |
 //! | `row_ids` | keys for tables without a primary key |
