@@ -301,6 +301,17 @@ impl Node {
     /// Freezes it: its connections stay open and nothing answers.
     pub(crate) fn sigstop(&self) {
         self.signal(Signal::STOP);
+        // Its threads go on until the kernel has scheduled the one that takes the signal.
+        let is_running = |thread: std::fs::DirEntry| {
+            let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with(['R', 'S']))
+        };
+        let (threads, until) =
+            (format!("/proc/{}/task", self.pid().as_raw_nonzero()), Instant::now() + PATIENCE);
+        while std::fs::read_dir(&threads).into_iter().flatten().flatten().any(is_running) {
+            assert!(Instant::now() < until, "the node has not stopped");
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     /// Goes on after [`Self::sigstop`].
