@@ -493,7 +493,7 @@ def a_failed_cutover_leaves_postgres_writable(lab):
 def pgbench(lab, database):
     """Runs TPC-B and changes large values, and connects again after each failure."""
     script, stop = lab.folder / "documents.sql", threading.Event()
-    script.write_text("\\set n random(1, 6)\nUPDATE documents SET n = n + 1, body = CASE n % 3 WHEN 0 THEN body || n ELSE body END WHERE id = :n")
+    script.write_text("\\set n random(1, 6)\nUPDATE documents SET n = n + 1, body = CASE n % 3 WHEN 0 THEN body || n ELSE body END WHERE id = :n;\n")
 
     def work():
         while not stop.wait(0.1):
