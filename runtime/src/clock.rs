@@ -1,5 +1,4 @@
-//! The wall clock's door. Monotonic time is [`tokio::time::Instant`] everywhere, which a simulation can
-//! hold still; only this door knows what time it is outside.
+//! The interface to the wall clock. Monotonic time is [`tokio::time::Instant`] everywhere, which a simulation can pause.
 
 use std::time::Duration;
 
@@ -43,7 +42,11 @@ impl Clock for SystemClock {
         self.now_micros() / 1000
     }
 
-    #[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the door")]
+    #[allow(
+        clippy::disallowed_methods,
+        clippy::disallowed_types,
+        reason = "it implements the clock interface"
+    )]
     fn now_micros(&self) -> u64 {
         use std::time::{SystemTime, UNIX_EPOCH};
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -348,7 +348,7 @@ def a_strict_subscriber_stops_without_proof(lab):
     source, target, copy = lab.cluster.create_database("doubted"), postgres.admin, postgres.folder / "copy"
     for database in source, target:
         database.sql("CREATE TABLE t (n int)")
-    source.sql("CREATE PUBLICATION p FOR TABLE t", "ALTER DATABASE doubted SET trandb.strict_subscriber = on")
+    source.sql("CREATE PUBLICATION p FOR TABLE t", "ALTER ROLE CURRENT_USER IN DATABASE doubted SET trandb.strict_subscriber = on")
     target.sql(f"CREATE SUBSCRIPTION doubted CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false, synchronous_commit = on)", "CHECKPOINT")
 
     def write(number):

@@ -1,4 +1,4 @@
-//! What sessions of a node share.
+//! The SQL state of a node, and a session's handles to it.
 
 use super::catalog_copy::CatalogCopy;
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ impl OfNode {
     }
 }
 
-/// What a session shares with its statements and nested sessions.
+/// A session's handles to the database and to its node's state. Its statements use them too.
 pub struct Shared {
     /// The cluster.
     pub database: Arc<dyn Database>,
