@@ -1,4 +1,4 @@
-//! Tells the programs which commit they were built from.
+//! Tells the programs which commit they were built from, and aligns the node's code for huge pages.
 
 use std::process::Command;
 
@@ -10,6 +10,9 @@ fn git(args: &[&str]) -> Option<String> {
 }
 
 fn main() {
+    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system == "linux") {
+        println!("cargo::rustc-link-arg-bin=trandb-node=-Wl,-z,max-page-size=0x200000");
+    }
     // A build without git, in a container say, can name the commit itself.
     let commit = std::env::var("TRANDB_COMMIT").ok().or_else(|| git(&["rev-parse", "--short=12", "HEAD"]));
     println!("cargo::rustc-env=TRANDB_COMMIT={}", commit.as_deref().unwrap_or("unknown"));

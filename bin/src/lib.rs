@@ -1,6 +1,8 @@
 //! The `trandb-node` process: its configuration, signals and exit codes.
 
 mod build;
+#[cfg(target_os = "linux")]
+mod huge_pages;
 pub mod node;
 mod pressure;
 

@@ -28,6 +28,8 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
     let Launch { control, metrics, label, version, commit } = launch;
     let live = control.config().clone();
     let config = live.get().clone();
+    #[cfg(target_os = "linux")]
+    crate::huge_pages::request(config.memory.limit.of(trandb_runtime::memory::available()));
     let process = ProcessInfo {
         machine: machine_name(),
         metrics: Arc::new(move || metrics.render()),
