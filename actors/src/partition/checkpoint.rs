@@ -38,7 +38,7 @@ const REMOVES_MAX: usize = 4096;
 const WHOLE_REST_MAX: Duration = Duration::from_millis(50);
 
 /// History leaves memory only with a checkpoint. One is due after the first interval if there are so many bytes of history, and after the
-/// second if there is any.
+/// second if there is any, or if `VACUUM` waits for one.
 const HISTORY_BYTES: u64 = 256 << 10;
 const HISTORY_INTERVALS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
 
@@ -171,7 +171,7 @@ impl Partition {
                 || reclaimable_at.is_some_and(|floor| floor <= state.gc_floor());
             let is_due = unflushed >= flush_bytes
                 || is_worth_it && since_last >= HISTORY_INTERVALS.0
-                || history > 0 && since_last >= HISTORY_INTERVALS.1;
+                || (history > 0 || self.merges.garbage.is_requested()) && since_last >= HISTORY_INTERVALS.1;
             // Each checkpoint also writes all that undecided transactions hold.
             state.has_runs() && is_due && state.held_bytes() <= unflushed.max(HISTORY_BYTES)
         })

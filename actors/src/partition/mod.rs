@@ -266,7 +266,7 @@ impl Partition {
             LocalPartition::Checkpoint => self.force_checkpoint(),
             LocalPartition::Compact => {
                 self.merges.garbage.request(self.core(|core| core.applied().id.index));
-                self.force_checkpoint();
+                self.start_checkpoint_if_due();
                 self.start_merges();
             }
             LocalPartition::PassedTombstones(count) => self.merges.garbage.passed_tombstones(count),

@@ -39,6 +39,11 @@ impl Garbage {
         self.requested = Some(applied);
     }
 
+    /// Whether a request waits for a checkpoint.
+    pub fn is_requested(&self) -> bool {
+        self.requested.is_some()
+    }
+
     /// Counts the tombstones that a scan has passed.
     pub fn passed_tombstones(&mut self, count: usize) {
         self.tombstones += count as u64;
