@@ -315,9 +315,9 @@ def _replace(postgres, folder, original):
     postgres.start()
 
 
-def a_subscriber_stops_if_restored_but_not_after_skipped_transactions(lab):
+def a_subscriber_stops_after_skipped_transactions_unless_gaps_are_accepted(lab):
     postgres = lab.new_postgres(wal_retrieve_retry_interval=300)
-    source, target, copy = lab.cluster.create_database("rolled_back"), postgres.admin, postgres.folder / "copy"
+    source, target = lab.cluster.create_database("rolled_back"), postgres.admin
     for database in source, target:
         database.sql("CREATE TABLE t (n int)", "CREATE TABLE unsubscribed (n int)")
     source.sql("CREATE PUBLICATION p FOR TABLE t")
@@ -331,24 +331,45 @@ def a_subscriber_stops_if_restored_but_not_after_skipped_transactions(lab):
         return target.value(f"SELECT array_agg(n ORDER BY n) FROM {table}")
 
     assert write("t", 1, 2) == [1, 2] and write("unsubscribed", 1, 2) is None
-    target.sql("ALTER SUBSCRIPTION rolled_back REFRESH PUBLICATION WITH (copy_data = false)", "CHECKPOINT")
-    _replace(postgres, copy, postgres.data)
-    assert write("unsubscribed", 3) == [3] and write("t", 3, 4, 5) == [1, 2, 3, 4, 5]
-
-    _replace(postgres, postgres.data, copy)
-    eventually("the error", lambda: "has lost transactions" in postgres.logs())
-    source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
-    assert write("t", 6) == [1, 2, 6]
+    target.sql("ALTER SUBSCRIPTION rolled_back REFRESH PUBLICATION WITH (copy_data = false)")
+    postgres.kill()
+    postgres.start()
+    eventually("the error", lambda: "may have lost transactions" in postgres.logs())
+    source.sql("ALTER ROLE CURRENT_USER IN DATABASE rolled_back SET trandb.strict_subscriber = off")
+    assert write("unsubscribed", 3) == [3] and write("t", 3) == [1, 2, 3] and "does not send again" in postgres.logs()
     target.sql("DROP SUBSCRIPTION rolled_back")
     postgres.kill()
 
 
-def a_strict_subscriber_stops_without_proof(lab):
+def a_subscriber_survives_kills_during_its_initial_copy(lab):
+    pair = Pair(lab, "copying", "CREATE TABLE t (n int)")
+    pair.target.sql(
+        "CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN new; END'",
+        "CREATE TRIGGER pause BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION pause()",
+        "ALTER TABLE t ENABLE ALWAYS TRIGGER pause",
+    )
+    pair.source.sql("INSERT INTO t VALUES (0)")
+    position = len(lab.postgres.logs())
+    with pair.target.connect() as blocker:
+        blocker.execute("SELECT pg_advisory_lock(1)")
+        with pair.subscribed():
+            for _ in range(2):
+                for number in range(30):
+                    pair.source.sql(f"INSERT INTO t VALUES ({number})", "SELECT pg_sleep(0.1)")
+                pair.target.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE relid IS NULL AND subname = 'copying'")
+            blocker.execute("SELECT pg_advisory_unlock(1)")
+            pair.check()
+            pair.target.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE subname = 'copying'")
+            pair.check("INSERT INTO t VALUES (-1)")
+    assert "lost transactions" not in lab.postgres.logs()[position:]
+
+
+def a_restored_subscriber_stops(lab):
     postgres = lab.new_postgres(wal_retrieve_retry_interval=300)
     source, target, copy = lab.cluster.create_database("doubted"), postgres.admin, postgres.folder / "copy"
     for database in source, target:
         database.sql("CREATE TABLE t (n int)")
-    source.sql("CREATE PUBLICATION p FOR TABLE t", "ALTER ROLE CURRENT_USER IN DATABASE doubted SET trandb.strict_subscriber = on")
+    source.sql("CREATE PUBLICATION p FOR TABLE t")
     target.sql(f"CREATE SUBSCRIPTION doubted CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false, synchronous_commit = on)", "CHECKPOINT")
 
     def write(number):
@@ -458,8 +479,9 @@ if __name__ == "__main__":
             rewrites_and_large_transactions,
             dump_and_restored_database_keep_publications,
             slot_outlasts_history_splits_and_restarts,
-            a_subscriber_stops_if_restored_but_not_after_skipped_transactions,
-            a_strict_subscriber_stops_without_proof,
+            a_subscriber_stops_after_skipped_transactions_unless_gaps_are_accepted,
+            a_subscriber_survives_kills_during_its_initial_copy,
+            a_restored_subscriber_stops,
             unused_slot_expires,
             a_switchover_loses_slots_and_names_them,
             a_recovery_and_a_restore_lose_slots,

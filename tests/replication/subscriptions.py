@@ -492,7 +492,7 @@ def chain(lab, servers, is_ring):
         subscriber.sql(f"CREATE SUBSCRIPTION {subscriber.name} CONNECTION '{publisher.url}' PUBLICATION p WITH (copy_data = false, create_slot = false)")
     yield databases
     for _, subscriber in links:
-        subscriber.sql(f"DROP SUBSCRIPTION {subscriber.name}")
+        subscriber.sql(f"DROP SUBSCRIPTION IF EXISTS {subscriber.name}")
 
 
 def a_ring_stops_before_a_change_returns(lab):
@@ -567,6 +567,40 @@ def a_change_whose_origin_is_forgotten_does_not_return(lab):
         pair.alter("ENABLE")
         pair.wait_for_error("has received from this database")
         assert pair.target.value("SELECT name FROM items") == "third"
+
+
+def a_change_older_than_the_history_does_not_return(lab):
+    cluster = lab.new_cluster(1, TRANDB_STORAGE__HISTORY_MS="1000")
+    error = "SELECT last_error ~ 'too old to be checked' FROM trandb_subscriptions WHERE subname = current_database()"
+
+    def delay_a_change(first, last):
+        first.sql(f"ALTER SUBSCRIPTION {first.name} DISABLE", "INSERT INTO items VALUES (1, 1)")
+        last.wait_for("SELECT n FROM items", [(1,)])
+        [(lsn, time)] = first.sql("SELECT pg_current_wal_lsn()::text, now()::text")
+        first.wait_for(f"SELECT bool_and(confirmed_flush_lsn >= '{lsn}') FROM pg_replication_slots WHERE database = current_database()")
+
+        def is_gone():
+            try:
+                first.sql("UPDATE items SET n = 2", f"SET trandb.as_of = '{time}'", "TABLE items")
+            except psycopg.Error:
+                return True
+
+        eventually("the end of the history", is_gone, 120)
+
+    with chain(lab, [cluster, lab.postgres, lab.postgres], True) as (first, _, last):
+        delay_a_change(first, last)
+        first.sql(f"ALTER SUBSCRIPTION {first.name} ENABLE")
+        first.wait_for(error)
+        assert first.value("SELECT n FROM items") == 2
+
+    with chain(lab, [cluster, lab.postgres], True) as (first, last):
+        delay_a_change(first, last)
+        last.sql(f"DROP SUBSCRIPTION {last.name}")
+        first.sql("DELETE FROM items", f"ALTER SUBSCRIPTION {first.name} ENABLE")
+        first.wait_for(error)
+        assert first.sql("TABLE items") == []
+        first.sql(f"ALTER SUBSCRIPTION {first.name} SET (origin = any)")
+        first.wait_for("SELECT count(*) FROM items", [(1,)])
 
 
 def a_slot_asks_a_publisher_with_the_latest_connection(lab):
@@ -674,6 +708,7 @@ if __name__ == "__main__":
             a_loop_stays_refused_when_one_side_is_dropped,
             a_ring_stops_before_a_change_returns,
             a_ring_stops_although_a_trigger_alters_each_change,
+            a_change_older_than_the_history_does_not_return,
             a_long_chain_is_no_ring,
             local_writes_beside_a_chain_are_no_ring,
             a_change_whose_origin_is_forgotten_does_not_return,

@@ -15,6 +15,9 @@ pub const SLOT_LEASE_MS: u64 = 10_000;
 /// Slots of a cluster. At the limit a new one is refused.
 pub const SLOTS_MAX: usize = 64;
 
+/// The databases whose dropped slots are remembered. At the limit, the one with the oldest transactions is forgotten.
+const CONSUMED_MAX: usize = 1024;
+
 const HOLD_PREFIX: &str = "slot ";
 
 /// The session that uses a slot.
@@ -39,7 +42,7 @@ pub struct SlotProgress {
     pub transactions: u64,
     /// Their size.
     pub bytes: u64,
-    /// Since cluster version 12: a transaction whose position a PostgreSQL subscriber is known to have stored.
+    /// Since cluster version 12: the last transaction that a PostgreSQL subscriber has confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Timestamp>,
 }
@@ -66,6 +69,23 @@ impl Slot {
     }
 }
 
+/// The last transactions that some slots have confirmed.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Consumed {
+    /// Those of any consumer.
+    pub by_any: Timestamp,
+    /// Those of a PostgreSQL subscriber that is not connected.
+    pub by_absent_subscriber: Timestamp,
+}
+
+impl Consumed {
+    fn with(self, progress: SlotProgress, is_absent: bool) -> Self {
+        let sent = if progress.transactions > 0 { progress.restart } else { Timestamp::ZERO };
+        let recorded = progress.recorded.filter(|_| is_absent).unwrap_or_default();
+        Self { by_any: self.by_any.max(sent), by_absent_subscriber: self.by_absent_subscriber.max(recorded) }
+    }
+}
+
 /// The system group's state of slots. Empty before cluster version 11.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slots {
@@ -73,11 +93,31 @@ pub struct Slots {
     pub by_name: BTreeMap<String, Slot>,
     /// The names of the dropped keyspaces that slots may still read.
     pub dropped_keyspaces: SharedMap<KeyspaceId, String>,
+    /// Since cluster version 12: what the dropped slots of each database have confirmed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    dropped: BTreeMap<u32, Consumed>,
 }
 
 impl Slots {
     pub(crate) fn is_empty(&self) -> bool {
-        self.by_name.is_empty() && self.dropped_keyspaces.is_empty()
+        self.by_name.is_empty() && self.dropped_keyspaces.is_empty() && self.dropped.is_empty()
+    }
+
+    /// What the present and former slots of a database have confirmed.
+    pub fn consumed(&self, database: u32, now: Timestamp) -> Consumed {
+        let own = self.by_name.values().filter(|slot| slot.database == database);
+        let dropped = self.dropped.get(&database).copied().unwrap_or_default();
+        own.fold(dropped, |all, slot| all.with(slot.progress, slot.active_owner(now).is_none()))
+    }
+
+    pub(crate) fn remember_dropped(&mut self, slot: &Slot) {
+        let all = self.dropped.entry(slot.database).or_default();
+        *all = all.with(slot.progress, true);
+        if self.dropped.len() > CONSUMED_MAX
+            && let Some((&oldest, _)) = self.dropped.iter().min_by_key(|(_, all)| all.by_any)
+        {
+            self.dropped.remove(&oldest);
+        }
     }
 }
 

@@ -137,7 +137,11 @@ impl SystemState {
     }
 
     fn drop_slot(&mut self, name: &str) {
-        self.jobs.slots.by_name.remove(name);
+        if let Some(slot) = self.jobs.slots.by_name.remove(name)
+            && self.version() >= ClusterVersion::V12
+        {
+            self.jobs.slots.remember_dropped(&slot);
+        }
         self.jobs.holds.remove(&slot_hold(name));
         self.jobs.lost_holds.remove(&slot_hold(name));
     }

@@ -20,7 +20,7 @@ pub struct Progress {
     pub stream: Option<[u64; 4]>,
     pub transactions: u64,
     pub bytes: u64,
-    /// A transaction whose position a PostgreSQL subscriber is known to have stored.
+    /// The last transaction that a PostgreSQL subscriber has confirmed.
     pub recorded: Option<u64>,
 }
 
@@ -42,6 +42,21 @@ pub struct Slot {
     /// Its history is no longer held.
     pub is_lost: bool,
     pub progress: Progress,
+}
+
+impl Slot {
+    /// Whether PostgreSQL has created it for the initial copy of a table.
+    pub fn is_table_copy(&self) -> bool {
+        self.name.starts_with("pg_") && self.name.contains("_sync_")
+    }
+}
+
+/// The last transactions that the consumers of a database have confirmed, also through slots that were dropped.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Consumed {
+    pub by_any: u64,
+    /// By a PostgreSQL subscriber that is not connected, and whose subscription may be gone.
+    pub by_absent_subscriber: u64,
 }
 
 #[derive(Debug)]
@@ -105,6 +120,7 @@ pub struct LogValue {
 pub trait Replication: Send + Sync {
     /// The slots of all databases, by name.
     fn slots(&self) -> BoxFuture<'_, Result<Vec<Slot>>>;
+    fn consumed(&self, database: u32) -> BoxFuture<'_, Result<Consumed>>;
     /// Gives a session an existing slot, or a new one.
     fn acquire_slot<'a>(
         &'a self,

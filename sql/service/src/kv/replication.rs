@@ -10,10 +10,10 @@ use std::sync::Arc;
 use trandb_backend::RequestContext;
 use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::KeyVersion;
-use trandb_cluster::jobs::{SlotCommand, SlotOwner};
+use trandb_cluster::jobs::{Jobs, SlotCommand, SlotOwner};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 use trandb_sql::kv::replication::{
-    KeyAt, LogPosition, LogValue, NewSlot, OwnedSlot, Replication, Slot, Version, Versions,
+    Consumed, KeyAt, LogPosition, LogValue, NewSlot, OwnedSlot, Replication, Slot, Version, Versions,
 };
 use trandb_sql::kv::{Runtime, repeat_if_unknown};
 use trandb_sql::store::CATALOG;
@@ -37,6 +37,14 @@ impl Source {
         self.ask(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
     }
 
+    async fn read_slots<T: Default>(&self, select: impl FnOnce(&Jobs) -> T) -> Result<T> {
+        // Below cluster version 11 there are none.
+        let Ok(feeds) = self.slot_feeds() else { return Ok(T::default()) };
+        let read =
+            || async { self.ask(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated) };
+        Ok(select(&repeat_if_unknown(read).await?.jobs))
+    }
+
     async fn read_history<T, A: Future<Output = Result<T, Error>>>(
         &self,
         read: impl Fn(RequestContext) -> A,
@@ -51,13 +59,16 @@ impl Source {
 impl Replication for Source {
     fn slots(&self) -> BoxFuture<'_, Result<Vec<Slot>>> {
         Box::pin(async move {
-            // Below cluster version 11 there are none.
-            let Ok(feeds) = self.slot_feeds() else { return Ok(Vec::new()) };
-            let read = || async {
-                self.ask(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated)
-            };
-            let state = repeat_if_unknown(read).await?;
-            Ok(state.jobs.slots.by_name.keys().filter_map(|name| slot_named(name, &state.jobs)).collect())
+            let list =
+                |jobs: &Jobs| jobs.slots.by_name.keys().filter_map(|name| slot_named(name, jobs)).collect();
+            self.read_slots(list).await
+        })
+    }
+
+    fn consumed(&self, database: u32) -> BoxFuture<'_, Result<Consumed>> {
+        Box::pin(async move {
+            let all = self.read_slots(|jobs| jobs.slots.consumed(database, jobs.now)).await?;
+            Ok(Consumed { by_any: all.by_any.0, by_absent_subscriber: all.by_absent_subscriber.0 })
         })
     }
 

@@ -35,6 +35,9 @@ const STATUS_BYTES: usize = 34;
 /// The positions of unconfirmed transactions that are remembered. At the limit, the oldest is forgotten.
 const UNCONFIRMED_MAX: usize = 1 << 16;
 
+/// A new subscriber starts its table copies within this time.
+const COPY_START_MAX: Duration = Duration::from_secs(2);
+
 /// Messages, and a position up to which all transactions are complete after them.
 type Batch = (Vec<Decoded>, Option<u64>);
 
@@ -84,9 +87,11 @@ struct Connection<'a> {
     unconfirmed: VecDeque<u64>,
     /// The last one that has been dropped from them. Any position up to it may be that of a transaction.
     forgotten: u64,
-    consumer: Consumer,
-    /// A transaction for which a subscriber has written a commit record that is not durable yet.
-    unflushed: Option<u64>,
+    /// The client is the apply worker of a PostgreSQL subscription.
+    is_subscriber: bool,
+    /// It may be copying tables, and is checked again after this time. Meanwhile it skips their transactions without storing its position,
+    /// so confirming them would make it look restored at its next connection.
+    copies_until: Option<Instant>,
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
     heard_at: Instant,
@@ -136,18 +141,7 @@ impl Connection<'_> {
                 return Err(SqlError::new(state::PROTOCOL_VIOLATION, "expected a standby status update"));
             };
             self.reported = [written_lsn, flushed_lsn, applied_lsn];
-            let position = lsn::timestamp(flushed_lsn).min(self.sent);
-            let confirmed = self.unconfirmed.partition_point(|at| *at <= position);
-            let last_sent = self.unconfirmed.drain(..confirmed).next_back().unwrap_or(self.forgotten);
-            let restart = self.progress.restart;
-            self.progress.confirm(position, last_sent);
-            if self.consumer == Consumer::ApplyWorker {
-                if !self.session.settings().known().has_strict_subscriber {
-                    self.follow_commits(position, lsn::timestamp(applied_lsn));
-                } else if self.progress.restart > restart {
-                    self.progress.recorded = Some(self.progress.restart);
-                }
-            }
+            self.confirm();
             if reply_requested {
                 self.push_keepalive()?;
             }
@@ -155,12 +149,28 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// A subscriber reports a transaction that has changed none of its rows as flushed at once. So it has stored the position of one that
-    /// it reports as applied first.
-    fn follow_commits(&mut self, flushed: u64, applied: u64) {
-        self.progress.recorded = self.unflushed.take_if(|at| *at <= flushed).or(self.progress.recorded);
-        if self.unflushed.is_none() && self.forgotten <= flushed {
-            self.unflushed = self.unconfirmed.front().copied().filter(|at| *at <= applied);
+    /// Advances the slot to what the client has flushed.
+    fn confirm(&mut self) {
+        if self.copies_until.is_some() {
+            return;
+        }
+        let position = lsn::timestamp(self.reported[1]).min(self.sent);
+        let confirmed = self.unconfirmed.partition_point(|at| *at <= position);
+        let last_sent = self.unconfirmed.drain(..confirmed).next_back().unwrap_or(self.forgotten);
+        let restart = self.progress.restart;
+        self.progress.confirm(position, last_sent);
+        if self.is_subscriber && self.progress.restart > restart {
+            self.progress.recorded = Some(self.progress.restart);
+        }
+    }
+
+    async fn check_table_copies(&mut self, slot: &dyn OwnedSlot) {
+        let now = Instant::now();
+        if self.is_subscriber && self.copies_until.map_or(!self.unconfirmed.is_empty(), |at| at <= now) {
+            // Confirming can wait until the slots can be read.
+            let is_copying = self.session.has_table_copies(slot.slot().database).await.unwrap_or(true);
+            self.copies_until = is_copying.then_some(now);
+            self.confirm();
         }
     }
 
@@ -191,6 +201,7 @@ impl Connection<'_> {
                         let message = "terminating connection due to replication timeout";
                         return Err(End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, message)).into());
                     }
+                    self.check_table_copies(slot).await;
                     keepalive_at = Instant::now() + KEEPALIVE_EVERY;
                     self.push_keepalive()?;
                 }
@@ -213,6 +224,7 @@ pub(super) async fn stream(
 ) -> Result<(), Abort> {
     client.begin_copy_both();
     let (progress, sent) = (slot.slot().progress, decoder.position());
+    let is_subscriber = consumer == Consumer::ApplyWorker && !slot.slot().is_table_copy();
     let mut connection = Connection {
         client,
         session,
@@ -220,8 +232,8 @@ pub(super) async fn stream(
         sent,
         unconfirmed: VecDeque::from_iter((sent > progress.confirmed).then_some(sent)),
         forgotten: 0,
-        consumer,
-        unflushed: None,
+        is_subscriber,
+        copies_until: (is_subscriber && progress.recorded.is_none()).then(|| Instant::now() + COPY_START_MAX),
         reported: [0; 3],
         heard_at: Instant::now(),
     };

@@ -32,16 +32,16 @@ pub(crate) struct Sent {
 }
 
 impl Sent {
-    /// It is empty if the history is gone. The changes that a subscription has applied count only with `includes_applied`.
+    /// None if the history is gone. The changes that a subscription has applied count only with `includes_applied`.
     pub(crate) async fn at(
         time: i64,
         table: &Table,
         includes_applied: bool,
         session: &Session,
-    ) -> Result<Self> {
+    ) -> Result<Option<Self>> {
         match Self::read(time, table, includes_applied, session).await {
-            Err(error) if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE => Ok(Self::default()),
-            sent => sent,
+            Err(error) if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE => Ok(None),
+            sent => sent.map(Some),
         }
     }
 

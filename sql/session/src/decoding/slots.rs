@@ -75,7 +75,7 @@ impl Open {
 }
 
 impl Session {
-    pub(super) fn replication(&self) -> Result<&dyn Replication> {
+    pub(crate) fn replication(&self) -> Result<&dyn Replication> {
         self.shared
             .database
             .replication()

@@ -1,8 +1,7 @@
 //! Checks the position at which a consumer asks a slot to start.
 //!
 //! PostgreSQL's apply worker asks for the end of the last transaction that has changed its rows. If it has confirmed later ones, either they
-//! changed nothing, or it was restored from a backup. Only a position before [`Progress::recorded`] proves the latter. With
-//! `trandb.strict_subscriber`, every confirmed transaction counts as recorded.
+//! changed nothing, or it was restored from a backup. The publisher cannot tell which, so it refuses the subscriber.
 
 use crate::Session;
 use trandb_sql_exec::kv::lsn;
@@ -23,28 +22,18 @@ impl Session {
     /// Refuses a subscriber that has lost transactions, and warns a consumer that may have.
     pub(super) async fn check_start(&mut self, slot: &Slot, start: u64, consumer: Consumer) -> Result<()> {
         let (name, Progress { confirmed, restart, transactions, recorded, .. }) = (&slot.name, slot.progress);
-        let is_strict = consumer == Consumer::ApplyWorker && self.settings.known().has_strict_subscriber;
-        if is_strict && !self.shared.database.has_version_12() {
-            let error = SqlError::new(
-                state::FEATURE_NOT_SUPPORTED,
-                "trandb.strict_subscriber needs cluster version 12",
-            );
-            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
-        }
         if start > confirmed {
             return self.replication()?.check_position(start).await;
         }
         let is_behind = consumer == Consumer::ApplyWorker && recorded.is_some_and(|at| start < at);
         let [from, upto, confirmed] = [start, restart, confirmed].map(|at| Lsn(lsn::end(at)));
 
-        // A new subscription that takes the slot over has no position.
-        if is_behind && (is_strict || start > 0 && !self.has_table_copies(slot).await?) {
-            let has = if is_strict { "may have" } else { "has" };
+        if is_behind && self.settings.known().has_strict_subscriber {
             let message = format!(
-                "the subscriber {has} lost transactions after {from} that it had confirmed to replication slot \"{name}\""
+                "the subscriber may have lost transactions after {from} that it had confirmed to replication slot \"{name}\""
             );
             let hint = format!(
-                "If it was restored, copy the tables again. To accept the gap, run SELECT pg_replication_slot_advance('{name}', '{confirmed}')."
+                "If it was restored, copy the tables again. If not, or to accept the gap, run SELECT pg_replication_slot_advance('{name}', '{confirmed}')."
             );
             return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
         }
@@ -59,11 +48,13 @@ impl Session {
         Ok(())
     }
 
-    /// Whether a subscriber is copying tables of the slot's database. It then also commits their states, which looks like an applied transaction.
-    async fn has_table_copies(&self, slot: &Slot) -> Result<bool> {
-        let is_copy = |other: &Slot| {
-            other.database == slot.database && other.name.starts_with("pg_") && other.name.contains("_sync_")
-        };
+    /// Whether a PostgreSQL subscriber is copying tables of a database. Its apply worker then skips their transactions.
+    ///
+    /// # Errors
+    /// If the slots cannot be read.
+    pub async fn has_table_copies(&self, database: u32) -> Result<bool> {
+        let is_copy =
+            |slot: &Slot| slot.database == database && slot.is_table_copy() && slot.active_pid.is_some();
         Ok(self.replication()?.slots().await?.iter().any(is_copy))
     }
 }

@@ -116,7 +116,7 @@ const SETTINGS: &[Definition] = &[
     ("trandb.disabled_rules", "", Special),
     (crate::online::ONLINE_DDL, "off", Switch),
     ("trandb.staleness", "0", Duration),
-    ("trandb.strict_subscriber", "off", Switch),
+    ("trandb.strict_subscriber", "on", Switch),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("transaction_read_only", "off", Switch),
     ("transform_null_equals", "off", Fixed),

@@ -2,7 +2,7 @@
 //!
 //! A transaction's origin names only the last hop, and PostgreSQL forgets it when that subscription is dropped. Its commit time survives both.
 //! So a change has also returned if this database has logged an equal one at that time. Triggers may alter the values, but not the time,
-//! so a [`RingProbe`] finds the remaining rings.
+//! so a [`RingProbe`] finds the remaining rings. A change that may have returned, but is older than the history, is refused.
 
 use super::batch::RowChange;
 use super::publisher::Publisher;
@@ -105,10 +105,14 @@ impl Suspect {
         if let Entry::Vacant(entry) = self.sent.entry(table.id) {
             let is_published = is_published(table, &catalog);
             self.is_passed_on |= is_published;
-            entry.insert(match is_published {
+            let sent = match is_published {
                 true => Sent::at(self.time, table, self.is_forwarded, session).await?,
-                false => Sent::default(),
-            });
+                false => Some(Sent::default()),
+            };
+            if sent.is_none() {
+                check_old_change((self.time, self.is_forwarded), table, session).await?;
+            }
+            entry.insert(sent.unwrap_or_default());
         }
         if self.has_circled() {
             return Ok(true);
@@ -126,6 +130,24 @@ impl Suspect {
         }
         Ok(false)
     }
+}
+
+/// Refuses a change whose time the history no longer covers, if a consumer may have returned it. One without an origin can only come from a
+/// PostgreSQL subscriber whose subscription was dropped.
+async fn check_old_change((time, is_forwarded): (i64, bool), table: &Table, session: &Session) -> Result<()> {
+    let (history, catalog) = (session.replication()?, session.cached_catalog());
+    let consumed = history.consumed(catalog.find_database(catalog.database_name())?).await?;
+    let last = if is_forwarded { consumed.by_any } else { consumed.by_absent_subscriber };
+    if last <= history.positions_at(time).0 {
+        return Ok(());
+    }
+    let message = format!(
+        "a change of table \"{}\" may have come from this database, and is too old to be checked",
+        table.name
+    );
+    let hint = "If the publisher has never received changes of this database, run ALTER SUBSCRIPTION ... SET (origin = any). \
+        Otherwise remove the loop, empty the tables and create the subscription again.";
+    Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint))
 }
 
 /// Compares the columns for which both have a value. There must be one.
