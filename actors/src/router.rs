@@ -18,7 +18,6 @@ use std::time::Duration;
 use trandb_cluster::calls::Gossip;
 use trandb_cluster::peer_addresses::PeerAddresses;
 use trandb_cluster::placement::CpuReport;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::alarm_clock::AlarmClock;
@@ -339,7 +338,7 @@ impl RouterState {
         };
         self.usage.insert(me, usage.clone());
         self.judge_limits();
-        let cpu = self.routes.cpu.get(&me).filter(|_| self.context.cluster_version() >= ClusterVersion::V9);
+        let cpu = self.routes.cpu.get(&me);
         let gossip = Gossip {
             cpu: cpu.cloned().unwrap_or_default(),
             leads,

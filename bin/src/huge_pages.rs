@@ -18,6 +18,7 @@ const MEMORY_LIMIT_MIN: u64 = 2 << 30;
 const MADV_COLLAPSE: c_int = 25;
 
 /// Asks for huge pages in the background, because that may read the whole file. Without support from the kernel, nothing changes.
+#[allow(clippy::disallowed_methods, reason = "the program is not simulated")]
 pub(crate) fn request(memory_limit: Option<u64>) {
     // Unoptimized code is several times as large.
     if cfg!(debug_assertions) || memory_limit.is_none_or(|bytes| bytes < MEMORY_LIMIT_MIN) {

@@ -71,14 +71,6 @@ impl Activity {
             .map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) });
         self.blockers.extend(own.flat_map(blockers_of).map(|txn| (txn.begin.0, txn.node.0)));
     }
-
-    /// Removes the fields of cluster version 8.
-    pub fn downgrade(&mut self) {
-        self.transactions.clear();
-        self.blockers.clear();
-        self.unlocked_tables.clear();
-        self.unchanged_rows.clear();
-    }
 }
 
 /// The object and mode of a lock.

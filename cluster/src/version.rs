@@ -3,6 +3,9 @@
 //! A release keeps writing the formats of the active version, so it can run beside the previous release and be rolled back. The
 //! version is stored in the system group and only rises, when an upgrade is finalized ([`crate::upgrade`]).
 //!
+//! Each release adds one version, and each of its gates names a [`Feature`]. No client is served below [`ClusterVersion::PREVIOUS`], so the
+//! features of earlier versions have no gates. Only the system group still compares those versions, to replay old logs.
+//!
 //! Nodes learn of a new version at different times. Check it where an entry is *proposed* or a message is *sent*, and put the new
 //! behaviour into the entry itself. Applying a partition's entry must never depend on it.
 
@@ -40,9 +43,52 @@ pub enum ClusterVersion {
     V12 = 12,
 }
 
+/// What the previous release lacks. Delete a variant with its gates once [`ClusterVersion::PREVIOUS`] has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    /// A leader goes on without a follower that lacks memory or disk space.
+    UnfitFollowers,
+    /// Locks have no leases. They are revoked, and commits validate them.
+    LockRevocation,
+    /// A session can wait for the release of another node's weak table locks.
+    ReleaseWaits,
+    /// A transaction has no maximum age.
+    TransactionLeases,
+    /// A forwarded statement names the partition that decides it.
+    ForwardedAnchors,
+    /// A commit gives way to a split or a merge.
+    ReshapePrecedence,
+    /// `VACUUM` reaches the replicas of other nodes.
+    RemoteCompaction,
+    /// Keyspace numbers have 32 bits.
+    WideKeyspaceIds,
+    /// Slots record what their consumers have confirmed, and are lost with the cluster's history.
+    SlotLineage,
+}
+
+impl Feature {
+    /// The first version that has it.
+    pub const fn since(self) -> ClusterVersion {
+        ClusterVersion::V12
+    }
+}
+
 impl ClusterVersion {
     /// The newest version that this release supports.
     pub const CURRENT: Self = Self::V12;
+
+    /// That of the previous release, from which a rolling upgrade starts. An older cluster is finalized before it serves clients.
+    pub const PREVIOUS: Self = Self::V11;
+
+    /// Whether the nodes may use a feature.
+    pub fn has(self, feature: Feature) -> bool {
+        self >= feature.since()
+    }
+
+    /// Whether a cluster of this version serves clients.
+    pub fn is_served(self) -> bool {
+        self >= Self::PREVIOUS
+    }
 
     /// Its number.
     pub const fn number(self) -> u32 {

@@ -13,7 +13,7 @@
 //!
 //! A wrapped key of format 1 is 32 bytes for AES-256-GCM. Format 2 appends the format's number and the algorithm's. It needs cluster version 5.
 
-use crate::datadir::{format_of, replace};
+use crate::datadir::replace;
 use crate::mac::mac;
 use crate::random::Random;
 use ring::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
@@ -22,7 +22,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
-use trandb_cluster::version::ClusterVersion;
 
 /// Has the data keys, in the data directory.
 const FILE: &str = "KEYS";
@@ -95,9 +94,6 @@ pub enum CipherError {
     /// The key is another one.
     #[error("{} is encrypted with another key than storage.key", .0.display())]
     KeyWrong(PathBuf),
-    /// The previous release could not open the directory after a change of the cipher.
-    #[error("storage.cipher cannot change before the upgrade is finalized (trandb cluster upgrade)")]
-    NotFinalized,
     /// There is plain data.
     #[error(
         "{} was created without encryption and would still hold plaintext data: start with an empty directory, which is rebuilt from the other nodes",
@@ -211,9 +207,6 @@ impl Cipher {
             (None, None) => return Err(CipherError::KeyWrong(directory.into())),
         };
         let is_changed = keys.last().is_none_or(|last| last.algorithm != algorithm);
-        if is_changed && !is_new && format_of(directory).is_ok_and(|format| format < ClusterVersion::V5) {
-            return Err(CipherError::NotFinalized);
-        }
         if !is_current || is_changed {
             keys.push(DataKey::random(algorithm, random));
             let wrapped =
@@ -341,9 +334,6 @@ mod tests {
         let open = |algorithm, is_new| Cipher::of(directory.path(), KEY, "", algorithm, is_new, &random);
         let mut sealed =
             vec![open(Aes256Gcm, true).expect("is new").expect("encrypted").seal(b"", b"", b"a secret")];
-        assert!(matches!(open(ChaCha20Poly1305, false), Err(CipherError::NotFinalized)));
-
-        crate::datadir::raise_format(directory.path(), ClusterVersion::V5).expect("is written");
         for (algorithm, used, keys) in [
             (ChaCha20Poly1305, &CHACHA20_POLY1305, 2),
             (ChaCha20Poly1305, &CHACHA20_POLY1305, 2),

@@ -47,11 +47,6 @@ pub fn defers(settings: &Settings, work: &str, now: Timestamp) -> bool {
     settings.lists(DEFER, work) && !is_open(settings, now)
 }
 
-/// Whether a window has weekdays or a time zone, which nodes below cluster version 11 would misread.
-pub fn has_calendar(window: u64) -> bool {
-    window >> DAYS_SHIFT != 0
-}
-
 /// The three parts of the [number](self).
 struct Window {
     hours: u64,
@@ -200,7 +195,6 @@ mod tests {
         let value = 1350 * 1440 + 30;
         assert_eq!((parse_window("22:30-00:30"), parse_window("22:30-00:30 utc")), (Ok(value), Ok(value)));
         assert_eq!(format_window(value), "22:30-00:30");
-        assert!(!has_calendar(value) && !has_calendar(parse_window("23:59-23:58").unwrap()));
         assert_eq!(open_half_hours("22:30-00:30", "2026-01-01T00:00:00Z"), [0, 45, 46, 47, 48, 93, 94, 95]);
         assert_eq!(open_half_hours("00:00-00:31", "2026-01-01T00:00:00Z"), [0, 1, 48, 49]);
         assert_eq!(open_half_hours("always", "2026-01-01T00:00:00Z").len(), 96);

@@ -100,6 +100,14 @@ impl Release {
     }
 
     fn check_values(&self, with_versions: bool) {
+        self.check_answers(with_versions);
+        eventually("identical replicas", || {
+            let report = self.json(0, "/admin/verify");
+            if report["identical"] == true { Ok(()) } else { Err(report) }
+        });
+    }
+
+    fn check_answers(&self, with_versions: bool) {
         assert!(self.expected.http.len() > 100);
         for (at, (path, expected)) in self.expected.http.iter().enumerate() {
             let (status, body, version) = self.http(at % self.nodes.len(), "ada", "GET", path);
@@ -114,10 +122,6 @@ impl Release {
                 "{user}: {statement}"
             );
         }
-        eventually("identical replicas", || {
-            let report = self.json(0, "/admin/verify");
-            if report["identical"] == true { Ok(()) } else { Err(report) }
-        });
     }
 
     /// Checks the data, and again after a write, a checkpoint and a crash.
@@ -233,8 +237,8 @@ fn an_encrypted_node_of_7e9e899_opens() {
 }
 
 #[test]
-fn three_nodes_of_7e9e899_open_and_are_finalized_only_by_an_administrator() {
-    let mut release = Release::start("7e9e899-three");
+fn three_nodes_of_b65120c_open_and_are_finalized_only_by_an_administrator() {
+    let mut release = Release::start("b65120c-three");
     release.wait_ready();
     release.check();
     let password = release.folder.path().join("password");
@@ -259,7 +263,7 @@ fn three_nodes_of_7e9e899_open_and_are_finalized_only_by_an_administrator() {
     release.nodes[2].kill9();
     status_says("is down");
     assert_eq!(release.http(0, "ada", "POST", "/admin/upgrade/finalize").0, 412);
-    assert_eq!(release.formats(), ["trandb 1\n"; 3], "the previous release still opens them");
+    assert_eq!(release.formats(), ["trandb 11\n"; 3], "the previous release still opens them");
 
     release.nodes[2].restart();
     eventually("finalizing", || match upgrade(&["finalize", "--yes"]) {
@@ -301,10 +305,42 @@ fn sled_and_encrypted_nodes_of_1595379_open() {
     opens_alone("1595379-encrypted");
 }
 
+/// One node alone serves nothing, two open the cluster, and the third catches up.
+fn a_majority_opens(name: &str) {
+    let mut release = Release::start(name);
+    release.nodes[1..].iter_mut().for_each(Node::kill9);
+    release.nodes[0].wait_logged("has no rolling upgrade");
+    assert_eq!(release.formats()[0], format!("trandb {LEVEL}\n"));
+    release.nodes[0].wait_logged("data is unavailable until");
+    assert_eq!(release.http(0, "ada", "PUT", "/keys/too-early").0, 503);
+
+    release.nodes[1].restart();
+    release.nodes[0].wait_ready();
+    let mut late = release.nodes.pop().expect("there are three");
+    release.check_answers(true);
+    assert_eq!(release.json(1, "/admin/upgrade")["version"], LEVEL);
+
+    late.restart();
+    release.nodes.push(late);
+    release.check_across_a_restart();
+}
+
+#[test]
+fn a_majority_of_7e9e899_opens() {
+    a_majority_opens("7e9e899-three");
+}
+
 #[test]
 #[ignore = "ci"]
-fn three_nodes_of_1595379_open() {
-    Release::start("1595379-three").check_across_a_restart();
+fn a_majority_of_1595379_or_7ea5f26_opens() {
+    ["1595379-three", "7ea5f26-three"].into_iter().for_each(a_majority_opens);
+}
+
+#[test]
+#[ignore = "ci"]
+fn single_nodes_of_b65120c_open_and_its_backups_restore() {
+    ["b65120c-one", "b65120c-sled", "b65120c-encrypted"].into_iter().for_each(opens_alone);
+    ["b65120c-one", "b65120c-encrypted"].into_iter().for_each(restores);
 }
 
 #[test]

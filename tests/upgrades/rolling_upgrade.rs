@@ -109,7 +109,7 @@ pub(super) fn programs() -> [PathBuf; 2] {
 }
 
 #[test]
-#[ignore = "long/upgrade: needs the program of release 1595379"]
+#[ignore = "long/old-logins: needs the program of release 1595379"]
 fn a_warning_names_the_users_whose_restrictions_predate_the_upgrade() {
     let ([previous, current], folder) = (programs(), tempfile::tempdir().expect("a folder"));
     let link = folder.path().join("node");

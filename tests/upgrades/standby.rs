@@ -56,8 +56,8 @@ fn check_follows(primary: &Site, standby: &Site, table: &str) {
 }
 
 #[test]
-#[ignore = "long/upgrade: needs the program of release 1595379"]
-fn a_standby_that_is_upgraded_first_keeps_following_and_corrects_its_roles() {
+#[ignore = "long/upgrade: needs the previous release's program"]
+fn a_standby_that_is_upgraded_first_keeps_following() {
     let (mut primary, mut standby) = (Site::start(), Site::start());
     cli(&standby.cluster, "role grant app read default/pay/");
     cli(&primary.cluster, "role grant app read default/shop/");
@@ -78,7 +78,7 @@ fn a_standby_that_is_upgraded_first_keeps_following_and_corrects_its_roles() {
 }
 
 #[test]
-#[ignore = "long/upgrade: needs the program of release 1595379"]
+#[ignore = "long/upgrade: needs the previous release's program"]
 fn a_standby_waits_for_its_own_upgrade_only_at_a_definition_that_it_cannot_hold() {
     let (mut primary, mut standby) = (Site::start(), Site::start());
     standby.follow(&primary);
@@ -88,7 +88,10 @@ fn a_standby_waits_for_its_own_upgrade_only_at_a_definition_that_it_cannot_hold(
     cli(&primary.cluster, "cluster policy set --replicas 1");
     check_follows(&primary, &standby, "during");
     run(&mut primary.sql(), "CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql AS 'SELECT 2 * n'");
-    run(&mut primary.sql(), "CREATE VIEW doubled AS SELECT twice(n) FROM during");
+    run(
+        &mut primary.sql(),
+        "CREATE VIEW doubled AS SELECT twice(n) FROM during WHERE trandb_log_bytes('0/0', '0/0') = 0",
+    );
     eventually("the standby to wait", || match status(&standby.cluster)["message"].to_string() {
         message if message.contains("trandb cluster upgrade finalize") => Ok(()),
         message => Err(message),

@@ -8,7 +8,7 @@
 
 use super::{NodeContext, Routes};
 use trandb_cluster::health::{IS_UNFIT, Unfit};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId, PartitionId};
 use trandb_controller::{is_majority, outranks};
 
@@ -70,7 +70,7 @@ impl NodeContext {
                 && self.shortage_at(routes, node).is_none()
                 && self.unfit_at(routes, node) != Some(Unfit::DiskStalled)
         };
-        self.cluster_version() >= ClusterVersion::V12
+        self.cluster_version().has(Feature::UnfitFollowers)
             && routes.leader(partition).is_some_and(takes_puts)
             && is_majority(routes.voters(partition).unwrap_or_default(), takes_puts)
     }
@@ -87,7 +87,7 @@ impl NodeContext {
         let rejects = format!("{partition} rejects puts: {node}, which holds a replica, has no");
         match shortage {
             Unfit::OutOfMemory => Some(Error::out_of_memory(format!("{rejects} memory left"))),
-            _ if self.cluster_version() < ClusterVersion::V12 => None,
+            _ if !self.cluster_version().has(Feature::UnfitFollowers) => None,
             _ => Some(Error::unavailable(format!("{rejects} disk space left"))),
         }
     }

@@ -23,7 +23,6 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use trandb_cluster::access::UserId;
 use trandb_cluster::keyspace::SQL_CATALOG;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, PartitionId};
 use trandb_memory::{Account, Budget, CacheAdvice, Usage};
 use trandb_runtime::memory::{Meter, meter_for};
@@ -242,7 +241,7 @@ impl NodeContext {
 
     /// Whether data can leave memory for the disk.
     fn can_evict(&self) -> bool {
-        !self.storage.is_volatile && self.cluster_version() >= ClusterVersion::V3
+        !self.storage.is_volatile
     }
 
     /// Whether a put that finds no room should wait for it.

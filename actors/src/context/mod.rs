@@ -84,7 +84,6 @@ use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::Announcement;
 use trandb_cluster::wire::{Fields, Message};
 use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
@@ -263,7 +262,6 @@ impl NodeContext {
             oldest_snapshot: self.oldest_snapshot(),
             history_hold: self.history_hold(),
             fence: self.write_fence(),
-            allows_unstamped: self.cluster_version() >= ClusterVersion::V9,
             revocations: self.active_revocations(),
             exits,
             catalog,

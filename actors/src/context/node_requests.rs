@@ -4,7 +4,6 @@ use super::NodeContext;
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use bytes::Bytes;
 use std::time::Duration;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 
 impl NodeContext {
@@ -17,9 +16,6 @@ impl NodeContext {
     ) -> Result<Bytes, Error> {
         if self.system().nodes.get(&node).is_none_or(|member| member.removed) {
             return Err(Error::not_found(format!("{node} is not a member of the cluster")));
-        }
-        if self.cluster_version() < ClusterVersion::V11 {
-            return Err(Error::invalid(format!("finalize the upgrade to reach {node} through another node")));
         }
 
         let weight = request.len();

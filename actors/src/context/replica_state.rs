@@ -50,8 +50,6 @@ pub(crate) struct ReplicaState {
     /// the next one has dropped or read.
     writing: Arc<tokio::sync::Mutex<()>>,
     load: Load,
-    /// The engine failed in a way that only a restart can judge; until then the log holds everything.
-    stopped: AtomicBool,
     /// Its group sleeps, so the node's periodic checks can skip it.
     sleeps: AtomicBool,
 }
@@ -70,7 +68,6 @@ impl ReplicaState {
             runs: ArcSwapOption::empty(),
             writing: Arc::default(),
             load: Load::default(),
-            stopped: AtomicBool::new(false),
             sleeps: AtomicBool::new(false),
         }
     }
@@ -152,15 +149,6 @@ impl ReplicaState {
     /// The turn of a writer to the engine, or of a load from it.
     pub(crate) async fn writing(&self) -> OwnedMutexGuard<()> {
         self.writing.clone().lock_owned().await
-    }
-
-    /// No checkpoint is written any more until the node is restarted.
-    pub(crate) fn stop_checkpoints(&self) {
-        self.stopped.store(true, Ordering::Release);
-    }
-
-    pub(crate) fn checkpoints_stopped(&self) -> bool {
-        self.stopped.load(Ordering::Acquire)
     }
 
     /// Returns whether that is a change.

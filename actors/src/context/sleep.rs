@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::PartitionId;
 use trandb_cluster::raft::GroupMessage;
-use trandb_cluster::version::ClusterVersion;
 use trandb_replica::Input;
 
 /// Between two wake-ups for one request. They can be lost.
@@ -14,8 +13,7 @@ const WAKE_AGAIN: Duration = Duration::from_millis(250);
 impl NodeContext {
     /// Has a partition's voters elect a leader without delay if theirs is gone. `woke_at` is the time of the request's last wake-up.
     pub(crate) fn wake_replicas(&self, partition: PartitionId, woke_at: &mut Option<Instant>) {
-        if woke_at.is_some_and(|at| at.elapsed() < WAKE_AGAIN) || self.cluster_version() < ClusterVersion::V10
-        {
+        if woke_at.is_some_and(|at| at.elapsed() < WAKE_AGAIN) {
             return;
         }
         *woke_at = Some(Instant::now());

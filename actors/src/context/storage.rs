@@ -18,7 +18,6 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use trandb_backend::MemoryReservation;
 use trandb_cluster::run::{Leveled, Tier, compaction_debt, level_count};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, PartitionId};
 use trandb_runtime::config::CompactionStrategy;
 use trandb_runtime::disk::{Space, space};
@@ -176,10 +175,9 @@ impl NodeContext {
         self.memory.limit().map_or(u64::MAX, share).clamp(FLUSH_BYTES.0, FLUSH_BYTES.1)
     }
 
-    /// Whether compaction is leveled. Earlier releases would slow down writers because of its many runs.
+    /// Whether compaction is leveled.
     pub(crate) fn is_leveled(&self) -> bool {
         self.config.storage.compaction == CompactionStrategy::Leveled
-            && self.cluster_version() >= ClusterVersion::V10
     }
 
     /// The runs of a checkpoint that compaction has to keep few. A level counts as one.

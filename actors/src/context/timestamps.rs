@@ -13,7 +13,6 @@ use trandb_cluster::Timestamp;
 use trandb_cluster::oracle::{Grant, Oracle, Time};
 use trandb_cluster::system::{SystemCommand, SystemState};
 use trandb_cluster::timeline::{NewTimeline, TimelineId};
-use trandb_cluster::version::ClusterVersion;
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// How far ahead timestamps are reserved at the least. A new leader waits for the rest of the window, so it is below the default lease.
@@ -59,7 +58,7 @@ impl Timestamps {
 
 /// Whether the leader of this term must start a timeline before it issues a timestamp.
 fn lacks_timeline(state: &SystemState, term: u64) -> bool {
-    state.version() >= ClusterVersion::V8 && state.timelines.of_term(term).is_none()
+    state.version().is_served() && state.timelines.of_term(term).is_none()
 }
 
 impl NodeContext {

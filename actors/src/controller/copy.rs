@@ -19,7 +19,6 @@ use trandb_cluster::limits::BATCH_WRITES_MAX;
 use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep, is_moved};
 use trandb_cluster::settings::COPY_RATE;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
 
 /// The size of a page, and of a log entry unless one version is larger.
@@ -113,9 +112,7 @@ impl Copier<'_> {
     /// Asks the source's leader to copy a page. None if that is this node, or if it fails.
     async fn delegate(&self, page: &CopyPage) -> Option<ControlAnswer> {
         let context = self.database.context();
-        let leader = context
-            .leader(page.source)
-            .filter(|leader| *leader != context.node && context.cluster_version() >= ClusterVersion::V10)?;
+        let leader = context.leader(page.source).filter(|leader| *leader != context.node)?;
         let make = |reply| ControlMessage::Control(ControlCall::CopyPage(page.clone()), reply);
         context.hub.call(leader, "control", DELEGATED_MAX, 256, make).await.ok()?.ok()
     }

@@ -8,7 +8,6 @@ use crate::survey::Survey;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::placement::rebalance_leaders;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_controller::{Status, relieve_busiest};
 
@@ -22,7 +21,7 @@ impl Controller {
     /// Has the system group record whether leaders stay on this node.
     pub(super) fn decide_spread(&mut self, survey: &Survey<'_>) {
         let (state, colocation) = (&survey.state, &survey.state.layout.colocation);
-        if state.version() < ClusterVersion::V9 || self.placing {
+        if self.placing {
             return;
         }
         let matters = (state.colocates() || !colocation.groups.is_empty()) && survey.knows_sizes();

@@ -1,7 +1,7 @@
 //! The controller: on the system leader it keeps placement as it should be. It looks at the cluster at
 //! intervals and asks for what differs; everything it asks for may fail and is asked for again.
 //!
-//! 1. The map follows the members, their zones and the data (`elastic`). Before cluster version 5 it follows the ring.
+//! 1. The map follows the members, their zones and the data (`elastic`).
 //! 2. Groups follow the map: their leaders are told the members that they should have.
 //! 3. Leaders go to their preferred region. Otherwise they gather on this node, or are spread evenly over the nodes that are up (`leaders`).
 //! 4. Keyspaces follow their placement policies (`policies`).
@@ -16,7 +16,7 @@ mod share;
 
 pub(crate) use copy::copy_delegated;
 
-use crate::context::{NodeContext, Sweep, propose};
+use crate::context::{NodeContext, Sweep};
 use crate::database::Database;
 use crate::mailboxes::{ControlCall, ControlMessage};
 use crate::survey::Survey;
@@ -29,11 +29,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::layout::Departure;
-use trandb_cluster::placement::{
-    Gathering, Members, Presence, STAY_MS, place, shape_partition, shape_system_among,
-};
-use trandb_cluster::system::{SystemCommand, SystemState};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::placement::{Gathering, Members, Presence, STAY_MS, shape_partition, shape_system_among};
+use trandb_cluster::system::SystemState;
 use trandb_cluster::{Epoch, NodeId, PartitionId};
 
 /// How long a membership change or a transfer may take before it is requested again.
@@ -62,7 +59,7 @@ pub(crate) enum ControllerMessage {
     Tick,
     /// A group's change has ended.
     Ended(PartitionId),
-    /// A map was taken or refused.
+    /// A change of the placement of leaders was taken or refused.
     Placed,
     /// A dropped keyspace is empty, or could not be emptied.
     Emptied,
@@ -79,7 +76,7 @@ pub(crate) struct Controller {
     me: ActorRef<ControllerMessage>,
     /// Groups that something was asked of and that have not answered.
     busy: BTreeSet<PartitionId>,
-    /// Whether a map, or a change of the placement of leaders, is proposed and not answered.
+    /// Whether a change of the placement of leaders is proposed and not answered.
     placing: bool,
     /// Whether a dropped keyspace is being emptied.
     emptying: bool,
@@ -143,6 +140,9 @@ impl Actor for ControllerActor {
 
 impl Controller {
     fn look(&mut self) {
+        if !self.context.cluster_version().is_served() {
+            return;
+        }
         let (up, now) = (self.nodes_up(), Instant::now());
         if !self.up_since.keys().eq(&up) {
             self.up_since.retain(|node, _| up.contains(node));
@@ -170,10 +170,7 @@ impl Controller {
             return;
         }
         let is_calm = self.calm_since.elapsed() >= CALM;
-        match state.version() >= ClusterVersion::V5 {
-            true => self.elastic.look(&context, &survey, is_calm, self.busy.contains(&PartitionId::SYSTEM)),
-            false => self.place(state),
-        }
+        self.elastic.look(&context, &survey, is_calm, self.busy.contains(&PartitionId::SYSTEM));
         self.drain_leaders(&survey);
         self.reconfigure(&survey);
         self.empty(state);
@@ -212,37 +209,6 @@ impl Controller {
         }
     }
 
-    /// Proposes a map that fits the members, founders that have not reported in yet among them: they were counted on
-    /// when the cluster was founded.
-    fn place(&mut self, state: &SystemState) {
-        let members: Vec<NodeId> = state.members().map(|(node, _)| node).collect();
-        let wanted = place(&members, &state.seats());
-        let routes = self.context.routes.borrow().clone();
-        // Others are still being founded, or could not follow the map.
-        let has_begun = |id| routes.voters(id).is_some_and(|voters| !voters.is_empty());
-        let changes: BTreeMap<PartitionId, Vec<NodeId>> = wanted
-            .into_iter()
-            .filter(|(id, replicas)| {
-                let has = |info: &trandb_cluster::system::PartitionInfo| {
-                    info.replicas.iter().collect::<BTreeSet<_>>() == replicas.iter().collect()
-                };
-                has_begun(*id) && !state.partitions.get(id).is_some_and(has)
-            })
-            .collect();
-        if changes.is_empty() || std::mem::replace(&mut self.placing, true) {
-            return;
-        }
-        let command = SystemCommand::Place { epoch: state.epoch, replicas: changes };
-        let (context, me) = (self.context.clone(), self.me.clone());
-        tokio::spawn(async move {
-            match propose(&context, command).await {
-                Ok(_) => tracing::info!("partition map updated for the current members"),
-                Err(why) => tracing::debug!(why, "placement was not changed"),
-            }
-            let _ = me.cast(ControllerMessage::Placed);
-        });
-    }
-
     /// Empties the first dropped keyspaces that no history hold needs.
     fn empty(&mut self, state: &SystemState) {
         let dropped = state.dropped_keyspaces.iter().copied();
@@ -272,15 +238,11 @@ impl Controller {
         let Some(system) = system else { return };
         let nodes: Vec<NodeId> = state.members().map(|(node, _)| node).collect();
         let presence = self.presence();
-        let candidates = if state.version() >= ClusterVersion::V5 {
-            survey
-                .planner(false)
-                .system_voters(state.layout.regions.cluster.leader_region.as_deref(), |node| {
-                    state.layout.leaving.get(&node) != Some(&Departure::Decommission)
-                })
-        } else {
-            nodes.clone()
-        };
+        let candidates = survey
+            .planner(false)
+            .system_voters(state.layout.regions.cluster.leader_region.as_deref(), |node| {
+                state.layout.leaving.get(&node) != Some(&Departure::Decommission)
+            });
         if let Some(next) = shape_system_among(&system, &candidates, &nodes, &presence) {
             self.ask_for(PartitionId::SYSTEM, self.context.node, state.epoch, next);
         }

@@ -12,7 +12,6 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::regions::RegionCommand;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Epoch, Error, ErrorCode};
 use trandb_controller::{PolicyStep, policy_steps};
 
@@ -48,7 +47,7 @@ impl Policies {
         }
         let state = context.system();
         let versions = (state.epoch, context.sql.catalog_version());
-        if self.pass.is_some() || self.settled == Some(versions) || state.version() < ClusterVersion::V11 {
+        if self.pass.is_some() || self.settled == Some(versions) {
             return;
         }
         let regions = &state.layout.regions;

@@ -13,7 +13,6 @@ use trandb_cluster::access::{
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId};
 use trandb_runtime::password;
@@ -387,15 +386,11 @@ impl Database {
                     Some(Hidden(text)) if text.is_empty() => {
                         return Err(Error::invalid("the password is empty"));
                     }
-                    Some(Hidden(text)) => {
-                        let may_normalize = self.context.system().version() >= ClusterVersion::V2;
-                        Some(password::keep(&text, may_normalize, &self.context.random).await?)
-                    }
+                    Some(Hidden(text)) => Some(password::keep(&text, &self.context.random).await?),
                     None => None,
                 };
                 let roles = roles.map(|roles| roles.into_iter().collect());
-                let any_name = self.context.system().version() >= ClusterVersion::V2;
-                AccessCommand::PutUser { name, password, roles, external, limits, any_name }
+                AccessCommand::PutUser { name, password, roles, external, limits, any_name: true }
             }
             AccessRequest::DropUser { name } => {
                 let has_own_role = has_own_role(&self.context.system(), &name);
@@ -430,12 +425,8 @@ impl Database {
         text: &str,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        let version = self.context.cluster_version();
-        let password = password::keep(text, version >= ClusterVersion::V2, &self.context.random).await?;
-        let command = match version >= ClusterVersion::V5 {
-            true => AccessCommand::CreateFirstAdmin { name: name.to_owned(), password },
-            false => AccessCommand::put_admin(name.to_owned(), password),
-        };
+        let password = password::keep(text, &self.context.random).await?;
+        let command = AccessCommand::CreateFirstAdmin { name: name.to_owned(), password };
         match self.change(SystemCommand::Access(command), context).await? {
             SystemApplied::AccessChanged(_) => Ok(()),
             other => Err(Error::condition_failed(format!("the system group answered {other:?}"))),
@@ -449,10 +440,8 @@ impl Database {
         login: Login,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        if !self.is_sql || self.context.cluster_version() < ClusterVersion::V8 {
-            return Err(Error::invalid(
-                "only ALTER ROLE sets NOLOGIN and VALID UNTIL, from cluster version 8 on",
-            ));
+        if !self.is_sql {
+            return Err(Error::invalid("only ALTER ROLE sets NOLOGIN and VALID UNTIL"));
         }
         self.change_access(AccessCommand::SetLogin { name, login }, context).await.map(drop)
     }
@@ -464,8 +453,8 @@ impl Database {
         to: String,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        if !self.is_sql || self.context.cluster_version() < ClusterVersion::V11 {
-            return Err(Error::invalid("only ALTER ROLE renames a role, from cluster version 11 on"));
+        if !self.is_sql {
+            return Err(Error::invalid("only ALTER ROLE renames a role"));
         }
         self.change_access(AccessCommand::Rename { name, to }, context).await.map(drop)
     }
@@ -476,9 +465,6 @@ impl Database {
         changes: Vec<AclChange>,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        if self.context.system().version() < ClusterVersion::V2 {
-            return Err(Error::invalid("privileges on SQL objects need cluster version 2"));
-        }
         self.change_access(AccessCommand::ChangeAcls(changes), context).await.map(drop)
     }
 

@@ -5,7 +5,7 @@ use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::wire::CheckpointReport;
 use trandb_cluster::{Error, NodeId, PartitionId};
 
@@ -46,7 +46,7 @@ impl Database {
             keyspaces.flat_map(|id| table.map().partitions_of(id)).collect();
         let places = partitions.iter().flat_map(|&id| table.replicas(id).iter().map(move |&node| (id, node)));
         let understands =
-            |node: NodeId| node == context.node || context.cluster_version() >= ClusterVersion::V12;
+            |node: NodeId| node == context.node || context.cluster_version().has(Feature::RemoteCompaction);
         let ask = |(id, node)| {
             let make = move |reply| ControlMessage::Control(ControlCall::Compact(id), reply);
             context.hub.call(

@@ -10,7 +10,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use trandb_cluster::calls::ClosedPartitions;
 use trandb_cluster::settings::FOLLOWER_READS;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId, Timestamp};
 
 /// Between two rounds: at least, and for each partition that this node leads.
@@ -80,8 +79,7 @@ impl Database {
             let (began, system) = (Instant::now(), context.system());
             let (is_wanted_here, is_wanted) = context.closed.demand(context.uptime_ms());
             let has_regions = system.layout.regions.are_several();
-            let is_on =
-                system.version() >= ClusterVersion::V11 && system.layout.settings.is_on(FOLLOWER_READS);
+            let is_on = system.version().is_served() && system.layout.settings.is_on(FOLLOWER_READS);
             if !is_on || !(has_regions || is_wanted) {
                 drop(system);
                 sleep(ROUND).await;

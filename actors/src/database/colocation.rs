@@ -11,7 +11,6 @@ use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::{SPLIT, SPLIT_BYTES};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 
 /// How long a request to gather waits for the sizes of new partitions, and how often it looks.
@@ -26,13 +25,6 @@ struct Tables {
 }
 
 impl Database {
-    pub(super) fn check_colocation_version(&self) -> Result<(), Error> {
-        if self.context.cluster_version() < ClusterVersion::V9 {
-            return Err(Error::invalid("colocation needs cluster version 9: finalize the upgrade first"));
-        }
-        Ok(())
-    }
-
     /// Records whether an upgraded cluster colocates. It does unless this node is configured with a number of partitions.
     pub(crate) async fn decide_colocation(&self, context: &RequestContext) -> Result<(), Error> {
         if self.context.system().layout.colocation.by_default.is_none() {
@@ -127,7 +119,6 @@ impl Database {
     }
 
     async fn gather_database(&self, database: &Tables, context: &RequestContext) -> Result<(), Error> {
-        self.check_colocation_version()?;
         let survey = self.survey_with_leaders(context).await;
         let (map, settings) = (survey.state.partition_map(), &survey.state.layout.settings);
         let holders: BTreeSet<PartitionId> =

@@ -10,7 +10,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::layout::FollowerRead;
 use trandb_cluster::settings::FOLLOWER_READS;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult, Versioned};
 use trandb_cluster::{EncodedKey, Error, Key, Timestamp};
 use trandb_runtime::fault::{Planted, is_planted};
@@ -37,7 +36,7 @@ impl Database {
             .map(|closed| self.newest_readable(&key).map_or(closed, |newest| newest.max(closed)));
         let get = KeyOp::Get { key, at };
         let system = self.context.system();
-        let is_on = system.version() >= ClusterVersion::V5 && system.layout.settings.is_on(FOLLOWER_READS);
+        let is_on = system.layout.settings.is_on(FOLLOWER_READS);
         let database = Self { staleness: is_on.then_some(staleness), ..self.clone() };
         match database
             .execute_allowed(vec![get], context)

@@ -12,7 +12,6 @@ use trandb_cluster::jobs::{Hold, JobCommand, LossReason};
 use trandb_cluster::layout::Departure;
 use trandb_cluster::settings::DEAD_AFTER;
 use trandb_cluster::system::{SystemCommand, SystemState};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 
 /// How long a partition of a dropped keyspace may lack a majority before its history counts as unavailable. A restart is shorter.
@@ -103,14 +102,7 @@ impl Database {
         (name, hold, reason): (String, Hold, LossReason),
         context: &RequestContext,
     ) -> Result<(), Error> {
-        let command = match self.context.cluster_version() >= ClusterVersion::V8 {
-            true => JobCommand::EndHold(name, hold, reason),
-            false => {
-                tracing::warn!(hold = name.as_str(), "the history hold {}", reason.description());
-                if reason == LossReason::Expired { JobCommand::Tick } else { JobCommand::Release(Some(name)) }
-            }
-        };
-        self.change_jobs(command, context).await.map(drop)
+        self.change_jobs(JobCommand::EndHold(name, hold, reason), context).await.map(drop)
     }
 
     /// Deletes the dropped keyspaces that have no majority without a node that is down, and ends the holds that need them.

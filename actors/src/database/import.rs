@@ -9,28 +9,19 @@ use trandb_cluster::command::Condition;
 use trandb_cluster::extension::Import;
 use trandb_cluster::ingest::BatchBuilder;
 use trandb_cluster::limits::TXN_OPS_MAX;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::KeyOp;
 use trandb_cluster::{Error, Timestamp};
 
 impl Database {
-    fn allow_import(&self, context: &RequestContext) -> Result<(), Error> {
-        self.allow(context, &Need::SignedIn)?;
-        if self.context.cluster_version() < ClusterVersion::V10 {
-            return Err(Error::invalid("sorted batches need cluster version 10: finalize the upgrade first"));
-        }
-        Ok(())
-    }
-
     /// A fresh timestamp.
     pub(super) async fn import_clock(&self, context: &RequestContext) -> Result<Timestamp, Error> {
-        self.allow_import(context)?;
+        self.allow(context, &Need::SignedIn)?;
         self.timestamp(context).await
     }
 
     /// Returns the number of existing values that were kept.
     pub(super) async fn import(&self, import: Import, context: &RequestContext) -> Result<u32, Error> {
-        self.allow_import(context)?;
+        self.allow(context, &Need::SignedIn)?;
         let Import { keyspace, puts, keeps_existing, before } = import;
         if puts.len() > TXN_OPS_MAX {
             return Err(Error::too_large(format!("the batch has more than {TXN_OPS_MAX} operations")));

@@ -14,7 +14,6 @@ use trandb_cluster::keyspace::{DEFAULT_KEYSPACE, SQL_CATALOG, check_name, is_hid
 use trandb_cluster::limits::HISTORY_MS_MAX;
 use trandb_cluster::switchover::PromotionRequest;
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, Timestamp};
 use trandb_runtime::backup::normalize_url;
@@ -147,11 +146,6 @@ impl Database {
     ) -> Result<JobResponse, Error> {
         if view_by_token(&self.context.system(), token).is_none() {
             options.check(&spec).map_err(Error::invalid)?;
-            if !options.is_default() && self.context.cluster_version() < ClusterVersion::V8 {
-                return Err(Error::invalid(
-                    "--compression-level and --settings need cluster version 8: finalize the upgrade first",
-                ));
-            }
             Box::pin(self.validate(&mut spec, allows_plaintext, context)).await?;
             let command = match options.is_default() {
                 true => JobCommand::Submit(token, spec, self.node()),

@@ -14,7 +14,6 @@ use trandb_cluster::keyspace::{
 use trandb_cluster::reshape::{is_moved, moved};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Epoch, Error, KeyspaceId, NodeId, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
 
@@ -90,7 +89,7 @@ impl Database {
         if home.is_none() {
             Box::pin(self.close_predecessors(&name, context)).await?;
         }
-        let command = match home.filter(|_| self.context.cluster_version() >= ClusterVersion::V9) {
+        let command = match home {
             Some(home) => {
                 self.decide_colocation(context).await?;
                 SystemCommand::MakeTableKeyspace {
@@ -234,8 +233,7 @@ impl Database {
     ) -> Result<Remaining, Error> {
         let system = self.context.system();
         let keeps_history = system.jobs.journal.retains(id);
-        let at_once = system.version() >= ClusterVersion::V3;
-        let step = Arc::new(TxnStep::DropKeys { keyspace: id, at_once, keeps_history });
+        let step = Arc::new(TxnStep::DropKeys { keyspace: id, at_once: true, keeps_history });
         let steps = self.partitions_of(id).into_iter().map(|partition| {
             let is_owned =
                 system.partitions.get(&partition).is_some_and(|info| info.territory.owner().is_some());

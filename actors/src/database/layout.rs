@@ -10,9 +10,8 @@ use tokio::time::Instant;
 use trandb_cluster::access::Need;
 use trandb_cluster::layout::{Departure, LayoutCommand, LayoutReport, LayoutRequest};
 use trandb_cluster::span::Territory;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId, PartitionId, settings};
-use trandb_runtime::maintenance::{self, NOTATION};
+use trandb_runtime::maintenance::NOTATION;
 
 /// How long a leader may take to sample its keys.
 const SAMPLE_MAX: Duration = Duration::from_secs(3);
@@ -32,13 +31,6 @@ fn describe(request: &LayoutRequest) -> String {
     }
 }
 
-/// Names what a node below cluster version 11 would ignore or misread in a setting.
-fn version_11_feature(name: &str, value: u64) -> Option<&'static str> {
-    let has_calendar = name == settings::WINDOW.name && maintenance::has_calendar(value);
-    let window = has_calendar.then_some("a maintenance window with weekdays or a time zone");
-    window.or((name == settings::DEFER.name).then_some(settings::DEFER.name))
-}
-
 impl Database {
     pub(super) async fn layout_allowed(
         &self,
@@ -51,11 +43,6 @@ impl Database {
     }
 
     async fn layout(&self, request: LayoutRequest, context: &RequestContext) -> Result<LayoutReport, Error> {
-        if self.context.cluster_version() < ClusterVersion::V5 {
-            return Err(Error::invalid(
-                "placement commands and settings need cluster version 5: finalize the upgrade first",
-            ));
-        }
         let survey = match request {
             LayoutRequest::Report | LayoutRequest::Set(..) => Survey::now(&self.context),
             _ => self.survey_with_leaders(context).await,
@@ -91,17 +78,8 @@ impl Database {
             }
             LayoutRequest::Set(name, value) => {
                 let setting = settings::find(&name).map_err(Error::invalid)?;
-                if name == settings::PLACEMENT.name {
-                    self.check_colocation_version()?;
-                }
                 let value =
                     value.map(|text| setting.parse(&text, &NOTATION)).transpose().map_err(Error::invalid)?;
-                if let Some(feature) = value.and_then(|value| version_11_feature(&name, value))
-                    && self.context.cluster_version() < ClusterVersion::V11
-                {
-                    let why = format!("{feature} needs cluster version 11: finalize the upgrade first");
-                    return Err(Error::invalid(why));
-                }
                 LayoutCommand::Set(name, value)
             }
         };

@@ -9,7 +9,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::limits::TXN_LEASE_MS;
 use trandb_cluster::txn::{Blocker, TxnApplied, TxnStep};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 
@@ -51,7 +50,7 @@ impl Database {
 
         while !context.hub.exits().is_down(txn.node) {
             let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() || context.cluster_version() < ClusterVersion::V9 {
+            if left.is_zero() {
                 return false;
             }
             let make = |reply| CoordinatorsMessage::IsCommitting(txn, reply);

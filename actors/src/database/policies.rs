@@ -11,7 +11,6 @@ use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::partition_map::PartitionMap;
 use trandb_cluster::regions::{Compliance, Policy, PolicyReport, PolicyRequest, RegionCommand};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 use trandb_controller::{Scope, Status, keyspace_scopes};
 
@@ -36,11 +35,6 @@ impl Database {
         request: PolicyRequest,
         context: &RequestContext,
     ) -> Result<Vec<PolicyReport>, Error> {
-        if self.context.cluster_version() < ClusterVersion::V11 {
-            return Err(Error::invalid(
-                "placement policies need cluster version 11: finalize the upgrade first",
-            ));
-        }
         if let PolicyRequest::Set(name, policy) = request {
             if name.as_ref().is_some_and(|name| name.starts_with(SQL_PREFIX)) {
                 return Err(Error::invalid(

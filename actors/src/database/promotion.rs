@@ -4,11 +4,8 @@ use super::{Database, RequestContext};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use trandb_cluster::jobs::{JobCommand, JobResponse, JobSpec, JobState, JobView, Primary, Progress};
-use trandb_cluster::switchover::{
-    Awaited, Goal, IN_DOUBT, NEEDS_VERSION_8, PromotionRequest, Reverse, RoleCommand,
-};
+use trandb_cluster::switchover::{Awaited, Goal, IN_DOUBT, PromotionRequest, Reverse, RoleCommand};
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, Timestamp};
 
 /// How long a standby may take to advance, or its primary to answer, before a promotion that cannot be undone.
@@ -84,20 +81,6 @@ impl Database {
         context: &RequestContext,
     ) -> Result<JobResponse, Error> {
         let state = self.current_state(context).await?;
-        if state.version() < ClusterVersion::V8 {
-            return match request {
-                PromotionRequest::Promote { accepts_loss, .. } => {
-                    self.promote_for_good(accepts_loss, context).await
-                }
-                PromotionRequest::Status(Awaited::Promotion) => {
-                    let mut jobs = state.jobs.jobs.iter().rev();
-                    let standby = jobs.find(|(_, job)| matches!(job.spec, JobSpec::Standby(_)));
-                    self.until_heard(state.epoch, context).await;
-                    standby.map(|(&id, job)| JobResponse::Job(job.view(id))).ok_or_else(not_a_standby)
-                }
-                _ => Err(Error::invalid(NEEDS_VERSION_8)),
-            };
-        }
 
         let latest = state.jobs.roles.promotion.as_ref();
         let (awaited, command) = match request {
@@ -164,7 +147,7 @@ impl Database {
         }))
     }
 
-    /// The promotion of earlier cluster versions and clients. It cannot fail once it has begun, so the primary is checked first.
+    /// The promotion that earlier clients request. It cannot fail once it has begun, so the primary is checked first.
     pub(super) async fn promote_for_good(
         &self,
         accepts_loss: bool,

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 
 /// Runs another node's fragment.
@@ -15,9 +14,7 @@ pub(crate) async fn serve_fragment(context: &Arc<NodeContext>, call: FragmentCal
     let FragmentCall { fragment, within_ms, user, from } = call;
     let until = Instant::now() + Duration::from_millis(within_ms);
     let asked = RequestContext { user, from, ..RequestContext::until(until) };
-    // A node of version 1 relies on this one to check the user's rights.
-    let is_sql = context.system().version() >= ClusterVersion::V2;
-    let backend = Arc::new(Database { is_sql, ..Database::new(context.clone()) });
+    let backend = Arc::new(Database { is_sql: true, ..Database::new(context.clone()) });
     context.sql.run_fragment(backend, fragment, asked).await
 }
 

@@ -15,7 +15,6 @@ use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCA
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::table::RoutingTable;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 use trandb_replica::keyspace_dropped;
@@ -36,7 +35,6 @@ impl Database {
             0 => SCAN_PAGE_ENTRIES_DEFAULT,
             limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
         };
-        self.check_direction(&range)?;
         if range.at.or(scan.at).is_none()
             && let Some(page) = self.scan_now(&range, limit, scan.keys_only, context)
         {
@@ -86,13 +84,6 @@ impl Database {
     /// Whether a snapshot is in the past, as far as this node knows without asking the oracle.
     pub(super) fn is_known_past(&self, at: Timestamp) -> bool {
         self.context.granted.is_past(at)
-    }
-
-    fn check_direction(&self, range: &Range) -> Result<(), Error> {
-        if range.is_reverse && self.context.cluster_version() < ClusterVersion::V2 {
-            return Err(Error::invalid("reverse scans need cluster version 2: finalize the upgrade first"));
-        }
-        Ok(())
     }
 
     /// The partitions that can have keys of a range, and the node that serves each: its leader, or for a closed snapshot the nearest replica.
@@ -146,7 +137,6 @@ impl Database {
         keys_only: bool,
         context: &RequestContext,
     ) -> Result<Page, Error> {
-        self.check_direction(range)?;
         self.read_within_memory(true, context, || self.scan_partitions(range, limit, at, keys_only, context))
             .await
     }

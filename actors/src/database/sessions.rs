@@ -7,7 +7,6 @@ use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::{Activity, SessionRequest};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 
 /// What a request counts against a link's budget, in bytes.
@@ -16,9 +15,6 @@ const REQUEST_WEIGHT: usize = 64;
 /// Answers a request about this node's sessions, and adds the transactions that they wait for.
 pub(crate) async fn serve_sessions(context: &NodeContext, request: SessionRequest) -> Vec<Activity> {
     let mut sessions = context.sql.serve_sessions(request).await;
-    if context.cluster_version() < ClusterVersion::V8 {
-        sessions.iter_mut().for_each(Activity::downgrade);
-    }
     let locking = context.transactions.locking();
     sessions.iter_mut().for_each(|session| session.add_blockers(|txn| locking.waits.blockers(txn)));
     sessions
@@ -27,9 +23,6 @@ pub(crate) async fn serve_sessions(context: &NodeContext, request: SessionReques
 impl Database {
     /// Asks another node for the statements that its sessions have run.
     pub(super) async fn ask_workload(&self, node: NodeId, within: Duration) -> Option<Bytes> {
-        if self.context.system().version() < ClusterVersion::V7 {
-            return None;
-        }
         let make = |reply| ControlMessage::Control(ControlCall::Workload, reply);
         match self.context.hub.call(node, "control", within, REQUEST_WEIGHT, make).await {
             Ok(Ok(ControlAnswer::Workload(workload))) => Some(workload),
@@ -46,11 +39,6 @@ impl Database {
     ) -> Result<Vec<Activity>, Error> {
         if node == self.node() {
             return Ok(serve_sessions(&self.context, request).await);
-        }
-        if self.context.system().version() < ClusterVersion::V2 {
-            return Err(Error::unavailable(format!(
-                "the session is on {node}: connect there, or finalize the upgrade"
-            )));
         }
 
         let within = context.deadline.saturating_duration_since(Instant::now());

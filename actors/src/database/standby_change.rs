@@ -4,7 +4,6 @@ use super::{Database, RequestContext};
 use crate::context::at_primary;
 use std::time::Duration;
 use trandb_cluster::jobs::{JobCommand, JobRequest, JobResponse, JobSpec, Primary, StandbyChange};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, Error, ErrorCode};
 
 /// How long the primary may take to answer.
@@ -20,11 +19,6 @@ impl Database {
         let not_a_standby = || Error::not_found("this cluster is not a standby");
         let (id, job) = state.jobs.standby().ok_or_else(not_a_standby)?;
         let JobSpec::Standby(old) = &job.spec else { return Err(not_a_standby()) };
-        if state.version() < ClusterVersion::V8 {
-            return Err(Error::invalid(
-                "this needs cluster version 8: run `trandb cluster upgrade finalize` on the standby first",
-            ));
-        }
 
         let primary = change.applied_to(old);
         let found = self.identify(&primary).await?;

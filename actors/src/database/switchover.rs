@@ -5,9 +5,8 @@ use std::time::Duration;
 use trandb_cluster::jobs::{JobCommand, Primary};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::switchover::{
-    FenceState, NEEDS_VERSION_8, RoleCommand, SwitchoverCall, SwitchoverReply, SwitchoverRequest,
+    FenceState, RoleCommand, SwitchoverCall, SwitchoverReply, SwitchoverRequest,
 };
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 use trandb_runtime::fault::linger;
 
@@ -23,9 +22,6 @@ impl Database {
         let mut state = self.current_state(context).await?;
         if cluster.is_some_and(|cluster| Some(cluster) != state.cluster_id) {
             return Err(Error::invalid("the address belongs to another cluster"));
-        }
-        if state.version() < ClusterVersion::V8 {
-            return Err(Error::invalid(NEEDS_VERSION_8));
         }
 
         let command = match call {

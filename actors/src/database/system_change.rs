@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use trandb_cluster::jobs::JobCommand;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, PartitionId};
 
 impl Database {
@@ -34,8 +33,7 @@ impl Database {
             return Err(Error::unavailable("the system group has no leader"));
         }
         self.pace_journal(&command, context).await;
-        let command = match command.needs_timestamp() && self.context.cluster_version() >= ClusterVersion::V4
-        {
+        let command = match command.needs_timestamp() {
             true => SystemCommand::Stamped(self.timestamp(context).await?, Box::new(command)),
             false => command,
         };

@@ -4,7 +4,6 @@ use super::{Database, RequestContext};
 use std::sync::Arc;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::timeline::Origin;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, Timestamp};
 
 impl Database {
@@ -42,8 +41,7 @@ impl Database {
     /// Makes sure that this cluster's tags differ from those of its primary, which issued `now`. It then refuses the primary's cursors.
     pub(crate) async fn avoid_tags_of(&self, now: Timestamp, context: &RequestContext) -> Result<(), Error> {
         let state = self.context.system();
-        let side = state.timelines.side_apart_from(now).filter(|_| state.version() >= ClusterVersion::V8);
-        let Some(side) = side else { return Ok(()) };
+        let Some(side) = state.timelines.side_apart_from(now) else { return Ok(()) };
         if let SystemApplied::LayoutChanged(epoch) =
             self.change(SystemCommand::SetTimelineSide(side), context).await?
         {

@@ -17,7 +17,6 @@ use trandb_backend::{BeginSession, LARGE_BYTES, rules};
 use trandb_cluster::txn::{
     Conflict, Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
 };
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
@@ -232,8 +231,7 @@ impl Database {
 
         // An anchor on the oracle's node saves a round trip. Every run of a named batch must choose the same anchor wherever the leaders
         // are, and other key-value transactions keep its order so that the two do not block each other. So only SQL has this preference.
-        let has_preference = self.coordinates_sql && self.context.cluster_version() >= ClusterVersion::V9;
-        let oracle = routes.leader(PartitionId::SYSTEM).filter(|_| has_preference);
+        let oracle = routes.leader(PartitionId::SYSTEM).filter(|_| self.coordinates_sql);
         let is_near = |partition: PartitionId| oracle.is_some() && routes.leader(partition) == oracle;
         let plan = plan.prefer_anchor(|partition| is_near(partition) && may_decide(partition));
 
@@ -309,8 +307,7 @@ impl Database {
         let (applied, _) = self.at_leader(&call, context, make).await?;
         if measured.is_some() {
             let is_unstamped =
-                matches!(**step, TxnStep::Prepare(_) | TxnStep::Resolve { .. } | TxnStep::Finish { .. })
-                    && self.context.cluster_version() >= ClusterVersion::V9;
+                matches!(**step, TxnStep::Prepare(_) | TxnStep::Resolve { .. } | TxnStep::Finish { .. });
             self.count_entry(measured, partition, !is_unstamped);
         }
         Ok(applied)

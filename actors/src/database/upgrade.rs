@@ -42,10 +42,7 @@ impl Database {
     /// A warning that names the users whose `NOLOGIN` or `VALID UNTIL` restricts only SQL, if there are any.
     pub(crate) async fn login_warning(&self, context: &RequestContext) -> Result<Option<String>, Error> {
         let rules = self.rules();
-        if self.context.cluster_version() < ClusterVersion::V8
-            || rules.are_open()
-            || !rules.has_sql_keyspaces()
-        {
+        if rules.are_open() || !rules.has_sql_keyspaces() {
             return Ok(None);
         }
 

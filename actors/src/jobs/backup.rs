@@ -8,7 +8,6 @@ use trandb_cluster::jobs::{Checkpoint, Destination, JOB_HOLD_MS, JobCommand, Job
 use trandb_cluster::metadata::JournalEntry;
 use trandb_cluster::replication::Baseline;
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 use trandb_runtime::backup::{Repository, Tip};
 use trandb_runtime::calendar::format_time;
@@ -24,7 +23,7 @@ pub(super) async fn back_up(
     hold_ms: u64,
 ) -> Result<String, Error> {
     let level = run.job()?.options.compression_level;
-    let repository = run.open(destination, true).await?.writing(run.context.cluster_version(), level);
+    let repository = run.open(destination, true).await?.with_compression(level);
     let mut tries = 1;
     let (manifest, reason) = loop {
         match write_backups(run, &repository, full_every_ms).await {
@@ -217,6 +216,6 @@ fn describe(state: &SystemState, number: u64, baseline: &Baseline, since: Option
         journal_next: baseline.journal_next,
         files: Vec::new(),
         origin: baseline.origin,
-        settings: (state.version() >= ClusterVersion::V8).then(settings),
+        settings: Some(settings()),
     }
 }

@@ -236,7 +236,7 @@ impl<'a> Writer<'a> {
         written.checkpoint.pending.extend(cursor.map(|(partition, cursor)| (partition, Some(cursor))));
 
         // A backup without a full file is quicker to repeat than to checkpoint.
-        if self.run.can_checkpoint() && (bytes >= FILE_BYTES || written.checkpoint.draft.is_some()) {
+        if bytes >= FILE_BYTES || written.checkpoint.draft.is_some() {
             self.save(&mut written).await?;
         }
         Ok(())

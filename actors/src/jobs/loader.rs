@@ -20,7 +20,6 @@ use trandb_cluster::keyspace::{NewKeyspace, STAGED_TABLE_SUFFIX};
 use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::Settings;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 
@@ -103,7 +102,6 @@ impl<'a> Loader<'a> {
                 // An attempt from before cluster version 9 has used the plain name.
                 if new.placement.is_ordered()
                     && is_sql_keyspace(&new.name)
-                    && before.version() >= ClusterVersion::V9
                     && !before.keyspaces.contains_key(&name)
                 {
                     name.push_str(STAGED_TABLE_SUFFIX);
@@ -139,9 +137,8 @@ impl<'a> Loader<'a> {
 
     /// Writes versions of distinct keys, with new timestamps and their original expiry. Those of other keyspaces are skipped.
     pub(super) async fn write(&self, versions: impl Iterator<Item = KeyVersion>) -> Result<(), Error> {
-        let can_ingest = self.run.context.cluster_version() >= ClusterVersion::V10;
         let (plain, others): (Vec<_>, Vec<_>) =
-            versions.partition(|version| can_ingest && version.value.is_some() && version.expires.is_none());
+            versions.partition(|version| version.value.is_some() && version.expires.is_none());
         self.ingest(plain).await?;
 
         let mut writes = others.into_iter().filter_map(|KeyVersion { key, value, expires, .. }| {

@@ -10,7 +10,6 @@ use trandb_cluster::jobs::{
     Attempt, Checkpoint, Destination, JOB_HOLD_MS, Job, JobCommand, JobStep, Progress, job_hold,
 };
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 use trandb_runtime::backup::{Repository, StoreClient};
 
@@ -150,10 +149,6 @@ impl Run {
     pub(super) fn job(&self) -> Result<Job, Error> {
         let job = self.context.system().jobs.jobs.get(&self.attempt.job).cloned();
         job.ok_or_else(|| Error::condition_failed("the job has ended"))
-    }
-
-    pub(super) fn can_checkpoint(&self) -> bool {
-        self.context.cluster_version() >= ClusterVersion::V8
     }
 
     /// The position that the job has stored for a destination.

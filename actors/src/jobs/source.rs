@@ -174,8 +174,7 @@ impl Source {
         let mut position = self.position.lock().await;
         position.checkpoint.record(number, nth);
         position.unsaved += file.records;
-        if run.can_checkpoint() && (file.bytes >= CHECKPOINT_BYTES || position.unsaved >= CHECKPOINT_RECORDS)
-        {
+        if file.bytes >= CHECKPOINT_BYTES || position.unsaved >= CHECKPOINT_RECORDS {
             position.unsaved = 0;
             let checkpoint = Checkpoint::Restore(position.checkpoint.clone());
             run.save_checkpoint(self.repository.url(), Some(checkpoint)).await?;

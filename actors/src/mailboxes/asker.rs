@@ -33,8 +33,6 @@ pub(crate) enum Port {
     /// With the name of the step, where a debug build can end at it.
     Step(Reply<Answer<TxnApplied>>, &'static str),
     Lock(Reply<Answer<LockAnswer>>),
-    /// A wait for a lock before cluster version 9. Its caller expects no answer, and asks again, if its own transaction ends the wait.
-    LegacyLockWait(Reply<Answer<LockAnswer>>),
     Group(RpcReplyPort<Result<(), String>>),
 }
 
@@ -65,8 +63,7 @@ impl Asker {
                 }
                 reply.send(answer);
             }
-            (Port::LegacyLockWait(_), Answered::Lock(Answer::Done(LockAnswer::Done))) => {}
-            (Port::Lock(reply) | Port::LegacyLockWait(reply), Answered::Lock(answer)) => reply.send(answer),
+            (Port::Lock(reply), Answered::Lock(answer)) => reply.send(answer),
             // Fails if the caller no longer waits.
             (Port::Group(reply), Answered::Group(answer)) => drop(reply.send(answer)),
             (port, answer) => unreachable!("{port:?} was answered with {answer:?}"),
@@ -85,7 +82,7 @@ impl Drop for Asker {
         match port {
             Port::Keys(reply) => reply.send(Answer::Failed(why)),
             Port::Step(reply, _) => reply.send(Answer::Failed(why)),
-            Port::Page(_) | Port::History(_) | Port::Lock(_) | Port::LegacyLockWait(_) | Port::Group(_) => {}
+            Port::Page(_) | Port::History(_) | Port::Lock(_) | Port::Group(_) => {}
         }
     }
 }

@@ -7,7 +7,7 @@ use trandb_cluster::calls::{
     ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, HoldersAnswer, HoldersCall,
     LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall, TxnAsk,
 };
-use trandb_cluster::txn::{Claim, HeldLock, LockReply, TxnOp, TxnOutcome, TxnResponse};
+use trandb_cluster::txn::{Claim, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::rpc::Reply;
@@ -29,9 +29,7 @@ pub(crate) enum CoordinatorsMessage {
     Left((Vec<TxnId>, Option<UserId>), Reply<()>),
     /// What another node says about waits for locks.
     Deadlock(DeadlockCall, Reply<()>),
-    /// A partition's leader asks, in its new term, which locks this node's transactions hold there.
-    HeldLocks((PartitionId, u64), Reply<Vec<HeldLock>>),
-    /// The same, with the grant of each lock. Sent at cluster versions 2 to 11.
+    /// A partition's leader asks, in its new term, which locks this node's transactions hold there. Sent at cluster version 11.
     LockClaims((PartitionId, u64), Reply<Vec<Claim>>),
     /// The same in pages. Needs cluster version 12.
     ClaimPage(ClaimsCall, Reply<ClaimsAnswer>),
@@ -60,7 +58,6 @@ trandb_runtime::wire_message! {
         call SnapshotRead(SnapshotReadCall) as forwarded;
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
-        call HeldLocks((PartitionId, u64));
         call LockClaims((PartitionId, u64));
         call ClaimPage(ClaimsCall);
         call EndedHolders(HoldersCall);

@@ -10,7 +10,6 @@ use trandb_cluster::calls::{
     SuspectCall, TxnCall,
 };
 use trandb_cluster::history::{HistoryPage, HistoryScan};
-use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState};
 use trandb_cluster::placement::Members;
 use trandb_cluster::raft::MembershipAt;
@@ -133,21 +132,17 @@ pub(crate) enum CheckpointStep {
     Begin(ractor::RpcReplyPort<Option<Begun>>),
     /// The next entries of a flush; none when all were handed out.
     Entries(u64, Box<Flush>, ractor::RpcReplyPort<(Box<Flush>, Option<BlockBuilder>)>),
-    /// The next versions to write; none when all were handed out.
-    Puts(u64, ractor::RpcReplyPort<Option<Vec<StoredVersion>>>),
     /// The run was committed, or was not.
     End(u64, bool, ractor::RpcReplyPort<()>),
-    /// The next records that are not needed any more; when there are none, the run is over.
-    Removes(u64, ractor::RpcReplyPort<Vec<(EncodedKey, Timestamp)>>),
 }
 
 /// A checkpoint that has begun, with the token for its further steps.
 #[derive(Debug)]
-pub(crate) enum Begun {
-    /// In the record format, with its encoded meta.
-    Records(u64, bytes::Bytes),
-    /// As a run, up to that entry.
-    Flush(u64, Box<Flush>, MembershipAt),
+pub(crate) struct Begun {
+    pub(crate) run: u64,
+    pub(crate) flush: Box<Flush>,
+    /// The last entry that it includes.
+    pub(crate) at: MembershipAt,
 }
 
 /// Another replica's state, or the base of a split's or merge's target if it is from this node.

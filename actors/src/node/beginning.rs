@@ -31,6 +31,7 @@ use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
 use tokio::time::Instant;
 use trandb_backend::{SqlService, Startup};
 use trandb_cluster::system::{NodeAddresses, NodeInfo};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
@@ -86,6 +87,13 @@ impl Beginning {
         let version_fence = VersionFence::restore(hub.clone(), storage.directory().map(Into::into))?;
         let own = addresses.as_member(&config.node.group);
         let place = Place::find(&mut storage, &hub, &self.seeds, &config, own.clone(), &self.startup).await?;
+        if let Some(version) =
+            place.expected.as_ref().map(|expected| expected.state.version()).filter(|it| !it.is_served())
+        {
+            // This release writes none of that version's formats.
+            version_fence.raise(ClusterVersion::CURRENT).await?;
+            tracing::warn!(%version, "this cluster version has no rolling upgrade: clients are served once a majority of the nodes runs this release");
+        }
         self.startup.set_reason("the node is loading its replicas".to_owned());
         hub.identify(place.me).await?;
 

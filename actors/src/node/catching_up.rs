@@ -18,6 +18,12 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
     while !has_caught_up(&context, &machine) {
         tokio::time::sleep(LOOK).await;
     }
+    if !context.cluster_version().is_served() {
+        super::upgrade::finalize_if_outdated(&context).await;
+        while !has_caught_up(&context, &machine) {
+            tokio::time::sleep(LOOK).await;
+        }
+    }
     super::upgrade::finalize_if_alone(&context).await;
     super::first_admin::create(&context).await;
     context.caught_up.set(()).expect("only this task sets it");

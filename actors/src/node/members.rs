@@ -119,10 +119,10 @@ pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, Nod
             cluster_id,
             partitions: settings.partitions_among(nodes.len()),
             nodes: nodes.clone(),
-            version: if is_current { ClusterVersion::CURRENT } else { ClusterVersion::V1 },
+            version: if is_current { ClusterVersion::CURRENT } else { ClusterVersion::PREVIOUS },
             replication: settings.replication,
             token: (!join.is_empty()).then(|| Token::new(join.expose()).digest()),
-            colocates: is_current.then_some(settings.partitions == 0),
+            colocates: Some(settings.partitions == 0),
         }
     };
     while context.system().cluster_id.is_none() {
@@ -219,11 +219,9 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
     let (mut states, zone) = (context.system.subscribe(), &context.config.node.zone);
     let region = &context.config.node.region;
     let correction = |state: &SystemState| {
-        if state.version() < ClusterVersion::V5 || state.members().all(|(node, _)| node != context.node) {
+        if !state.version().is_served() || state.members().all(|(node, _)| node != context.node) {
             None
-        } else if state.version() >= ClusterVersion::V11
-            && state.layout.regions.of_node(context.node) != region
-        {
+        } else if state.layout.regions.of_node(context.node) != region {
             Some(LayoutCommand::Regions(RegionCommand::SetRegion(context.node, region.clone())))
         } else if state.layout.zone(context.node) != zone {
             Some(LayoutCommand::SetZone(context.node, zone.clone()))

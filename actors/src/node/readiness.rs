@@ -16,9 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_cluster::placement::{Members, Presence, place, shape_partition, shape_system};
+use trandb_cluster::placement::{Members, Presence, shape_partition, shape_system};
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId};
 
 /// Between two checks.
@@ -89,10 +88,7 @@ fn with_repairs(state: &SystemState, members: &[NodeId], me: NodeId) -> BTreeMap
 impl Placement {
     fn of(state: &SystemState, me: NodeId) -> Self {
         let members: Vec<NodeId> = state.members().map(|(node, _)| node).collect();
-        let mut here = match state.version() >= ClusterVersion::V5 {
-            true => with_repairs(state, &members, me),
-            false => place(&members, &state.seats()),
-        };
+        let mut here = with_repairs(state, &members, me);
         here.retain(|id, planned| {
             planned.contains(&me) || state.partitions.get(id).is_some_and(|info| info.replicas.contains(&me))
         });

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use trandb_cluster::recovery::Survivor;
 use trandb_cluster::system::SystemCommand;
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{ClusterId, PartitionId, wire};
 use trandb_runtime::raft::{last_entry, survive};
 use trandb_runtime::wal::RecoveredGroup;
@@ -97,7 +97,7 @@ impl Recovery {
         let others = others.map(|(other, info)| (other, info.addresses.peer.clone())).collect();
         let survivor = Survivor { node, cluster, others, groups };
         let slots = expected.jobs.slot_invalidations().into_iter().map(SystemCommand::Job);
-        let invalidations = slots.filter(|_| expected.version() < ClusterVersion::V12).collect();
+        let invalidations = slots.filter(|_| !expected.version().has(Feature::SlotLineage)).collect();
         Ok(Self { storage, survivor, groups: recovered, invalidations, options })
     }
 

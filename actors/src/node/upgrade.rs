@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
+use trandb_cluster::PartitionId;
 use trandb_cluster::system::SystemCommand;
 use trandb_cluster::version::ClusterVersion;
 
@@ -17,6 +18,26 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// The pause after the data directory could not be written.
 const RETRY_DISK: Duration = Duration::from_secs(10);
+
+/// Finalizes a cluster that is too old for a rolling upgrade, and returns once it may serve clients. Call it once the node has caught up with the
+/// system group.
+///
+/// Only the leader proposes, after it has cut its links to earlier releases. So a majority runs this release when the entry commits.
+pub(super) async fn finalize_if_outdated(context: &NodeContext) {
+    let version = ClusterVersion::CURRENT;
+    while !context.cluster_version().is_served() {
+        if let Err(error) = context.version_fence.raise(version).await {
+            tracing::warn!(%error, "the upgrade is not finalized, so this node serves no clients");
+            tokio::time::sleep(RETRY_DISK).await;
+        } else if context.leader(PartitionId::SYSTEM) == Some(context.node)
+            && let Ok(Ok(_)) =
+                tokio::time::timeout(DEADLINE, propose(context, SystemCommand::Finalize { version })).await
+        {
+            tracing::info!(%version, "the upgrade is finalized, since a majority runs this release");
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
 
 /// Finalizes the upgrade of a cluster of one node. Call it once the node has caught up with the system group. With a full disk it
 /// is left to the operator or the next start.
@@ -34,10 +55,9 @@ pub(super) async fn finalize_if_alone(context: &NodeContext) {
     }
 }
 
-/// Logs the users whose `NOLOGIN` or `VALID UNTIL` predates cluster version 8, once the cluster has that version.
+/// Logs the users whose `NOLOGIN` or `VALID UNTIL` predates cluster version 8.
 pub(super) async fn warn_about_logins(context: &Arc<NodeContext>) {
-    let mut system = context.system.subscribe();
-    while system.wait_for(|state| state.version() >= ClusterVersion::V8).await.is_ok() {
+    loop {
         let request = RequestContext::until(Instant::now() + DEADLINE);
         match Database::new(context.clone()).login_warning(&request).await {
             Ok(Some(warning)) => return tracing::warn!("{warning}"),

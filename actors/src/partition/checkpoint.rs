@@ -15,12 +15,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::LARGE_BYTES;
 use trandb_cluster::log_bounds::LogBounds;
-use trandb_cluster::mvcc::StoredVersion;
-use trandb_cluster::partition::{Flush, PartitionState};
+use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::Tier;
 use trandb_cluster::stored::StoredMeta;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::Engine;
 
@@ -130,9 +128,7 @@ impl Partition {
             return;
         }
         let (applied, measure, converts) = self.state(|state| {
-            let version = self.context.cluster_version();
-            let converts = !state.has_runs() && version >= ClusterVersion::V3
-                || state.lacks_expiry_index() && version >= ClusterVersion::V10;
+            let converts = !state.has_runs() || state.lacks_expiry_index();
             (state.applied(), state.log_measure(), converts && state.versions() > 0)
         });
         let (last, before) = self.checkpoint.marks;
@@ -145,7 +141,7 @@ impl Partition {
             || self.checkpoint.log_bytes as u64 >= bounds.checkpoint_bytes(measure)
             || converts
             || applied > last && self.frees_space(since_last);
-        if !moved || !due || self.replica.checkpoints_stopped() || self.core(|core| core.is_replaying()) {
+        if !moved || !due || self.core(|core| core.is_replaying()) {
             return;
         }
         // What is wrong in memory is not made durable; the log keeps what is right until the replica is rebuilt. And a storage engine
@@ -183,9 +179,6 @@ impl Partition {
             CheckpointStep::Begin(reply) => {
                 let _ = reply.send(self.begin_checkpoint());
             }
-            CheckpointStep::Puts(run, reply) if self.checkpoint.is_current(run) => {
-                let _ = reply.send(self.state(|state| state.checkpoint_puts(CHUNK_BYTES)));
-            }
             CheckpointStep::Entries(run, mut flush, reply) if self.checkpoint.is_current(run) => {
                 let entries = self.state(|state| flush.next(state, CHUNK_BYTES));
                 let _ = reply.send((flush, entries));
@@ -194,15 +187,7 @@ impl Partition {
                 self.end_checkpoint(committed);
                 let _ = reply.send(());
             }
-            CheckpointStep::Removes(run, reply) if self.checkpoint.is_current(run) => {
-                let removes = self.state(|state| state.checkpoint_removes(REMOVES_MAX));
-                self.checkpoint.running = !removes.is_empty();
-                let _ = reply.send(removes);
-            }
-            CheckpointStep::Puts(..)
-            | CheckpointStep::Entries(..)
-            | CheckpointStep::End(..)
-            | CheckpointStep::Removes(..) => {}
+            CheckpointStep::Entries(..) | CheckpointStep::End(..) => {}
         }
         self.context.gauges.checkpoint_stepped(began.elapsed());
     }
@@ -220,31 +205,20 @@ impl Partition {
         self.checkpoint.log_bytes = 0;
         self.checkpoint.writing = at.id.index;
         self.checkpoint.run += 1;
-        if self.context.cluster_version() >= ClusterVersion::V10 {
-            self.state(PartitionState::allow_expiry_index);
-        }
-        let (run, may_write_runs) =
-            (self.checkpoint.run, self.context.cluster_version() >= ClusterVersion::V3);
-        Some(self.state(|state| match may_write_runs || state.has_runs() {
-            true => Begun::Flush(run, Box::new(state.begin_flush()), at),
-            false => Begun::Records(run, wire::encode(&StoredMeta::new(state.begin_checkpoint(), at)).into()),
-        }))
+        self.state(PartitionState::allow_expiry_index);
+        Some(Begun { run: self.checkpoint.run, flush: Box::new(self.state(PartitionState::begin_flush)), at })
     }
 
     fn end_checkpoint(&mut self, committed: bool) {
-        let has_runs = self.state(|state| {
-            state.end_checkpoint(committed);
-            state.has_runs()
-        });
-        // One in the record format goes on with its removals.
-        self.checkpoint.running = committed && !has_runs;
+        self.state(|state| state.end_checkpoint(committed));
+        self.checkpoint.running = false;
         self.checkpoint.has_failed = !committed;
         self.checkpoint.last = Instant::now();
         if committed {
             self.checkpoint.marks = (self.checkpoint.writing, self.checkpoint.marks.0);
         }
         self.open_waiting_loans();
-        if committed && has_runs {
+        if committed {
             self.flushed();
         }
     }
@@ -294,9 +268,6 @@ pub(crate) async fn checkpoint_now(
     loop {
         if let Some(index) = replica.checkpointed_to().filter(|&index| index >= applied) {
             return Ok(index);
-        }
-        if replica.checkpoints_stopped() {
-            return Err(format!("{id} writes no checkpoints until its node is restarted"));
         }
         if replica.is_suspect() {
             return Err(format!("the replica of {id} has diverged and is being rebuilt"));
@@ -365,18 +336,12 @@ async fn write(
     replica: &ReplicaState,
 ) -> io::Result<()> {
     let started = Instant::now();
-    match ask_step(actor, CheckpointStep::Begin).await? {
-        None => return Ok(()),
-        Some(Begun::Records(run, meta)) => {
-            write_records(context, slot(id, replica.generation()), actor, replica, (run, meta)).await?
-        }
-        Some(Begun::Flush(run, flush, at)) => {
-            let committed = flush_and_commit(context, id, actor, replica, (run, flush, at)).await;
-            let is_committed = committed.is_ok();
-            ask_step(actor, |reply| CheckpointStep::End(run, is_committed, reply)).await?;
-            committed?;
-        }
-    }
+    let Some(begun) = ask_step(actor, CheckpointStep::Begin).await? else { return Ok(()) };
+    let run = begun.run;
+    let committed = flush_and_commit(context, id, actor, replica, begun).await;
+    let is_committed = committed.is_ok();
+    ask_step(actor, |reply| CheckpointStep::End(run, is_committed, reply)).await?;
+    committed?;
     context.gauges.checkpointed(started.elapsed());
     Ok(())
 }
@@ -386,7 +351,7 @@ async fn flush_and_commit(
     id: PartitionId,
     actor: &ActorRef<PartitionMessage>,
     replica: &ReplicaState,
-    (run, mut flush, at): (u64, Box<Flush>, MembershipAt),
+    Begun { run, mut flush, at }: Begun,
 ) -> io::Result<()> {
     flush = context
         .engine
@@ -435,53 +400,6 @@ async fn flush_and_commit(
     }
     replica.checkpointed(at);
     Ok(())
-}
-
-/// Writes a checkpoint in the record format into `place`.
-async fn write_records(
-    context: &NodeContext,
-    place: PartitionId,
-    actor: &ActorRef<PartitionMessage>,
-    replica: &ReplicaState,
-    (run, meta): (u64, Bytes),
-) -> io::Result<()> {
-    let committed = put_and_commit(context, place, actor, (run, meta.clone())).await;
-    let is_committed = committed.is_ok();
-    ask_step(actor, |reply| CheckpointStep::End(run, is_committed, reply)).await?;
-    committed?;
-    loop {
-        let removes = ask_step(actor, |reply| CheckpointStep::Removes(run, reply)).await?;
-        if removes.is_empty() {
-            break;
-        }
-        let removed = context.engine.run(move |engine| engine.remove(place, &removes)).await;
-        if removed.is_err() {
-            // A later checkpoint would no longer name these records, and a deleted key could come back with them.
-            replica.stop_checkpoints();
-        }
-        removed.map_err(io::Error::other)?;
-    }
-    let StoredMeta { at, .. } = StoredMeta::read(&meta).map_err(io::Error::other)?;
-    replica.checkpointed(at);
-    Ok(())
-}
-
-async fn put_and_commit(
-    context: &NodeContext,
-    place: PartitionId,
-    actor: &ActorRef<PartitionMessage>,
-    (run, meta): (u64, Bytes),
-) -> io::Result<()> {
-    while let Some(puts) = ask_step(actor, |reply| CheckpointStep::Puts(run, reply)).await? {
-        // What was to be written may have been forgotten meanwhile.
-        if puts.is_empty() {
-            continue;
-        }
-        let large = puts.iter().map(StoredVersion::weight).filter(|&bytes| bytes >= LARGE_BYTES).sum();
-        context.engine.run(move |engine| engine.put(place, &puts)).await.map_err(io::Error::other)?;
-        tokio::time::sleep(context.large_writes.rest_of_checkpoint(large)).await;
-    }
-    context.engine.run(move |engine| engine.commit(place, &meta)).await.map_err(io::Error::other)
 }
 
 async fn ask_step<T: Send + 'static>(

@@ -2,7 +2,6 @@
 
 use super::Partition;
 use trandb_cluster::forgotten::Forgotten;
-use trandb_cluster::version::ClusterVersion;
 use trandb_replica::Input;
 
 /// A list of this length is left alone.
@@ -20,7 +19,7 @@ impl Partition {
             LISTED_MIN + system.keyspaces.len() / KEYSPACES_PER_LISTED + system.dropped_keyspaces.len();
         if listed <= listed_max || self.seen.leader != Some(self.context.node) {
             self.forgot_at = 0;
-        } else if self.forgot_at != listed && self.context.cluster_version() >= ClusterVersion::V10 {
+        } else if self.forgot_at != listed && system.version().is_served() {
             self.forgot_at = listed;
             tracing::debug!(partition = %self.id, listed, "shortening the list of dropped keyspaces");
             self.take(Input::Forget(Forgotten::of(&system)));

@@ -4,11 +4,10 @@
 use super::{ReplicaState, trace};
 use crate::context::{NodeContext, Rejection};
 use crate::mailboxes::{Answer, Asker, Port, ends_at};
-use crate::mailboxes::{LockAsk, LockCall, PartitionMessage, PeerCall, ScanCall};
+use crate::mailboxes::{LockCall, PartitionMessage, PeerCall, ScanCall};
 use std::sync::Arc;
 use tracing::Span;
 use trandb_cluster::change::Change;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, RangeScan};
 use trandb_cluster::{EncodedKey, Epoch, Error, PartitionId};
 use trandb_replica::Input;
@@ -113,10 +112,7 @@ pub(crate) fn deliver(
             Input::Step { step, caller: Asker::new(Port::Step(reply, applied), span) }
         }
         PartitionMessage::Lock(LockCall { txn, ask }, reply) => {
-            let is_legacy =
-                matches!(ask, LockAsk::Lock { .. }) && context.cluster_version() < ClusterVersion::V9;
-            let port = if is_legacy { Port::LegacyLockWait(reply) } else { Port::Lock(reply) };
-            Input::Lock { txn, ask, caller: Asker::new(port, Span::none()) }
+            Input::Lock { txn, ask, caller: Asker::new(Port::Lock(reply), Span::none()) }
         }
         PartitionMessage::Peer(PeerCall { from, message }, reply) => {
             reply.send(());

@@ -5,7 +5,6 @@ use crate::context::{Checkpointed, NodeContext, ReplicaState};
 use std::io;
 use std::sync::Arc;
 use trandb_cluster::stored::StoredMeta;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::Engine;
 
@@ -34,7 +33,6 @@ pub(super) async fn commit_generation(
     replica: &ReplicaState,
     new: &Checkpointed,
 ) -> io::Result<u16> {
-    context.version_fence.raise(ClusterVersion::V3).await.map_err(io::Error::other)?;
     let (old, meta) = (replica.generation(), encode(new));
     let generation = next_generation(old);
     let commit = move |engine: &dyn Engine| {

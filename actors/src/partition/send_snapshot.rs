@@ -1,7 +1,7 @@
 //! Sends snapshots: a replica that is far behind fetches the leader's state, and one that was found wrong fetches that of a correct replica.
 //!
 //! A snapshot is a fresh checkpoint, whose runs are sent block by block. Of a shared run, only the partition's own versions are sent.
-//! Before cluster version 3 a snapshot is the state in memory, pinned at a log index and sent as versions.
+//! If no checkpoint with runs could be written yet, a snapshot is the state in memory, pinned at a log index and sent as versions.
 
 use super::Partition;
 use crate::context::Checkpointed;
@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::partition::SnapshotCursor;
 use trandb_cluster::run::{RunError, RunInfo, versions_after};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_controller::catch_up::Sending;
 use trandb_runtime::fault::reach;
@@ -89,9 +88,7 @@ impl Partition {
     /// Answers a receiver.
     pub(super) fn lend(&mut self, call: LendCall, reply: LendReply) {
         match call {
-            LendCall::Open { by }
-                if self.context.cluster_version() >= ClusterVersion::V3 && self.is_sound() =>
-            {
+            LendCall::Open { by } if self.is_sound() => {
                 let applied = self.state(|state| state.applied());
                 self.loans.waiting.insert(by, (applied, reply));
                 self.open_waiting_loans();

@@ -8,7 +8,6 @@ use crate::mailboxes::{LocalPartition, PartitionMessage};
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use trandb_cluster::raft::Idleness;
-use trandb_cluster::version::ClusterVersion;
 use trandb_runtime::alarm_clock::AlarmClock;
 
 /// Between two ticks of a partition that does not rest.
@@ -67,9 +66,8 @@ impl Partition {
     fn tend_sleep(&mut self) {
         let (context, reads) = (&self.context, self.replica.load().now().reads);
         let after_ms = context.config.raft.sleep_after_ms;
-        let may_sleep = after_ms > 0 && context.cluster_version() >= ClusterVersion::V10;
         let idleness = Idleness {
-            sleep_after: may_sleep.then_some(Duration::from_millis(after_ms)),
+            sleep_after: (after_ms > 0).then_some(Duration::from_millis(after_ms)),
             has_requests: std::mem::replace(&mut self.ticks.reads, reads) != reads,
             election_spread: ELECTION_SPREAD_PER_REPLICA * context.local.load().len() as u32,
         };

@@ -14,7 +14,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::raft::{Group, GroupMessage, LogId, MembershipAt, Output, SnapshotOffer};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::pace;
@@ -258,7 +257,7 @@ impl System {
     /// Sends a message to another replica. A snapshot with a long journal or many keyspaces does not fit in a posted frame.
     fn send(&self, to: NodeId, message: &GroupMessage) {
         let weight = message.weight();
-        if weight <= POST_BYTES_MAX || self.context.cluster_version() < ClusterVersion::V8 {
+        if weight <= POST_BYTES_MAX {
             return self.context.post(to, PartitionId::SYSTEM, message);
         }
 

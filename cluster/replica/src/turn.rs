@@ -54,8 +54,6 @@ pub struct Now {
     pub history_hold: Option<Timestamp>,
     /// The fence of a switchover. It must have been read after the timestamps of this turn were issued.
     pub fence: Option<WriteFence>,
-    /// The cluster version permits entries without timestamps.
-    pub allows_unstamped: bool,
     /// None below cluster version 12, where locks have leases instead. They must have been read as late as the fence.
     pub revocations: Option<Arc<Revocations>>,
     /// The exits of other nodes' processes. They must have been read after the inputs of this turn were collected.

@@ -23,7 +23,6 @@ pub(crate) fn may_skip_oracle<C>(
     now: &Now,
 ) -> bool {
     match step {
-        _ if !now.allows_unstamped => false,
         // A resolution raises the applied timestamp, which could make the timestamps of an overtaken batch stale.
         TxnStep::Resolve { .. } | TxnStep::Finish { .. } => stamping.is_empty(),
         TxnStep::Prepare(prepare) => {

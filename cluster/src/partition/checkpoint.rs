@@ -1,5 +1,5 @@
-//! Tracks the versions that the next checkpoint must write, and writes checkpoints in the record format of cluster versions 1 and 2.
-//! [`super::flush`] writes them as runs.
+//! Tracks the versions that the next checkpoint must write, which [`super::flush`] writes as a run. The record format of cluster versions
+//! 1 and 2 is still written for a snapshot from a replica that has no runs.
 //!
 //! A checkpoint at log index i consists of the versions after the last committed one up to i, and a header.
 //! Its caller runs:

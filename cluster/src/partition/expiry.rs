@@ -106,7 +106,7 @@ impl PartitionState {
         self.ends.index.next_end()
     }
 
-    /// Lets checkpoints store the expiry index, after which values with a TTL can be evicted. Requires cluster version 10.
+    /// Lets checkpoints store the expiry index, after which values with a TTL can be evicted.
     pub fn allow_expiry_index(&mut self) {
         self.ends.index.may_store = true;
     }

@@ -6,7 +6,6 @@ use crate::partition::{Manifest, PartitionHeader};
 use crate::raft::{MembershipAt, Vote};
 use crate::run::Slice;
 use crate::system::{LEVEL, SystemState};
-use crate::version::ClusterVersion;
 use crate::{Error, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -96,12 +95,9 @@ pub struct Applied {
 const COMPRESSED: u8 = 0xC1;
 
 impl Applied {
-    /// Encodes it for another replica. From cluster version 10 on it is compressed, so that a long journal fits in one message.
+    /// Encodes it for another replica. It is compressed, so that a long journal fits in one message.
     pub fn to_snapshot(&self) -> Vec<u8> {
         let encoded = wire::encode(self);
-        if self.state.version() < ClusterVersion::V10 {
-            return encoded;
-        }
         [&[COMPRESSED][..], &lz4_flex::block::compress_prepend_size(&encoded)].concat()
     }
 

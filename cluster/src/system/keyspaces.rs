@@ -20,7 +20,7 @@ use crate::partition_map::{PartitionMap, Territory};
 use crate::placement::{self, Seat};
 use crate::regions::Policy;
 use crate::times::Lifetime;
-use crate::version::ClusterVersion;
+use crate::version::{ClusterVersion, Feature};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
@@ -97,7 +97,8 @@ impl SystemState {
 
     /// The keyspace numbers that this cluster version can still issue.
     pub fn keyspace_numbers_left(&self) -> u32 {
-        let number_max = if self.version() >= ClusterVersion::V12 { WIDE_NUMBER_MAX } else { NUMBER_MAX };
+        let number_max =
+            if self.version().has(Feature::WideKeyspaceIds) { WIDE_NUMBER_MAX } else { NUMBER_MAX };
         number_max.saturating_sub(self.last_keyspace)
     }
 
@@ -183,7 +184,7 @@ impl SystemState {
             return Err(format!("the cluster has {keyspaces_max} keyspaces, which is the limit"));
         }
         if let Placement::Prefix(separator) = placement
-            && self.version() >= ClusterVersion::V12
+            && self.version().has(Feature::WideKeyspaceIds)
         {
             // The code of another separator could be that of a wide ID.
             Placement::named("prefix", Some(separator.into()))?;

@@ -9,7 +9,7 @@ use crate::jobs::{
     slot_hold, slot_of_hold,
 };
 use crate::settings::SLOT_TIMEOUT;
-use crate::version::ClusterVersion;
+use crate::version::Feature;
 
 /// How long a temporary slot outlasts a session whose node has failed.
 const TEMPORARY_HOLD_MS: u64 = 60_000;
@@ -138,7 +138,7 @@ impl SystemState {
 
     fn drop_slot(&mut self, name: &str) {
         if let Some(slot) = self.jobs.slots.by_name.remove(name)
-            && self.version() >= ClusterVersion::V12
+            && self.version().has(Feature::SlotLineage)
         {
             self.jobs.slots.remember_dropped(&slot);
         }
@@ -148,7 +148,7 @@ impl SystemState {
 
     /// Invalidates all slots, because the cluster's history no longer has each transaction as it was committed.
     pub(super) fn lose_slots(&mut self, reason: LossReason) {
-        if self.version() >= ClusterVersion::V12 {
+        if self.version().has(Feature::SlotLineage) {
             for name in self.jobs.held_slots() {
                 self.lose_hold(slot_hold(&name), reason);
             }

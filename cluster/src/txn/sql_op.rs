@@ -2,7 +2,6 @@
 
 use super::{LockMode, TxnId, TxnKey};
 use crate::ids::KeyspaceId;
-use crate::timestamp::Timestamp;
 use crate::wire::ScanRequest;
 use serde::{Deserialize, Serialize};
 
@@ -53,8 +52,6 @@ pub enum SqlOp {
     DoubleBounds,
     /// Weakens locks, releases those without a mode, and ends waits for them. It is for a transaction that only holds locks and never commits.
     Unlock(Vec<(TxnKey, Option<LockMode>)>),
-    /// The commit fails if another transaction has written to the keyspace after this time.
-    ForbidWrites(String, Timestamp),
 }
 
 impl SqlOp {
@@ -69,8 +66,7 @@ impl SqlOp {
             | Self::Written(_)
             | Self::Discard(_)
             | Self::DoubleBounds
-            | Self::Unlock(_)
-            | Self::ForbidWrites(..) => &[],
+            | Self::Unlock(_) => &[],
         }
     }
 
@@ -78,7 +74,7 @@ impl SqlOp {
     pub fn needs_session(&self) -> bool {
         match self {
             Self::Lock { siblings, .. } => !siblings.is_empty(),
-            other => matches!(other, Self::Unlock(_) | Self::ForbidWrites(..)),
+            other => matches!(other, Self::Unlock(_)),
         }
     }
 

@@ -20,7 +20,7 @@ const ENCRYPTED: u8 = 1;
 /// The format that every release reads.
 pub(super) const FIRST_FORMAT: u8 = 1;
 
-/// The format that is written from cluster version 8 on.
+/// The format that is written.
 pub(super) const FORMAT: u8 = 2;
 
 /// The ZSTD window. It bounds the memory of the highest levels to about 20 MiB per thread.

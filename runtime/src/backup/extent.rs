@@ -55,11 +55,11 @@ impl Repository {
     }
 
     async fn set_latest(&self, number: u64, cluster: Option<ClusterId>) -> Result<(), Error> {
-        let contents = match cluster.filter(|_| self.format > envelope::FIRST_FORMAT) {
+        let contents = match cluster {
             Some(cluster) => generic::encode(&(number, cluster)),
             None => wire::encode(&number),
         };
-        let file = self.seal(LATEST, self.format, move || contents).await?;
+        let file = self.seal(LATEST, envelope::FORMAT, move || contents).await?;
         self.put(LATEST, file).await
     }
 
@@ -169,7 +169,7 @@ impl Repository {
             let (name, contents) = (manifest_name(manifest.number), wire::encode(manifest));
             // A number that was pruned is free again, and must not be used.
             let is_taken = self.marker(LATEST).await?.is_ok_and(|(latest, _)| latest >= manifest.number);
-            let file = self.seal(&name, self.format, move || contents).await?;
+            let file = self.seal(&name, envelope::FORMAT, move || contents).await?;
             if is_taken || !self.create(&name, file).await? {
                 if !is_taken && self.manifest(manifest.number).await?.is_err() {
                     return Err(self.file_error(

@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use trandb_cluster::backup::{DataFile, Manifest, Record};
 use trandb_cluster::jobs::Destination;
 use trandb_cluster::system::LEVEL;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, ErrorCode, wire};
 
 /// Threads that compress and encrypt for one job, at a low priority.
@@ -59,8 +58,6 @@ pub struct Repository {
     key: Option<Arc<str>>,
     random: Random,
     pool: Pool,
-    /// The format version of new files.
-    pub(super) format: u8,
     level: u8,
     /// The ID of the next data file: a random half and a counter.
     next_id: AtomicU64,
@@ -93,18 +90,16 @@ impl Repository {
                 key,
                 random: random.clone(),
                 pool,
-                format: envelope::FIRST_FORMAT,
                 level: LEVEL_DEFAULT,
                 next_id: AtomicU64::new(random.next_u64() << 32),
             })
         })
     }
 
-    /// Selects the format of a cluster version, and a compression level.
+    /// Selects a compression level.
     #[must_use]
-    pub fn writing(self, version: ClusterVersion, level: Option<u8>) -> Self {
-        let format = if version >= ClusterVersion::V8 { envelope::FORMAT } else { envelope::FIRST_FORMAT };
-        Self { format, level: level.unwrap_or(LEVEL_DEFAULT), ..self }
+    pub fn with_compression(self, level: Option<u8>) -> Self {
+        Self { level: level.unwrap_or(LEVEL_DEFAULT), ..self }
     }
 
     /// The destination's URL.
@@ -274,7 +269,7 @@ impl Repository {
     pub fn write_draft<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Result<String, Error>> {
         Box::pin(async move {
             let (name, contents) = (self.new_data_name(manifest.number), wire::encode(manifest));
-            let file = self.seal(&name, self.format, move || contents).await?;
+            let file = self.seal(&name, envelope::FORMAT, move || contents).await?;
             self.put(&name, file).await?;
             Ok(name)
         })
@@ -290,7 +285,7 @@ impl Repository {
             let (count, mut keyspaces) =
                 (records.len() as u64, records.iter().map(Record::keyspace).collect::<Vec<_>>());
             keyspaces.dedup();
-            let file = self.seal(&name, self.format, move || wire::encode(&records)).await?;
+            let file = self.seal(&name, envelope::FORMAT, move || wire::encode(&records)).await?;
             let (bytes, checksum) = (file.len() as u64, envelope::stored_checksum(&file));
             self.put(&name, file).await?;
             Ok(DataFile { name, bytes, checksum, records: count, keyspaces: keyspaces.into_iter().collect() })

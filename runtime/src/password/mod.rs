@@ -62,12 +62,11 @@ fn is_md5_hash(text: &str) -> bool {
         .is_some_and(|hex| hex.len() == 32 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// The verifier to store for `text`, which is a new password or a verifier already. `may_normalize` is false while
-/// the cluster may have nodes that check passwords without SASLprep.
+/// The verifier to store for `text`, which is a new password or a verifier already.
 ///
 /// # Errors
 /// `invalid` for a malformed verifier and for an MD5 hash: either would become the password itself.
-pub async fn keep(text: &str, may_normalize: bool, random: &Random) -> Result<Password, Error> {
+pub async fn keep(text: &str, random: &Random) -> Result<Password, Error> {
     if is_md5_hash(text) {
         return Err(Error::invalid(
             "MD5 password hashes are not supported: give the password or a SCRAM verifier",
@@ -82,10 +81,9 @@ pub async fn keep(text: &str, may_normalize: bool, random: &Random) -> Result<Pa
     } else {
         let mut salt = [0; 16];
         random.fill(&mut salt);
-        let text = if may_normalize { normalized(text) } else { Cow::Borrowed(text) };
-        hashed(&text, salt, ITERATIONS).await
+        hashed(&normalized(text), salt, ITERATIONS).await
     };
-    Ok(Password { is_normalized: may_normalize, ..password })
+    Ok(Password { is_normalized: true, ..password })
 }
 
 /// Whether this is the password. Takes as long where there is none.
@@ -120,7 +118,7 @@ mod tests {
     async fn both_spellings_of_an_accent_are_one_password() {
         let random = Random::seeded(1);
         for text in ["caf\u{e9}", "cafe\u{301}", VERIFIER] {
-            let kept = keep(text, true, &random).await.expect("valid");
+            let kept = keep(text, &random).await.expect("valid");
             assert!(is_right(Some(&kept), "caf\u{e9}").await && is_right(Some(&kept), "cafe\u{301}").await);
             assert!(!is_right(Some(&kept), "cafe").await && !is_right(Some(&kept), VERIFIER).await);
         }
@@ -144,7 +142,7 @@ mod tests {
             VERIFIER[..VERIFIER.len() - 4].to_owned(),
             format!("md5{}", "0a".repeat(16)),
         ] {
-            assert!(keep(&text, true, &Random::seeded(1)).await.is_err(), "{text}");
+            assert!(keep(&text, &Random::seeded(1)).await.is_err(), "{text}");
         }
     }
 }

@@ -43,25 +43,12 @@ const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 /// Counts incompatible changes of what follows a handshake. Two nodes speak the newest version that both know.
 pub const VERSION: u16 = 16;
 
-/// The oldest version that this release speaks. Nodes of version 4 use another Raft library.
-pub(super) const VERSION_MIN: u16 = protocol_of(ClusterVersion::V1);
+/// The oldest version that this release speaks: that of the previous one.
+pub(super) const VERSION_MIN: u16 = 15;
 
-/// The protocol version of the first release that supports a cluster version.
-pub(super) const fn protocol_of(version: ClusterVersion) -> u16 {
-    match version {
-        ClusterVersion::V1 => 5,
-        ClusterVersion::V2 => 6,
-        ClusterVersion::V3 => 7,
-        ClusterVersion::V4 => 8,
-        ClusterVersion::V5 => 9,
-        ClusterVersion::V6 => 10,
-        ClusterVersion::V7 => 11,
-        ClusterVersion::V8 => 12,
-        ClusterVersion::V9 => 13,
-        ClusterVersion::V10 => 14,
-        ClusterVersion::V11 => 15,
-        ClusterVersion::V12 => 16,
-    }
+/// The oldest protocol version that may take part in a cluster of this version.
+pub(super) fn protocol_of(version: ClusterVersion) -> u16 {
+    if version > ClusterVersion::PREVIOUS { VERSION } else { VERSION_MIN }
 }
 
 /// What a node says of itself.

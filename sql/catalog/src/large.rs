@@ -63,7 +63,7 @@ impl Table {
 
 /// Moves the large values out of a new row, which is encoded with all of them.
 ///
-/// `salt` is only called for a large row. It returns None below cluster version 10, and otherwise a random number. A constant will do
+/// `salt` is only called for a large row. It returns a random number, or None to keep the values inline. A constant will do
 /// in a keyspace whose rows have never changed their keys.
 #[inline]
 pub fn split(table: &Table, key: &[u8], row: Bytes, salt: &dyn Fn() -> Option<u64>) -> Result<Encoded> {

@@ -62,9 +62,6 @@ fn check_stacked(lower: BucketWidth, upper: BucketWidth) -> Result<()> {
 impl Schema<'_> {
     /// Creates an empty aggregate. Its rows are stored in the order of their buckets.
     pub(super) async fn create_continuous(&mut self, create: &CreateTableAs) -> Result<()> {
-        if !self.database.has_data_models() {
-            return Err(SqlError::unsupported("a continuous aggregate below cluster version 7"));
-        }
         let materialized_only = materialized_only(&create.table.options, true)?;
         let Bucketed { source, fields, bucket, grid } = bucketed(&create.query, self.environment)?;
         // Every write to the source pays for the aggregate.

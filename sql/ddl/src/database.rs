@@ -6,6 +6,7 @@ use super::placement::is_policy_option;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Correction, DatabaseAccess, Object, Schema as Named};
 use trandb_sql_catalog::store::PolicyOptions;
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
 use trandb_sql_types::types::Type;
@@ -81,7 +82,7 @@ impl Schema<'_> {
         options.iter().try_for_each(|option| set_option(&mut database, option))?;
         self.check_sequence_order(&database)?;
         set_database_locale(&mut database, options)?;
-        if self.database.has_version_12() {
+        if self.database.has_feature(Feature::CorrectedFunctions) {
             database.corrections = Correction::ALL.into();
         }
         if !database.placement.is_empty() {
@@ -108,11 +109,7 @@ impl Schema<'_> {
         let owner =
             options.iter().rfind(|option| option.name == "owner").and_then(|option| option.value.as_deref());
         let mut editor = self.editor();
-        if editor.has_catalog {
-            database.access.owner = editor.stored_id("current_user").await?;
-        } else {
-            database.locale = (None, None);
-        }
+        database.access.owner = editor.stored_id("current_user").await?;
         if let Some(owner) = owner
             && let Some(owner) = editor.new_owner(owner).await?
         {
@@ -123,7 +120,7 @@ impl Schema<'_> {
     }
 
     fn check_sequence_order(&self, database: &DatabaseAccess) -> Result<()> {
-        if database.has_strict_sequences && !self.database.has_version_12() {
+        if database.has_strict_sequences && !self.database.has_feature(Feature::OrderedSequences) {
             let error =
                 SqlError::new(state::FEATURE_NOT_SUPPORTED, "sequence_order needs cluster version 12");
             return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
@@ -264,9 +261,7 @@ impl Schema<'_> {
         }
         let key = self.editor().owned_database(&name)?;
         self.require_no_subscriptions(&name)?;
-        if self.database.has_version_11() {
-            self.drop_large_objects(key);
-        }
+        self.drop_large_objects(key);
         self.refuse_active_slots(key, &name).await?;
         let own = self.catalog.database.replace(name);
         let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();

@@ -91,9 +91,6 @@ impl Schema<'_> {
             return Err(error.hint("pg_available_extensions lists the built-in extensions."));
         };
         check_version(extension, version)?;
-        if extension.needs_data_models() && !self.database.has_data_models() {
-            return Err(SqlError::unsupported(format!("extension \"{name}\" below cluster version 7")));
-        }
         if name == "timescaledb" && self.catalog.schema("timescaledb_information").is_some() {
             return fail(
                 state::DUPLICATE_SCHEMA,
@@ -146,7 +143,7 @@ impl Schema<'_> {
         let all = self.catalog.extensions();
         let mut dropped = all
             .iter()
-            .filter(|(extension, installed)| installed.schema == schema && extension.needs_data_models());
+            .filter(|(extension, installed)| installed.schema == schema && extension.owns_its_objects());
         dropped.try_for_each(|(extension, _)| self.check_unused(extension.name))
     }
 

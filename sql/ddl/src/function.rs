@@ -106,11 +106,6 @@ impl Schema<'_> {
     }
 
     pub(crate) async fn create_function(&mut self, create: &CreateFunction) -> Result<()> {
-        if !self.database.is_upgraded() {
-            return Err(SqlError::unsupported(
-                "CREATE FUNCTION before the upgrade to cluster version 2 is finalized",
-            ));
-        }
         let (schema, name) = match self.catalog.object_name(&create.name)? {
             Name { schema: Some(schema), name } if self.catalog.schema(&schema) == Some(TEMPORARY) => {
                 (TEMPORARY, name)

@@ -199,7 +199,7 @@ impl Schema<'_> {
     /// Adds or replaces an object. Its new dependencies are recorded at the end of the statement.
     pub fn put(&mut self, object: Object) {
         let mut object = renames::normalized(&object, &self.catalog, self.environment);
-        if self.database.has_version_8() && self.catalog.has_routines() {
+        if self.catalog.has_routines() {
             object = overloads::with_function_ids(&object, &self.catalog, self.environment);
         }
         if let Object::Table(table) = &mut object {

@@ -1,7 +1,7 @@
 //! Preserves the calls of stored definitions when a function is created, renamed or dropped.
 //!
 //! A definition from before cluster version 8 names its functions by schema. It gets their OIDs before the first statement that could
-//! change its meaning. Until the upgrade is finalized, such a statement fails instead.
+//! change its meaning.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -73,7 +73,6 @@ impl Overloads {
     pub fn of(
         ddl: &Ddl,
         catalog: Arc<Catalog>,
-        has_ids: bool,
         environment_of: impl Fn(Arc<Catalog>) -> Environment,
     ) -> (Self, Arc<Catalog>) {
         let (names, mut overloads) = (function_names(ddl), Self::default());
@@ -85,7 +84,7 @@ impl Overloads {
             .into_iter()
             .filter(|object| names.iter().any(|name| may_call(object, name, &catalog)))
         {
-            let new = if has_ids { with_function_ids(old, &catalog, &environment) } else { old.clone() };
+            let new = with_function_ids(old, &catalog, &environment);
             let dependencies = derive_dependencies(&new, &environment);
             if new != *old {
                 overloads.migrated.push(new.id());
@@ -118,7 +117,7 @@ impl Overloads {
                     "an overload that changes a call in {}",
                     object.description()
                 ))
-                .hint("Choose another name, or finalize the upgrade to cluster version 8."));
+                .hint("Choose another name."));
             }
         }
         changed.extend(self.migrated);

@@ -100,8 +100,7 @@ impl Schema<'_> {
             on_update: action(target.on_update),
             deferral: deferral(target.is_deferrable, target.is_initially_deferred),
             is_not_valid: constraint.options.not_valid,
-            // It means nothing for one column, where earlier releases accept it.
-            is_match_full: target.match_full && (columns.len() > 1 || self.database.has_extended_catalog()),
+            is_match_full: target.match_full,
             columns,
             set_columns,
             parent: None,

@@ -16,7 +16,6 @@ use trandb_sql_catalog::rewritten::RowRewriter;
 use trandb_sql_catalog::store::{Amendment, Page, Range, Reading, Taken};
 use trandb_sql_catalog::stored::build_key;
 use trandb_sql_exec::kv::SortedLoad;
-use trandb_sql_exec::kv::large::salt;
 use trandb_sql_exec::kv::rows::scan_rows;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
@@ -148,8 +147,9 @@ impl Schema<'_> {
                 match &mut load {
                     Some(load) if !may_split(table, value) => load.push(key, value, true),
                     load => {
-                        let encoded =
-                            split(table, key, Bytes::copy_from_slice(value), &|| salt(self.database))?;
+                        let encoded = split(table, key, Bytes::copy_from_slice(value), &|| {
+                            Some(self.database.random())
+                        })?;
                         let key = Bytes::copy_from_slice(key);
                         self.put_row(keyspace, (key, encoded), &duplicate, load.as_mut()).await?;
                     }
@@ -194,9 +194,7 @@ impl Schema<'_> {
 
     /// A page of the rows that are rewritten, which must not change before the commit.
     async fn old_rows(&mut self, table: &Table, start: Bytes) -> Result<Page> {
-        // Below cluster version 6 there is no lock.
-        let is_latest =
-            self.store.has_single_snapshot() && !self.is_own(table) && self.database.has_extended_catalog();
+        let is_latest = self.store.has_single_snapshot() && !self.is_own(table);
         let how = if is_latest { Reading::Current } else { Reading::Checked };
         let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
         let page = scan_rows(&mut *self.store, table, range).await?;

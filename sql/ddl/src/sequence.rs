@@ -3,7 +3,6 @@
 use super::Schema;
 use super::names::Target;
 use trandb_sql_catalog::catalog::{Column, Object, ObjectId, Relation, Sequence, Table};
-use trandb_sql_exec::sequences::key_of;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ObjectKind, SequenceOption};
 use trandb_sql_types::types::Type;
@@ -119,11 +118,7 @@ impl Schema<'_> {
         check_range(&sequence, number)?;
 
         sequence.changed = self.next_id().await?;
-        if self.database.is_upgraded() {
-            (sequence.counter, sequence.origin) = (sequence.changed, Some(number));
-        } else {
-            self.sequences.set(&sequence, number, false, self.database).await?;
-        }
+        (sequence.counter, sequence.origin) = (sequence.changed, Some(number));
         self.put(Object::Sequence(Arc::new(sequence)));
         Ok(())
     }
@@ -148,12 +143,7 @@ impl Schema<'_> {
             sequence.changed = self.next_id().await?;
         }
 
-        if self.database.is_upgraded() {
-            sequence.origin = Some(origin);
-        } else if origin != sequence.origin() {
-            // Earlier releases count from the start, so the counter itself moves, outside of the transaction.
-            self.database.add(key_of(sequence.id), origin.wrapping_sub(sequence.origin())).await?;
-        }
+        sequence.origin = Some(origin);
         self.put(Object::Sequence(Arc::new(sequence)));
         Ok(())
     }

@@ -185,10 +185,6 @@ impl Schema<'_> {
             }
         }
         self.check_table_policy(table)?;
-        // Earlier releases accept it, and cannot store it.
-        if !self.database.has_extended_catalog() {
-            table.options.retain(|(name, _)| name != "fillfactor");
-        }
         Ok(placement)
     }
 

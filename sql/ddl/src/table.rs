@@ -263,7 +263,7 @@ impl Schema<'_> {
     /// Makes a new hidden column the key of a table's rows.
     pub(super) fn add_row_id(&self, table: &mut Table) {
         // The number zero leaves no gap before a column that is added later.
-        let id = if self.database.has_extended_catalog() { 0 } else { table.next_column_id() };
+        let id = 0;
         let default = Some("row_id()".to_owned());
         table.columns.push(Column {
             id,

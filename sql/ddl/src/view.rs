@@ -138,8 +138,6 @@ impl Schema<'_> {
             view.options.retain(|(name, _)| *name != option.name);
             view.options.push((option.name.clone(), option_value(option)?));
         }
-        // Earlier releases accept an option that is off, without storing it.
-        view.options.retain(|(_, value)| value != "false" || self.database.has_extended_catalog());
         view.option("check_option").map_or(Ok(()), |_| check_updatable(view, self.environment))
     }
 

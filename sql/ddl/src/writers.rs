@@ -73,8 +73,7 @@ impl Schema<'_> {
     pub(super) async fn require_unwritten(&mut self, table: &Table) -> Result<()> {
         let rows = table.rows.keyspace.clone();
         self.store.amend(Amendment::Observe(rows.clone())).await?;
-        let checked =
-            self.store.amend(Amendment::ForbidWrites { rows, indexes: Vec::new(), closes: false }).await;
+        let checked = self.store.amend(Amendment::ForbidWrites { rows, indexes: Vec::new() }).await;
         checked.map_err(|error| match error.is_retryable() {
             true => SqlError::new(
                 state::SERIALIZATION_FAILURE,

@@ -52,8 +52,6 @@ pub struct Script {
     pub statements: Vec<(Statement, Range<usize>)>,
     /// The identifiers that were truncated, at their full length.
     pub long_names: Vec<String>,
-    /// Whether a statement was read as release 7e9e899 did, and not as PostgreSQL does.
-    pub has_legacy_syntax: bool,
 }
 
 /// Parses a client's statements. Long identifiers are truncated unless `keeps_name` accepts them.
@@ -71,7 +69,7 @@ fn script_by_grammar(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Sc
     legacy::script(text, &|root| {
         let mut lowering = Lowering::new(Dialect::Postgres, keeps_name);
         let statements = lowering.script(root)?;
-        Ok(Script { statements, long_names: lowering.into_long_names(), has_legacy_syntax: false })
+        Ok(Script { statements, long_names: lowering.into_long_names() })
     })
 }
 

@@ -123,10 +123,7 @@ impl Session {
             }
         }
         for &id in &changed {
-            let mut object = open.catalog.object(id).cloned();
-            if !self.shared.database.is_upgraded() {
-                object = object.map(|object| object.with_dependencies(None));
-            }
+            let object = open.catalog.object(id).cloned();
             if object.is_some() || open.written_by.object(id).is_some() {
                 write_object(&mut *open.store, id, object.as_ref()).await?;
             }

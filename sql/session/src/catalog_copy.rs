@@ -8,7 +8,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::store::{Begin, CATALOG, Once, Reading};
 use trandb_sql_exec::kv::catalog::{VERSION, load, read_version};
-use trandb_sql_exec::kv::{CatalogEpoch, Fault, counter_value};
+use trandb_sql_exec::kv::{CatalogEpoch, Fault, Feature, counter_value};
 use trandb_sql_types::error::Result;
 
 /// How many checks of others a session waits for before it sends its own: one from before its arrival, and one from after.
@@ -206,7 +206,7 @@ impl Shared {
 
     /// Completes a committed catalog: see [`Catalog::imply_corrections`].
     pub(super) fn with_corrections(&self, mut catalog: Arc<Catalog>) -> Arc<Catalog> {
-        if !catalog.has_implied_corrections() && self.database.has_version_12() {
+        if !catalog.has_implied_corrections() && self.database.has_feature(Feature::CorrectedFunctions) {
             Arc::make_mut(&mut catalog).imply_corrections();
         }
         catalog

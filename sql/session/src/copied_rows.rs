@@ -170,8 +170,7 @@ impl Rewriter<'_> {
             }
         }
         // With a constant salt, a page that is repeated writes the same keys.
-        let salt = self.session.shared.database.has_version_10().then_some(0);
-        let Encoded { row, writes: values } = split(&table, &key, row.value(&table)?, &|| salt)?;
+        let Encoded { row, writes: values } = split(&table, &key, row.value(&table)?, &|| Some(0))?;
         put(&table.rows, key, row, true);
         for (key, value) in values {
             put(&table.rows, key, value.unwrap_or_default(), false);

@@ -17,12 +17,9 @@ use trandb_sql_ddl::{
     Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction, Writers,
     check_field_references, follow_relations, follow_renames, truncated_tables,
 };
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{Feature, KvTransaction};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::dependencies::{
-    later_built_in, version_7_function, version_8_forms, version_8_function, version_11_function,
-    version_12_function,
-};
+use trandb_sql_planner::bind::dependencies::new_built_in;
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
@@ -113,13 +110,6 @@ impl Session {
         if let Some(open) = self.open.as_mut().filter(|open| open.store.has_single_snapshot()) {
             open.schema_change.get_or_insert_with(|| self.shared.of_node.snapshot_schema_changes.clone());
         }
-        // Nodes of cluster version 1 lock only the version, and record no dependencies.
-        if !self.shared.database.is_upgraded()
-            && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl) || self.builds_index_online(ddl))
-        {
-            self.lock_catalog().await?;
-            self.renew_snapshot().await?;
-        }
         Box::pin(self.lock_online_change()).await?;
         let mut online = None;
         if let Definition::Statement(ddl) = what
@@ -164,10 +154,6 @@ impl Session {
         Ok(fill)
     }
 
-    fn builds_index_online(&self, ddl: &Ddl) -> bool {
-        matches!(ddl, Ddl::CreateIndex(_)) && self.may_run_online(ddl)
-    }
-
     /// Runs a statement until it holds the locks on all that it has changed or depends on. None if it cannot run online.
     async fn settled_attempt(&mut self, what: &Definition<'_>, is_online: bool) -> Result<Option<Attempt>> {
         // No session can write to a database that is being dropped.
@@ -180,13 +166,6 @@ impl Session {
             let Attempt { before, catalog, changed, has_deferred, .. } = &attempt;
             match is_online {
                 _ if needs_no_locks => {}
-                // At cluster version 1 it holds the catalog's version, which the steps of a build need.
-                true if *has_deferred
-                    && !self.shared.database.is_upgraded()
-                    && !matches!(what, Definition::Statement(Ddl::CreateIndex(_))) =>
-                {
-                    return Ok(None);
-                }
                 true if self.can_stay_online(before, catalog, changed, *has_deferred) => {}
                 true => return Ok(None),
                 false => Box::pin(self.lock_changed_tables(before, catalog, changed)).await?,
@@ -204,7 +183,11 @@ impl Session {
 
     /// Raises [`Table::generation`] of the changed tables whose writers the transaction excludes.
     fn count_generations(&self, catalog: &mut Arc<Catalog>, changed: &BTreeSet<ObjectId>) {
-        let Some(open) = self.open.as_ref().filter(|_| self.shared.database.has_version_12()) else { return };
+        let Some(open) =
+            self.open.as_ref().filter(|_| self.shared.database.has_feature(Feature::AtomicSchemaChanges))
+        else {
+            return;
+        };
         for &id in changed.iter().filter(|id| open.store.locks.tables.excludes_writers(**id)) {
             if let Some((committed, table)) = open.written_by.table(id).zip(catalog.table(id)) {
                 let table = Table { generation: committed.generation.wrapping_add(1), ..Table::clone(table) };
@@ -327,57 +310,22 @@ impl Session {
         let catalog = Arc::new(catalog);
         for object in changed.iter().filter_map(|id| catalog.object(*id)) {
             catalog.refuse_temporary_requirements(object, &before.catalog)?;
-            if !self.shared.database.has_version_8()
-                && let Some(feature) = version_8_function(object, &catalog).or_else(|| {
-                    self.new_version_8_form(object.id(), &before.catalog, &catalog).map(str::to_owned)
-                })
-            {
-                let feature = format!("{feature} in a stored definition below cluster version 8");
-                return Err(SqlError::unsupported(feature));
-            }
-            if !self.shared.database.has_version_12()
-                && let Some(name) = version_12_function(object, &catalog)
+            if !self.shared.database.has_feature(Feature::ChangeLog)
+                && let Some(name) = new_built_in(object, &catalog)
             {
                 return Err(SqlError::unsupported(format!(
                     "{name} in a stored definition below cluster version 12"
                 )));
-            }
-            if !self.shared.database.has_version_11() {
-                object.require_version_10(&catalog, version_11_function(object, &catalog))?;
-            }
-            if !self.shared.database.has_data_models() {
-                object.require_version_6(version_7_function(object, &catalog))?;
-            }
-            if !self.shared.database.has_extended_catalog() {
-                catalog
-                    .require_version_5(object, later_built_in(object, &self.unrestricted(catalog.clone())))?;
             }
         }
         let has_deferred = matches!(writers, Writers::Running { has_deferred: true, .. });
         Ok(Some(Attempt { fill, catalog, changed, notices, before: visible, has_deferred }))
     }
 
-    /// Returns a form of cluster version 8 that a statement adds to an object. Those that release 7e9e899 stored may stay.
-    fn new_version_8_form(
-        &self,
-        id: ObjectId,
-        before: &Arc<Catalog>,
-        after: &Arc<Catalog>,
-    ) -> Option<&'static str> {
-        let forms = |catalog: &Arc<Catalog>| {
-            let Some(object) = catalog.object(id) else { return Vec::new() };
-            let body = catalog.routine(id).map(|routine| crate::routines::quoted_statements(routine));
-            version_8_forms(object, &body.unwrap_or_default(), &self.unrestricted(catalog.clone()))
-        };
-        forms(after).into_iter().find(|form| !forms(before).contains(form)).map(|(_, name)| name)
-    }
-
     /// Finds the definitions that a statement on a function could affect. Also returns the catalog on which it runs.
     fn overloads(&self, what: &Definition<'_>, catalog: Arc<Catalog>) -> (Overloads, Arc<Catalog>) {
         let Definition::Statement(ddl) = what else { return (Overloads::default(), catalog) };
-        Overloads::of(ddl, catalog, self.shared.database.has_version_8(), |catalog| {
-            self.unrestricted(catalog)
-        })
+        Overloads::of(ddl, catalog, |catalog| self.unrestricted(catalog))
     }
 
     pub(super) fn schema<'a>(
@@ -546,15 +494,6 @@ impl Definition<'_> {
             catalog.schemas_of(&name, path).into_iter().find_map(|schema| catalog.named(schema, &name.name))
         };
         names.iter().filter_map(find).filter_map(|object| permanent(&object.id())).collect()
-    }
-}
-
-fn creates_temporary(ddl: &Ddl) -> bool {
-    match ddl {
-        Ddl::CreateTable(table) | Ddl::CreateTableAs(CreateTableAs { table, .. }) => table.is_temporary,
-        Ddl::CreateView(view) => view.is_temporary,
-        Ddl::CreateSequence { is_temporary, .. } => *is_temporary,
-        _ => false,
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Amendment, Begin, is_temporary, table_of_keyspace};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{Feature, KvTransaction};
 use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_types::error::{Result, state};
 
@@ -76,7 +76,7 @@ impl Session {
         let Some(mut open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
         let changes_schema = open.changes_schema();
-        let indexes = match changes_schema && self.shared.database.has_version_12() {
+        let indexes = match changes_schema && self.shared.database.has_feature(Feature::AtomicSchemaChanges) {
             true => open.take_indexes_in_use(),
             false => Vec::new(),
         };

@@ -33,7 +33,6 @@ mod explain;
 pub mod external;
 mod fast_path;
 pub mod forwarding;
-mod grants;
 mod hypertables;
 mod identity;
 mod index_load;

@@ -109,8 +109,7 @@ impl Session {
                         return Err(written_since_read(table));
                     }
                 }
-                let closes = new.is_none_or(|new| new.rows.keyspace != old.rows.keyspace);
-                let checked = open.store.amend(Amendment::ForbidWrites { rows, indexes, closes }).await;
+                let checked = open.store.amend(Amendment::ForbidWrites { rows, indexes }).await;
                 checked
                     .map_err(|error| if error.is_retryable() { written_since_read(table) } else { error })?;
             }

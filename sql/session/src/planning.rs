@@ -225,7 +225,6 @@ impl Session {
         let database = &self.shared.database;
         Options {
             disabled: self.settings.known().disabled_rules,
-            can_scan_backward: database.is_upgraded(),
             is_distributed: database.is_distributed(),
             reads_automatic: false,
         }

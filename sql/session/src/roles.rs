@@ -112,15 +112,11 @@ impl Session {
             | (_, Some(Ddl::AlterDatabase { action: AlterDatabase::Setting(change), .. })) => {
                 self.check_default(change, statement.as_ddl().is_some()).err().map(Err)
             }
-            (Statement::Access(access), _)
-                if !self.shared.database.has_extended_catalog() || self.ends_credentials(access) =>
-            {
-                Some(
-                    Box::pin(self.change_cluster(access))
-                        .await
-                        .map(|()| Answer::Done(access.command().to_owned())),
-                )
-            }
+            (Statement::Access(access), _) if self.ends_credentials(access) => Some(
+                Box::pin(self.change_cluster(access))
+                    .await
+                    .map(|()| Answer::Done(access.command().to_owned())),
+            ),
             // The role may have been created on another node.
             (Statement::Set { name, .. }, _) if name == "role" || name == "session_authorization" => {
                 Box::pin(self.catalog(false)).await.err().map(Err)
@@ -199,13 +195,11 @@ impl Session {
             return Err(SqlError::new(
                 state::ACTIVE_SQL_TRANSACTION,
                 format!("this {} cannot run inside a transaction block", statement.command()),
-            ).hint("The first user and the session's own password need a statement of their own, as do all roles below cluster version 6."));
+            )
+            .hint("The first user and the session's own password need a statement of their own."));
         }
         // Also waits until this node knows the current users.
         let environment = self.environment(self.catalog(true).await?);
-        if let Access::Privileges { grant, objects } = statement {
-            return self.change_privileges(grant, objects).await;
-        }
 
         let database = &*self.shared.database;
         let (mut catalog, mut changed, mut notices) =
@@ -221,7 +215,7 @@ impl Session {
         editor.run(statement).await?;
         let changes = pending(&catalog);
         if changes.len() < changed.len() {
-            return Err(needs_catalog(database));
+            return Err(needs_catalog());
         }
         for (_, change) in changes {
             database.change_role(change).await?;
@@ -242,7 +236,7 @@ impl Session {
         let (catalogs, authority) = ([&*open.written_by, &*open.catalog], database.authority());
         let markers = [
             row_security_markers(catalogs, &open.changed, authority.roles()),
-            database.has_version_8().then(|| dropped_column_markers(catalogs, authority.roles())).flatten(),
+            dropped_column_markers(catalogs, authority.roles()),
         ];
         for change in markers.into_iter().flatten() {
             database.change_role(change).await?;

@@ -72,9 +72,6 @@ impl Session {
 
     pub(super) fn record_of(&self, mut table: Table) -> Object {
         table.prune_dependencies();
-        if !self.shared.database.is_upgraded() {
-            table.dependencies = None;
-        }
         Object::Table(Arc::new(table))
     }
 

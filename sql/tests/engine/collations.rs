@@ -84,24 +84,6 @@ fn sort_keys_match_their_version() {
 }
 
 #[test]
-fn linguistic_collations_need_version_11() {
-    let mut session = session(Memory::default().at_version_7());
-    run(&mut session, "CREATE TABLE t (a text COLLATE \"C\")").expect("is bytewise");
-    run(&mut session, "CREATE INDEX ON t (a COLLATE \"POSIX\")").expect("is bytewise");
-    for text in [
-        "CREATE DATABASE d LOCALE 'en_US.UTF-8'",
-        "CREATE COLLATION own FROM \"C\"",
-        "CREATE TABLE u (a text COLLATE \"en_US\")",
-        "CREATE DOMAIN d AS text COLLATE \"en-x-icu\"",
-        "CREATE INDEX ON t (a COLLATE \"en-x-icu\")",
-        "CREATE VIEW v AS SELECT 1 FROM t ORDER BY a COLLATE \"en-x-icu\"",
-        "ALTER TABLE t ADD CHECK (a < 'b' COLLATE \"en-x-icu\")",
-    ] {
-        assert_eq!(shown(&mut session, text), "ERROR:  0A000\n", "{text}");
-    }
-}
-
-#[test]
 fn bytewise_columns_keep_their_stored_form() {
     let stored = serde_json::json!({"id": 1, "name": "a", "type_id": 25, "collation": "POSIX"});
     let column: Column =

@@ -168,11 +168,11 @@ fn an_older_standby_stops_before_values_that_it_would_compute_differently() {
         let needs = |memory: Memory| {
             let entries = memory.catalog_entries();
             let snapshot = trandb_sql::external::CatalogSnapshot::parse(&entries).expect("is intact");
-            snapshot.later_feature(11, &Vec::from_iter(entries.keys().cloned())).map(|(_, version)| version)
+            snapshot.new_feature(&Vec::from_iter(entries.keys().cloned())).is_some()
         };
         let memory = Memory::default();
         check(&mut session(&memory), &[(statement, "")]);
-        assert_eq!(needs(memory), is_refused.then_some(12), "{statement}");
-        assert_eq!(needs(upgraded(&[statement])), None, "{statement}");
+        assert_eq!(needs(memory), is_refused, "{statement}");
+        assert!(!needs(upgraded(&[statement])), "{statement}");
     }
 }

@@ -20,11 +20,19 @@ fn session(memory: Memory) -> Session {
     Session::new(Arc::new(Shared::new(Arc::new(memory), Arc::default(), 64 << 20)), "trandb", 1)
 }
 
-fn at_version_7() -> (Memory, Session) {
+fn with_old_definitions() -> Memory {
     let memory = Memory::default();
-    let mut old = session(memory.at_version_7());
+    let mut old = session(memory.clone());
     DEFINITIONS.iter().for_each(|text| drop(run(&mut old, text).expect(text)));
-    (memory, old)
+    let qualifier = format!("pg_function_{}.", shown(&mut old, "SELECT 'kind'::regproc::oid").trim());
+    memory.age_records(|mut object| {
+        for (_, text) in object.definitions_mut() {
+            *text = text.replace(&qualifier, "public.");
+        }
+        object
+    });
+    assert_eq!((memory.records_with("pg_function_"), memory.records_with("public.kind(")), (0, 4));
+    memory
 }
 
 #[track_caller]
@@ -63,31 +71,11 @@ fn old_definitions_keep_their_functions_after_the_upgrade() {
             "RESET ROLE",
         ],
     ] {
-        let (memory, _) = at_version_7();
+        let memory = with_old_definitions();
         let mut new = session(memory.clone());
         changes.iter().for_each(|text| drop(run(&mut new, text).expect(text)));
         assert_meanings_are_kept(&mut session(memory), &changes.join("; "));
     }
-}
-
-#[test]
-fn an_overload_cannot_change_a_definition_before_the_upgrade() {
-    let (memory, mut old) = at_version_7();
-    for text in [
-        "CREATE FUNCTION kind(int) RETURNS text RETURN 'int'",
-        "CREATE FUNCTION kind(bigint, int DEFAULT 0) RETURNS text RETURN 'default'",
-    ] {
-        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
-    }
-    for text in [
-        "CREATE FUNCTION kind(date) RETURNS text RETURN 'date'",
-        "CREATE FUNCTION lower(varchar) RETURNS text RETURN 'user'",
-        "CREATE OR REPLACE FUNCTION kind(bigint) RETURNS text IMMUTABLE RETURN 'b' || 'ig'",
-    ] {
-        run(&mut old, text).expect(text);
-    }
-    assert_meanings_are_kept(&mut old, "harmless overloads");
-    assert_eq!(memory.records_with("pg_function_"), 0, "version 7 cannot read a call by OID");
 }
 
 #[test]

@@ -147,7 +147,8 @@ fn another_node_reads_only_the_changed_records() {
         assert!(memory.catalog_scans.load(Ordering::Relaxed) > scans, "a new node reads all records");
     }
 
-    run_all(&mut connect(&memory.at_version_7()), &["CREATE TABLE unlogged (a int)"]);
+    run_all(writer, &["CREATE TABLE unlogged (a int)"]);
+    memory.forget_catalog_log();
     run_all(writer, &["CREATE TABLE logged (a int)"]);
     assert_eq!(
         shown(reader, "SELECT count(*) FROM unlogged, logged"),

@@ -5,6 +5,7 @@ use crate::memory::Memory;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql::session::{Session, Shared};
+use trandb_sql::value::Value;
 
 fn session_on(memory: &Memory) -> Session {
     let shared = Shared::new(Arc::new(memory.clone()), Arc::default(), 64 << 20);
@@ -64,12 +65,10 @@ fn statements_touch_only_the_values_that_they_use() {
 #[test]
 fn inline_values_move_with_their_next_update() {
     let memory = Memory::default();
-    let old = memory.at_version_7();
-    let mut session = session_on(&old);
-    run(&mut session, "CREATE TABLE t (id int PRIMARY KEY, n int, doc text)").expect("is created");
-    assert_eq!(work(&mut session, &old, "INSERT INTO t VALUES (1, 0, repeat('x', 9000))"), (0, 0, 0));
-
     let mut session = session_on(&memory);
+    run(&mut session, "CREATE TABLE t (id int PRIMARY KEY, n int, doc text)").expect("is created");
+    memory.put_old_row("t", &[Value::Int(1), Value::Int(0), Value::text("x".repeat(9000))]);
+
     assert_eq!(work(&mut session, &memory, "UPDATE t SET n = 1"), (0, 1, 1));
     assert_eq!(shown(&mut session, "SELECT n, length(doc) FROM t"), "1|9000\n");
 }

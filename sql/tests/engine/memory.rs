@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
+use trandb_sql::catalog::Object;
 use trandb_sql::encoding::{LARGE_VALUES, Loaded};
 use trandb_sql::kv::{
-    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd,
-    Keyspaces, KvTransaction, Publishers, Resources, Runtime, Scratch, Transactions, VersionGates,
+    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Feature,
+    GuardedAdd, Keyspaces, KvTransaction, Publishers, Resources, Runtime, Scratch, Transactions,
+    VersionGates,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
@@ -19,6 +21,8 @@ use trandb_sql::store::{
     Activity, Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put,
     Range, Reading, Values, WeakLock,
 };
+use trandb_sql::stored::{row_key, row_value};
+use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
 type Key = (Arc<str>, Bytes);
@@ -65,14 +69,7 @@ pub(crate) struct Memory {
     pub(crate) large_accesses: Arc<[AtomicU64; 2]>,
     /// The pages of the catalog that were scanned.
     pub(crate) catalog_scans: Arc<AtomicU64>,
-    /// The cluster has version 1.
-    is_old: bool,
-    /// The cluster has version 5.
-    lacks_extended_catalog: bool,
-    lacks_data_models: bool,
-    lacks_version_8: bool,
-    lacks_version_11: bool,
-    lacks_version_12: bool,
+    version: u32,
 }
 
 impl Default for Memory {
@@ -85,30 +82,48 @@ impl Default for Memory {
             fragments: Arc::default(),
             large_accesses: Arc::default(),
             catalog_scans: Arc::default(),
-            is_old: false,
-            lacks_extended_catalog: false,
-            lacks_data_models: false,
-            lacks_version_8: false,
-            lacks_version_11: false,
-            lacks_version_12: false,
+            version: 12,
         }
     }
 }
 
 impl Memory {
-    /// Makes all tables look as if a release with other sort keys had written them. Only new nodes see that.
-    pub(crate) fn age_collations(&self) {
-        use trandb_sql::catalog::Object;
-
+    /// Rewrites the catalog's records as an earlier release would have written them. Only new nodes see that.
+    pub(crate) fn age_records(&self, age: impl Fn(Object) -> Object) {
         let mut state = self.state();
         for record in Arc::make_mut(&mut state.values).values_mut() {
-            if let Ok(Object::Table(mut table)) = Object::decode(record)
-                && table.collation_version.is_some()
-            {
-                Arc::make_mut(&mut table).collation_version = Some("1.0".to_owned());
-                *record = Object::Table(table).encode().expect("was decoded").into();
+            if let Ok(object) = Object::decode(record) {
+                *record = age(object).encode().expect("was decoded").into();
             }
         }
+    }
+
+    /// Makes all tables look as if a release with other sort keys had written them.
+    pub(crate) fn age_collations(&self) {
+        self.age_records(|mut object| {
+            if let Object::Table(table) = &mut object
+                && table.collation_version.is_some()
+            {
+                Arc::make_mut(table).collation_version = Some("1.0".to_owned());
+            }
+            object
+        });
+    }
+
+    /// Stores a row as release 1595379 did: without a version, and with its large values inline.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn put_old_row(&self, table: &str, values: &[Value]) {
+        let named =
+            |record: &Bytes| Object::decode(record).ok()?.as_table().filter(|own| own.name == table).cloned();
+        let table = self.catalog_entries().values().find_map(named).expect("the table exists");
+        let (key, row) = (row_key(&table, values), row_value(&table, values, &[]).expect("can be stored"));
+        Arc::make_mut(&mut self.state().values).insert((table.rows.keyspace.clone(), key), row);
+    }
+
+    /// Deletes the catalog's log of changes, which release 1595379 did not write.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn forget_catalog_log(&self) {
+        Arc::make_mut(&mut self.state().values).retain(|(_, key), _| !key.starts_with(b"change/"));
     }
 
     /// The object records of the catalog, as a backup has them.
@@ -132,39 +147,10 @@ impl Memory {
         state.counters_id += 1;
     }
 
-    /// The same data in a cluster of version 1.
-    #[allow(dead_code, reason = "only some test programs use it")]
-    pub(crate) fn before_upgrade(&self) -> Self {
-        Self { is_old: true, ..self.clone() }
-    }
-
-    /// The same data in a cluster of version 10.
-    pub(crate) fn at_version_10(&self) -> Self {
-        Self { lacks_version_11: true, ..self.clone() }
-    }
-
     /// The same data in a cluster of version 11.
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn at_version_11(&self) -> Self {
-        Self { lacks_version_12: true, ..self.clone() }
-    }
-
-    /// The same data in a cluster of version 5.
-    #[allow(dead_code, reason = "only some test programs use it")]
-    pub(crate) fn at_version_5(&self) -> Self {
-        Self { lacks_extended_catalog: true, ..self.clone() }
-    }
-
-    /// The same data in a cluster of version 6.
-    #[allow(dead_code, reason = "only some test programs use it")]
-    pub(crate) fn at_version_6(&self) -> Self {
-        Self { lacks_data_models: true, ..self.clone() }
-    }
-
-    /// The same data in a cluster of version 7.
-    #[allow(dead_code, reason = "only some test programs use it")]
-    pub(crate) fn at_version_7(&self) -> Self {
-        Self { lacks_version_8: true, ..self.clone() }
+        Self { version: 11, ..self.clone() }
     }
 
     fn count_write(&self, key: &[u8]) {
@@ -507,7 +493,7 @@ impl Transactions for Memory {
     }
 
     fn can_ingest(&self) -> bool {
-        !self.is_old
+        true
     }
 
     fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
@@ -527,7 +513,7 @@ impl Transactions for Memory {
     }
 
     fn can_ingest_sorted(&self) -> bool {
-        !self.is_old
+        true
     }
 
     fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
@@ -608,32 +594,8 @@ impl CatalogInvalidation for Memory {
 }
 
 impl VersionGates for Memory {
-    fn is_upgraded(&self) -> bool {
-        !self.is_old
-    }
-
-    fn has_extended_catalog(&self) -> bool {
-        !self.is_old && !self.lacks_extended_catalog
-    }
-
-    fn has_data_models(&self) -> bool {
-        self.has_extended_catalog() && !self.lacks_data_models
-    }
-
-    fn has_version_8(&self) -> bool {
-        self.has_data_models() && !self.lacks_version_8
-    }
-
-    fn has_version_10(&self) -> bool {
-        self.has_version_8()
-    }
-
-    fn has_version_11(&self) -> bool {
-        self.has_version_10() && !self.lacks_version_11
-    }
-
-    fn has_version_12(&self) -> bool {
-        self.has_version_11() && !self.lacks_version_12
+    fn has_feature(&self, feature: Feature) -> bool {
+        self.version >= feature.since()
     }
 }
 
@@ -641,7 +603,7 @@ impl AccessControl for Memory {
     fn authority(&self) -> Arc<Authority> {
         let State { roles, authority, .. } = &mut *self.state();
         let derive = || {
-            let roles = Roles { supports_acls: true, ..roles.clone() };
+            let roles = roles.clone();
             Arc::new(Authority::unrestricted(move || roles))
         };
         authority.get_or_insert_with(derive).clone()

@@ -11,125 +11,12 @@ use trandb_sql::kv::Transactions;
 use trandb_sql::session::{Session, Shared};
 use trandb_sql::store::{Begin, CATALOG, Range, Reading};
 
-const OF_VERSION_5: &[&str] = &[
-    "CREATE SCHEMA s",
-    "CREATE TYPE mood AS ENUM ('sad')",
-    "CREATE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'",
-    "CREATE TABLE t (id serial PRIMARY KEY, a text COLLATE \"C\" UNIQUE CHECK (a <> ''), m mood[], up int REFERENCES t) WITH (fillfactor = 90)",
-    "CREATE INDEX ON t USING hash (lower(a)) WHERE up > 0",
-    "CREATE VIEW v AS SELECT id FROM t",
-    "CREATE MATERIALIZED VIEW m AS SELECT id FROM t",
-    "CREATE VIEW w AS SELECT to_json(t), extract(year FROM now()), a LIKE 'x' OR a || 'b' ~ 'c', row_number() OVER () FROM t",
-    "CREATE TABLE waits (a interval(3) DEFAULT INTERVAL '1' DAY, b text DEFAULT 'ROWS WITH TIES')",
-    "COMMENT ON TABLE t IS 'x'",
-    "ALTER SEQUENCE t_id_seq RESTART",
-];
-
-const OF_VERSION_6: &[&str] = &[
-    "CREATE TABLE p (k int PRIMARY KEY REFERENCES t) PARTITION BY LIST (k)",
-    "CREATE TABLE child () INHERITS (t)",
-    "CREATE TABLE hosts (a inet[])",
-    "CREATE TABLE nested (a v)",
-    "CREATE TABLE documents (a jsonb UNIQUE)",
-    "CREATE VIEW searching AS SELECT 1 FROM t WHERE to_tsvector('simple', a) @@ 'x'",
-    "ALTER TABLE t ADD CHECK (a::inet IS NOT NULL)",
-    "CREATE TABLE ages (a interval year)",
-    "CREATE VIEW ties AS SELECT id FROM t ORDER BY 1 FETCH FIRST 1 ROW WITH TIES",
-    "CREATE VIEW paths AS SELECT jsonb_path_query('1', '$')",
-    "CREATE UNLOGGED SEQUENCE q",
-    "CREATE DOMAIN d AS mood DEFAULT 'sad' CHECK (one() = 1)",
-    "CREATE TYPE pair AS (a int, b mood)",
-    "CREATE TYPE moods AS RANGE (subtype = mood)",
-    "CREATE INDEX ON t USING gin (m)",
-    "CREATE VIEW calling AS SELECT one()",
-    "CREATE VIEW checked AS SELECT id FROM t WHERE id > 0 WITH CHECK OPTION",
-    "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
-    "CREATE POLICY own ON t USING (id = currval('t_id_seq'))",
-    "CREATE EXTENSION pg_trgm SCHEMA s",
-    "ALTER TABLE t ADD CHECK (up > 0) NOT VALID",
-    "ALTER TABLE t ADD UNIQUE (up) DEFERRABLE",
-    "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
-];
-
 fn node(memory: Memory) -> Arc<Shared> {
     Arc::new(Shared::new(Arc::new(memory), Arc::default(), 64 << 20))
 }
 
 fn run_all(session: &mut Session, statements: &[&str]) {
     statements.iter().for_each(|text| drop(run(session, text).expect(text)));
-}
-
-#[test]
-fn new_records_need_cluster_version_6() {
-    let memory = Memory::default();
-    let mut old = Session::new(node(memory.at_version_5()), "trandb", 1);
-    run_all(&mut old, OF_VERSION_5);
-    run_all(&mut old, &["ANALYZE"]);
-    assert_eq!(memory.records_with("INTERVAL '1' DAY"), 1, "version 5 reads only a number before a field");
-    for text in OF_VERSION_6 {
-        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
-    }
-    run_all(&mut Session::new(node(memory), "trandb", 1), OF_VERSION_6);
-}
-
-#[test]
-fn exclusion_constraints_statistics_and_role_renames_need_cluster_version_11() {
-    let memory = Memory::default();
-    let mut old = Session::new(node(memory.at_version_10()), "trandb", 1);
-    run_all(&mut old, &["CREATE TABLE stays (id int, nights daterange)", "CREATE ROLE guests"]);
-    let of_version_11 = [
-        "CREATE EXTENSION btree_gist",
-        "CREATE INDEX ON stays USING gist (nights)",
-        "ALTER TABLE stays ADD EXCLUDE (id WITH =)",
-        "ALTER TABLE stays ADD PRIMARY KEY (id) DEFERRABLE",
-        "CREATE STATISTICS related ON id, nights FROM stays",
-        "ALTER ROLE guests RENAME TO visitors",
-    ];
-    for text in of_version_11 {
-        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
-    }
-    run_all(&mut Session::new(node(memory), "trandb", 1), &of_version_11);
-}
-
-#[test]
-fn stored_lock_functions_need_cluster_version_8() {
-    let memory = Memory::default();
-    let mut old = Session::new(node(memory.at_version_7()), "trandb", 1);
-    run_all(&mut old, &["CREATE VIEW exclusive AS SELECT pg_try_advisory_lock(1)"]);
-    let of_version_8 = [
-        "CREATE VIEW blockers AS SELECT pg_blocking_pids(1)",
-        "CREATE VIEW shared AS SELECT pg_try_advisory_lock_shared(1)",
-    ];
-    for text in of_version_8 {
-        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
-    }
-    run_all(&mut Session::new(node(memory), "trandb", 1), &of_version_8);
-}
-
-#[test]
-fn data_models_need_cluster_version_7() {
-    let memory = Memory::default();
-    let mut old = Session::new(node(memory.at_version_6()), "trandb", 1);
-    let with_new_names = [
-        "CREATE TABLE samples (time timestamp PRIMARY KEY, first int)",
-        "CREATE FUNCTION st_own(int) RETURNS int RETURN $1",
-        "CREATE VIEW own_names AS SELECT st_own(first) FROM samples",
-    ];
-    run_all(&mut old, &[OF_VERSION_5, OF_VERSION_6, &with_new_names].concat());
-    let of_version_7 = [
-        "CREATE EXTENSION postgis",
-        "CREATE EXTENSION timescaledb",
-        "CREATE EXTENSION hypopg",
-        "CREATE PROPERTY GRAPH network VERTEX TABLES (samples)",
-        "CREATE VIEW latest AS SELECT last(first, time) FROM samples",
-        "CREATE INDEX ON samples (time_bucket('1 hour', time))",
-        "SELECT create_hypertable('samples', 'time')",
-        "ALTER DATABASE trandb SET trandb.auto_index = on",
-    ];
-    for text in of_version_7 {
-        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
-    }
-    run_all(&mut Session::new(node(memory), "trandb", 1), &of_version_7);
 }
 
 fn catalog_entries(memory: &Memory) -> BTreeMap<Bytes, Bytes> {

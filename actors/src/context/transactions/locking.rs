@@ -9,10 +9,8 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use trandb_cluster::txn::{
-    Claim, Grant, HeldLock, HeldLocks, LOCK_LEASE_MS, LockRequest, Probed, Waits, by_precedence,
-    describe_cycle,
+    Claim, HeldLock, HeldLocks, LOCK_LEASE_MS, LockRequest, Probed, Waits, by_precedence, describe_cycle,
 };
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId, TxnId};
 
 /// How long a probe may take: one that is lost costs its cycle the deadline of some member.
@@ -128,13 +126,6 @@ pub(crate) async fn follow_map(context: &NodeContext, partition: PartitionId) ->
 
 /// A node that does not answer has no claims.
 async fn claims_of(context: &NodeContext, node: NodeId, partition: PartitionId, term: u64) -> Vec<Claim> {
-    if context.cluster_version() >= ClusterVersion::V2 {
-        let make = |reply| CoordinatorsMessage::LockClaims((partition, term), reply);
-        return context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make).await.unwrap_or_default();
-    }
-    let make = |reply| CoordinatorsMessage::HeldLocks((partition, term), reply);
-    let locks: Vec<HeldLock> =
-        context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make).await.unwrap_or_default();
-    // These precede this node's own claims: leadership returns to a node after its outage, during which its locks may have expired.
-    locks.into_iter().map(|lock| (lock, Grant { term, serial: 0 })).collect()
+    let make = |reply| CoordinatorsMessage::LockClaims((partition, term), reply);
+    context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make).await.unwrap_or_default()
 }

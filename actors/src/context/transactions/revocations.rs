@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_cluster::txn::Revocations;
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{NodeId, Timestamp, TxnId};
 
 /// See the [module](self).
@@ -31,7 +31,7 @@ impl NodeContext {
 
     /// The same, if the cluster version revokes locks.
     pub(crate) fn active_revocations(&self) -> Option<Arc<Revocations>> {
-        (self.cluster_version() >= ClusterVersion::V12).then(|| self.revocations())
+        (self.cluster_version().has(Feature::LockRevocation)).then(|| self.revocations())
     }
 
     /// Records revocations from the system leader.

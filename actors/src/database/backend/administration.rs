@@ -14,7 +14,6 @@ use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, NewKeyspace};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{CheckpointReport, VerifyReport, encode};
 use trandb_cluster::{Error, NodeId};
 
@@ -125,11 +124,6 @@ impl Administration for Database {
         let database = self.clone();
         Box::pin(async move {
             database.context.check_caught_up()?;
-            if database.context.cluster_version() < ClusterVersion::V4 {
-                return Err(Error::invalid(
-                    "backups, change feeds and standbys need cluster version 4: finalize the upgrade first",
-                ));
-            }
             Ok(Bytes::from(match request {
                 Extension::Node(node, request) => {
                     return Box::pin(database.node_request_allowed(node, request, &context)).await;

@@ -18,9 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use trandb_backend::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX};
-use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
 
 /// After this time every copy of the catalog has expired, also on a node whose clock runs slower.
@@ -51,8 +49,8 @@ impl Database {
     async fn expire_catalog_of(&self, node: NodeId, is_pending: bool) {
         let expired_by = Instant::now() + COPY_WAIT;
         let make = |reply| CoordinatorsMessage::ExpireCatalog(is_pending, reply);
-        let has_answered = self.context.cluster_version() >= ClusterVersion::V2
-            && self.context.hub.call::<_, ()>(node, COORDINATORS, COPY_WAIT, 64, make).await.is_ok();
+        let has_answered =
+            self.context.hub.call::<_, ()>(node, COORDINATORS, COPY_WAIT, 64, make).await.is_ok();
         if !has_answered && !is_pending {
             sleep_until(expired_by).await;
         }
@@ -60,24 +58,23 @@ impl Database {
 
     /// Expires all catalog copies, and waits until no commit that follows an expired copy can succeed.
     pub(crate) async fn drain_commits(&self) {
-        let (context, has_leases) = (&self.context, self.context.cluster_version() >= ClusterVersion::V2);
-        let first =
-            if has_leases && self.has_other_nodes() { Some(self.next_timestamp().await) } else { None };
+        let context = &self.context;
+        let first = if self.has_other_nodes() { Some(self.next_timestamp().await) } else { None };
         self.expire_catalogs(false).await;
 
         let expired_ms = context.uptime_ms();
-        let drained = self.other_nodes().map(|node| self.until_drained(node, expired_ms, has_leases));
+        let drained = self.other_nodes().map(|node| self.until_drained(node, expired_ms));
         tokio::select! {
             biased;
             _ = join_all(drained) => {}
             () = self.until_leases_expire(first) => {}
         }
 
-        self.until_drained(context.node, expired_ms, has_leases).await;
+        self.until_drained(context.node, expired_ms).await;
     }
 
     /// Waits until a node reports no commit that began before this node's uptime was `since_ms`.
-    async fn until_drained(&self, node: NodeId, since_ms: u64, has_leases: bool) {
+    async fn until_drained(&self, node: NodeId, since_ms: u64) {
         let context = &self.context;
         loop {
             let waited_ms = context.uptime_ms() - since_ms;
@@ -88,7 +85,6 @@ impl Database {
             };
             match answer {
                 Ok(oldest_ms) if oldest_ms < Some(waited_ms) => break,
-                Err(_) if !has_leases && Duration::from_millis(waited_ms) > PURSUE_MAX => break,
                 _ => sleep(PAUSE).await,
             }
         }

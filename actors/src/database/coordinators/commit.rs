@@ -17,7 +17,7 @@ use trandb_backend::IN_KEYSPACE;
 use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
 use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, Prepare, TxnApplied, TxnStep};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, dies, is_planted, reach};
@@ -172,7 +172,7 @@ async fn commit_with(
     };
     if result.is_ok() {
         // A repeated batch may find its outcome recorded, and then reaches no other partition.
-        if !again && database.context.cluster_version() >= ClusterVersion::V9 {
+        if !again {
             database.context.transactions.locking().held.committed(core.txn(), &partitions);
         }
         database.context.gauges.committed(kind, began.elapsed());
@@ -422,7 +422,7 @@ impl Run {
             sources.iter().any(|(id, _)| *id == partition)
                 && sources.iter().any(|(id, _)| self.prepared.contains(id))
         };
-        state.version() >= ClusterVersion::V12
+        state.version().has(Feature::ReshapePrecedence)
             && state.layout.reshapes.values().any(|reshape| blocks(&reshape.sources))
     }
 

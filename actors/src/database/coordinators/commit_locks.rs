@@ -8,7 +8,7 @@ use crate::database::{Database, RequestContext};
 use std::time::Duration;
 use tokio::time::sleep;
 use trandb_cluster::txn::{LOCKS_REVOKED, Revocation};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, Timestamp, TxnId};
 
 /// Between two attempts to revoke a commit.
@@ -35,7 +35,7 @@ impl<'a> CommitLocks<'a> {
                 locks.since = Some(locks.since.map_or(since, |earliest| earliest.min(since)));
             }
         }
-        locks.since = locks.since.filter(|_| database.context.cluster_version() >= ClusterVersion::V12);
+        locks.since = locks.since.filter(|_| database.context.cluster_version().has(Feature::LockRevocation));
 
         if siblings.iter().any(|&sibling| !matches!(transactions.find(sibling), Known::Open(_))) {
             locks.decided();
@@ -90,7 +90,8 @@ impl Database {
         asks_oracle: bool,
         request: &RequestContext,
     ) -> Result<(), Error> {
-        let Some(since) = since.filter(|_| self.context.cluster_version() >= ClusterVersion::V12) else {
+        let Some(since) = since.filter(|_| self.context.cluster_version().has(Feature::LockRevocation))
+        else {
             return Ok(());
         };
         if asks_oracle && self.timestamp_now().is_none() {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::calls::{ClaimsAnswer, ClaimsCall, HoldersAnswer, HoldersCall};
 use trandb_cluster::txn::{ClaimPage, LOCK_LEASE_MS, by_precedence};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{NodeId, PartitionId, Timestamp, TxnId};
 use trandb_replica::LockCheck;
 
@@ -73,7 +73,7 @@ impl Database {
 
     /// See [`Others::gather_locks`](crate::context::Others::gather_locks).
     pub(crate) async fn gather_locks(&self, partition: PartitionId, term: u64) -> Option<Gathered> {
-        if self.context.cluster_version() < ClusterVersion::V12 {
+        if !self.context.cluster_version().has(Feature::LockRevocation) {
             return Some((gather_locks(&self.context, partition, term).await, Vec::new()));
         }
         let others = self.context.hub.peers().into_keys().filter(|node| *node != self.node());

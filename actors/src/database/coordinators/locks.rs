@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{KeyLock, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, LockSpans, WhenBusy};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
 
@@ -50,7 +50,7 @@ pub(super) fn keep_locks(context: &Arc<NodeContext>) {
 /// The messages that repeat escalated locks. Below cluster version 12, also those that renew the leases of other locks.
 fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockAsk)> {
     let table = context.routes.borrow().table.clone();
-    let has_leases = context.cluster_version() < ClusterVersion::V12;
+    let has_leases = !context.cluster_version().has(Feature::LockRevocation);
     let held = &mut context.transactions.locking().held;
     held.follow(table.map());
     let due = held.leases().filter(|(.., spans)| has_leases || spans.is_some());
@@ -181,13 +181,12 @@ impl Database {
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         let routes = self.context.routes.borrow().clone();
-        let can_send = self.context.cluster_version() >= ClusterVersion::V9;
         let locate = |lock: &KeyLock| {
             if routes.table.is_forgotten(lock.key.keyspace()) {
                 return Err(trandb_replica::keyspace_dropped());
             }
             let partition = routes.table.map().partition_of(&lock.key).ok_or_else(no_map)?;
-            Ok((partition, routes.leader(partition).filter(|leader| can_send && *leader != self.node())))
+            Ok((partition, routes.leader(partition).filter(|leader| *leader != self.node())))
         };
         let places: Vec<(PartitionId, Executor)> =
             request.keys.iter().map(locate).collect::<Result<_, Error>>()?;

@@ -89,10 +89,6 @@ impl Actor for CoordinatorsActor {
                 find_deadlocks(context, call);
                 reply.send(());
             }
-            CoordinatorsMessage::HeldLocks((partition, term), reply) => {
-                let claims = context.transactions.locking().held.report(partition, term);
-                reply.send(claims.into_iter().map(|(lock, _)| lock).collect());
-            }
             CoordinatorsMessage::LockClaims((partition, term), reply) => {
                 let context = context.clone();
                 tokio::spawn(async move {

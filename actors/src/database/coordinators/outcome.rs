@@ -7,7 +7,6 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::txn::{ABORTED_BY_INQUIRY, TxnApplied, TxnOutcome, TxnStep};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, PartitionId, TxnId};
 
 /// How long until an undecided transaction is asked for again.
@@ -54,7 +53,7 @@ impl Database {
             });
             let Some((anchor, expires)) = held else {
                 // The successor of a retired partition may have decided it.
-                if known_anchor.is_none() && self.context().cluster_version() >= ClusterVersion::V5 {
+                if known_anchor.is_none() {
                     let state = self.current_state(request).await?;
                     if state.partitions.keys().any(|id| !asked.contains(id) && !state.layout.is_starting(*id))
                     {

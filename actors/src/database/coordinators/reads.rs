@@ -7,7 +7,6 @@ use crate::database::{Database, Range, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
 use tokio::time::Instant;
 use trandb_cluster::calls::{ReadTarget, SnapshotRead, SnapshotReadCall};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, Versioned};
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
 
@@ -80,7 +79,7 @@ impl Database {
         let context = self.context();
         let oracle = context.leader(PartitionId::SYSTEM).filter(|oracle| *oracle != context.node)?;
         let leads_all = partitions().into_iter().all(|partition| context.leader(partition) == Some(oracle));
-        (leads_all && context.cluster_version() >= ClusterVersion::V9).then_some(oracle)
+        leads_all.then_some(oracle)
     }
 
     /// None after any failure. The caller then reads in two steps, which find a new leader or report the error.

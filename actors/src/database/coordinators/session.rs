@@ -13,7 +13,7 @@ use std::sync::Arc;
 use trandb_backend::{SessionOp, SessionReply};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::txn::{Conflict, Coordinator, DEADLOCK, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
 use trandb_memory::{Charge, Exhausted};
 
@@ -67,7 +67,7 @@ impl Session {
         Self {
             keyspaces: SnapshotKeyspaces::new(&database, &core),
             queued: None,
-            expires_ms: (context.cluster_version() < ClusterVersion::V12)
+            expires_ms: (!context.cluster_version().has(Feature::TransactionLeases))
                 .then(|| context.uptime_ms() + TXN_LIFE_MS_MAX),
             is_running: false,
             survives_deadlock: false,

@@ -10,7 +10,6 @@ use tokio::task::JoinHandle;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::run::Tier;
 use trandb_cluster::txn::{Bounds, Coordinator, SpillFile, SpillJob, SpillPage, SpillRead};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error};
 use trandb_memory::Charge;
 use trandb_runtime::config::TxnConfig;
@@ -36,7 +35,7 @@ pub(super) fn spill_bytes(context: &NodeContext) -> Option<usize> {
         0 => context.memory.limit()? / MEMORY_SHARE,
         bytes => bytes,
     };
-    (context.cluster_version() >= ClusterVersion::V10).then_some(bytes as usize)
+    Some(bytes as usize)
 }
 
 /// The bounds of a transaction that can spill: only those that are configured.

@@ -16,7 +16,6 @@ use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Following, JobStep, replicated_name, staged_prefix};
 use trandb_cluster::keyspace::{KeyKind, NewKeyspace, Placement, SQL_CATALOG};
 use trandb_cluster::replication::{Baseline, ReplicationRequest, ReplicationResponse};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, wire};
 
 /// The pause before a resync starts again.
@@ -94,11 +93,7 @@ impl Standby<'_> {
         }
 
         let mut keyspaces = baseline.metadata.keyspaces.clone();
-        if self.version() >= ClusterVersion::V8 {
-            keyspaces
-                .iter_mut()
-                .for_each(|(id, keyspace)| keyspace.name = replicated_name(*id, &keyspace.name));
-        }
+        keyspaces.iter_mut().for_each(|(id, keyspace)| keyspace.name = replicated_name(*id, &keyspace.name));
         let names: BTreeMap<KeyspaceId, String> =
             keyspaces.iter().map(|(id, keyspace)| (*id, keyspace.name.clone())).collect();
         let catalog = names.iter().find(|(_, name)| *name == SQL_CATALOG).filter(|_| catalog_offset != 0);

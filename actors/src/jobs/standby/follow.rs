@@ -17,7 +17,6 @@ use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::metadata::MetadataChange;
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::txn::TxnWrite;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, Error, ErrorCode, NodeId, Timestamp};
 
 /// The interval at which the hold on the primary is moved.
@@ -97,8 +96,7 @@ impl Standby<'_> {
     /// Whether the standby began below cluster version 8 or in a switchover, and has yet to mirror its primary's users.
     fn lacks_primary_access(&self) -> bool {
         let state = self.run.context.system();
-        state.version() >= ClusterVersion::V8
-            && state.jobs.standby().is_some_and(|(_, job)| job.standby.primary_access.is_none())
+        state.jobs.standby().is_some_and(|(_, job)| job.standby.primary_access.is_none())
     }
 
     /// Only a baseline has all users. It is taken under another ID, because it would move this standby's hold.
@@ -114,10 +112,6 @@ impl Standby<'_> {
     async fn replay(&self, number: u64, change: Box<MetadataChange>) -> Result<(), Error> {
         let state =
             self.run.step(JobStep::Replay(number, change)).await.map_err(|error| match error.code {
-                ErrorCode::ConditionFailed if self.version() < ClusterVersion::V8 => Error::invalid(format!(
-                    "{}; the standby continues after `trandb cluster upgrade finalize`",
-                    error.message
-                )),
                 ErrorCode::ConditionFailed => Error::invalid(error.message),
                 _ => error,
             })?;

@@ -14,16 +14,15 @@ fn run(runner: &mut Runner, commands: &str) -> String {
 }
 
 /// `n1` leads, and its followers know all that it has committed.
-fn led(allows_unstamped: bool) -> Runner {
+fn led() -> Runner {
     let mut runner = Runner::default();
-    runner.allows_unstamped = allows_unstamped;
     run(&mut runner, "lead n1; pass 50; settle");
     runner
 }
 
 #[test]
 fn prepares_and_resolutions_request_no_timestamps() {
-    let mut runner = led(true);
+    let mut runner = led();
     let (txn, committed) = (at(0), at(500));
     let output = run(&mut runner, &format!("prepare n1 {txn} a; settle"));
     assert!(output.contains("Done(Prepared)") && !output.contains("wants timestamps"), "{output}");
@@ -40,16 +39,14 @@ fn prepares_and_resolutions_request_no_timestamps() {
 }
 
 #[test]
-fn a_prepare_takes_a_timestamp_before_the_upgrade_or_if_the_clock_is_far_off() {
-    for (allows_unstamped, txn) in [(false, at(0)), (true, at(60_000))] {
-        let output = run(&mut led(allows_unstamped), &format!("prepare n1 {txn} a"));
-        assert!(output.contains("wants timestamps") && !output.contains("writes entry"), "{output}");
-    }
+fn a_prepare_takes_a_timestamp_if_the_clock_is_far_off() {
+    let output = run(&mut led(), &format!("prepare n1 {} a", at(60_000)));
+    assert!(output.contains("wants timestamps") && !output.contains("writes entry"), "{output}");
 }
 
 #[test]
 fn a_prepare_overtakes_only_writes_of_other_keys() {
-    let mut runner = led(true);
+    let mut runner = led();
     let output = run(&mut runner, &format!("put n1 a=1; prepare n1 {} b; settle", at(0)));
     assert!(output.contains("answers #2: Step(Done(Prepared))"), "{output}");
 
@@ -61,7 +58,7 @@ fn a_prepare_overtakes_only_writes_of_other_keys() {
 
 #[test]
 fn a_write_waits_for_one_round_trip_to_a_distant_oracle() {
-    let mut runner = led(true);
+    let mut runner = led();
     for round in 0..5 {
         run(&mut runner, &format!("put n1 a=1; pass 10; stamp n1 {}; settle", at(round)));
     }
@@ -73,7 +70,7 @@ fn a_write_waits_for_one_round_trip_to_a_distant_oracle() {
 
 #[test]
 fn a_write_costs_four_messages_unless_a_follower_reads() {
-    let mut runner = led(true);
+    let mut runner = led();
     let output = run(&mut runner, &format!("put n1 a=1; stamp n1 {}; settle; pass 60; settle", at(0)));
     let messages = output.lines().filter(|line| line.contains(" to n"));
     let is_heartbeat = |line: &&str| line.contains("leads in term") || line.contains("follows in term");

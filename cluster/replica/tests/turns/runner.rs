@@ -47,7 +47,6 @@ struct Node {
 }
 
 pub(crate) struct Runner {
-    pub(crate) allows_unstamped: bool,
     nodes: BTreeMap<NodeId, Node>,
     /// From, to, what.
     sent: VecDeque<(NodeId, NodeId, GroupMessage)>,
@@ -91,7 +90,6 @@ impl Default for Runner {
         });
         let time = Duration::from_secs(1);
         Self {
-            allows_unstamped: false,
             nodes: nodes.into(),
             sent: VecDeque::new(),
             frozen: None,
@@ -187,7 +185,6 @@ impl Runner {
             lease: LEASE,
             exits: self.exits.clone(),
             catalog: Some(catalog()),
-            allows_unstamped: self.allows_unstamped,
             ..Now::default()
         };
         let node = self.at(id);

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::txn::Bounds;
-use trandb_cluster::version::ClusterVersion;
 use trandb_sql::state;
 use trandb_sql::value::Value;
 
@@ -51,7 +50,6 @@ pub(super) struct Batch {
     metadata: BTreeMap<Id, [String; 4]>,
     bytes: usize,
     bytes_max: usize,
-    version: ClusterVersion,
     /// Unknown until the first series are looked up.
     has_spans: Option<bool>,
     /// A span was added or extended, which happens about once an hour for each series.
@@ -78,14 +76,13 @@ fn series_bytes(labels: &Labels) -> usize {
 
 impl Batch {
     /// It also stays within the limits of a transaction.
-    pub(super) fn new(bounds: Bounds, version: ClusterVersion) -> Self {
+    pub(super) fn new(bounds: Bounds) -> Self {
         Self {
             series: BTreeMap::new(),
             samples: BTreeMap::new(),
             metadata: BTreeMap::new(),
             bytes: 0,
             bytes_max: BATCH_BYTES_MAX.min(bounds.ops.saturating_mul(LABEL_BYTES)).min(bounds.bytes / 2),
-            version,
             has_spans: None,
             has_changed_spans: false,
             has_unmeasured: false,
@@ -216,7 +213,7 @@ impl Batch {
         if self.has_spans != Some(false) {
             let mut found = spans::coverage(connection, series).await;
             if found.as_ref().is_err_and(|failed| failed.state == state::UNDEFINED_COLUMN) {
-                spans::add(connection, self.version).await;
+                spans::add(connection).await;
                 found = spans::coverage(connection, series).await;
             }
             if self.has_spans.is_none() && found.is_ok() {

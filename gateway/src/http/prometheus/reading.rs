@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
             }
             Ok(())
         };
-        selection.run(&mut self.connection, backend.cluster_version(), &mut take).await?;
+        selection.run(&mut self.connection, &mut take).await?;
         found.ids.sort_unstable();
         Ok(found)
     }

@@ -4,7 +4,6 @@ use super::connection::{Connection, Failed, TakeRow};
 use super::series::{Labels, json, timestamp};
 use super::spans;
 use std::ops::RangeInclusive;
-use trandb_cluster::version::ClusterVersion;
 use trandb_sql::state;
 use trandb_sql::value::Value;
 
@@ -43,15 +42,10 @@ impl Selection {
     }
 
     /// Passes on the ID and the labels of each series, and whether its span is infinite.
-    pub(super) async fn run(
-        &self,
-        connection: &mut Connection<'_>,
-        version: ClusterVersion,
-        take: TakeRow<'_>,
-    ) -> Result<(), Failed> {
+    pub(super) async fn run(&self, connection: &mut Connection<'_>, take: TakeRow<'_>) -> Result<(), Failed> {
         let mut result = self.with_spans(connection, take).await;
         if result.as_ref().is_err_and(|failed| failed.state == state::UNDEFINED_COLUMN) {
-            spans::add(connection, version).await;
+            spans::add(connection).await;
             result = self.with_spans(connection, take).await;
         }
         if result.as_ref().is_err_and(spans::are_missing) {

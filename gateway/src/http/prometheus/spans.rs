@@ -12,7 +12,6 @@ use super::series::{Id, id_in, timestamp, uuid};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::version::ClusterVersion;
 use trandb_sql::state;
 use trandb_sql::value::Value;
 
@@ -88,9 +87,8 @@ pub(super) fn are_missing(failed: &Failed) -> bool {
 }
 
 /// Tries to add the spans. If that fails, the user may not, or a concurrent request has added them.
-pub(super) async fn add(connection: &mut Connection<'_>, version: ClusterVersion) {
-    // The trigger would run for each sample that a node of an earlier release writes.
-    if version >= ClusterVersion::V8 && connection.script(include_str!("spans.sql")).await.is_ok() {
+pub(super) async fn add(connection: &mut Connection<'_>) {
+    if connection.script(include_str!("spans.sql")).await.is_ok() {
         measure(connection, UPGRADE_TIME).await;
     }
 }

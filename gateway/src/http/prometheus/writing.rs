@@ -102,7 +102,7 @@ pub(super) async fn store(
 ) -> Result<(), Failed> {
     validate(request)?;
 
-    let mut batch = Batch::new(backend.transaction_bounds(), backend.cluster_version());
+    let mut batch = Batch::new(backend.transaction_bounds());
     let mut fields = Fields::of_request(request);
     while let Some((tag, field)) = fields.next_field()? {
         match tag {

@@ -1,6 +1,6 @@
 //! The indexes and constraints in the record of a table.
 
-use super::{Catalog, IndexOptions, Object, ObjectId, OperatorClass, Table, is_default};
+use super::{IndexOptions, ObjectId, Table, is_default};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_types::value::Value;
@@ -85,26 +85,6 @@ impl Index {
             .chain(self.only_if)
             .chain(self.options.include.iter().copied())
     }
-}
-
-/// Names a constraint, an index or their extension that needs cluster version 11.
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    if let Object::Access(record) = object
-        && let super::AccessData::Database(database) = &record.data
-    {
-        return database.extensions.contains_key("btree_gist").then(|| "the extension btree_gist".to_owned());
-    }
-    let feature = object.as_table()?.indexes.iter().find_map(|index| {
-        let is_new = |at| index.options.is_btree_gist(at) || index.options.class(at) == OperatorClass::Range;
-        if index.is_exclusion() {
-            Some("an exclusion constraint")
-        } else if index.is_deferrable_primary {
-            Some("a deferrable primary key")
-        } else {
-            (0..index.columns.len()).any(is_new).then_some("a GiST index on a range or scalar")
-        }
-    });
-    feature.map(str::to_owned)
 }
 
 /// A column of an index.

@@ -96,8 +96,8 @@ pub const AVAILABLE: &[Extension] = &[
 ];
 
 impl Extension {
-    /// Whether it needs cluster version 7.
-    pub fn needs_data_models(&self) -> bool {
+    /// Whether its types and relations exist only while it is installed.
+    pub fn owns_its_objects(&self) -> bool {
         self.id >= POSTGIS.id
     }
 }

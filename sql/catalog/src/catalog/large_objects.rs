@@ -46,8 +46,3 @@ impl Catalog {
         keys.filter_map(|key| self.large_objects_in(key))
     }
 }
-
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    matches!(object, Object::Access(record) if matches!(record.data, AccessData::LargeObjects(_)))
-        .then(|| "large objects".to_owned())
-}

@@ -45,7 +45,6 @@ mod table;
 mod table_locks;
 mod triggers;
 mod types;
-mod version_gate;
 
 pub use collations::{
     C_COLLATION, Collation, DEFAULT_COLLATION, KeyOrder, Locale, Provider, is_bytewise, is_legacy_collation,

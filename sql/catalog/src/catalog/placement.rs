@@ -5,10 +5,6 @@ use crate::store::PolicyOptions;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    has_policy(object).then(|| "a placement policy".to_owned())
-}
-
 fn has_policy(object: &Object) -> bool {
     match object {
         Object::Table(table) => !PolicyOptions::of(&table.options).is_empty(),

@@ -4,8 +4,8 @@
 //! follows the table's changes like a check constraint.
 
 use super::{
-    AccessData, AccessRecord, Catalog, Column, DatabaseAccess, Index, Object, ObjectId, ReplicaIdentity,
-    RoleId, TEMPORARY, Table,
+    AccessData, AccessRecord, Catalog, Column, DatabaseAccess, Index, ObjectId, ReplicaIdentity, RoleId,
+    TEMPORARY, Table,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -318,18 +318,4 @@ impl Catalog {
         }
         Ok(())
     }
-}
-
-/// Names the feature of logical replication that a record uses.
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    let feature = match object {
-        Object::Table(table) if !table.publications.is_empty() => "a publication",
-        Object::Access(record) => match &record.data {
-            AccessData::Database(database) if !database.publications.is_empty() => "a publication",
-            AccessData::Role(role) if role.replicates => "the REPLICATION attribute",
-            _ => return None,
-        },
-        _ => return None,
-    };
-    Some(feature.to_owned())
 }

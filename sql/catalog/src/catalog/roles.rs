@@ -45,8 +45,6 @@ pub struct Roles {
     pub roles: BTreeMap<String, Vec<Grant>>,
     /// The privileges on SQL objects.
     pub acls: BTreeMap<Grantee, Acl>,
-    /// False in cluster version 1, which stores privileges as key-value grants.
-    pub supports_acls: bool,
 }
 
 impl Roles {

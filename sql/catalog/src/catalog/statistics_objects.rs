@@ -1,6 +1,6 @@
 //! The objects of `CREATE STATISTICS`. They are stored in the record of their table, but have their own schema and owner.
 
-use super::{Catalog, Object, ObjectId, RoleId, Table};
+use super::{Catalog, ObjectId, RoleId, Table};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -85,8 +85,4 @@ impl Catalog {
         let tables = self.marked_tables(super::Mark::StatisticsObjects);
         tables.flat_map(|table| table.statistics_objects.iter().map(move |object| (&**table, object)))
     }
-}
-
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    object.as_table()?.statistics_objects.first().map(|_| "extended statistics".to_owned())
 }

@@ -1,6 +1,6 @@
 //! Subscriptions. They are part of the record of their database, and need cluster version 11.
 
-use super::{AccessData, AccessRecord, Catalog, Object, ObjectId, RoleId};
+use super::{AccessData, AccessRecord, Catalog, ObjectId, RoleId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -100,9 +100,4 @@ impl Catalog {
         let records = self.access.shared.values();
         records.flat_map(|record| std::iter::repeat(record.subject()).zip(record.data.subscriptions()))
     }
-}
-
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    matches!(object, Object::Access(record) if !record.data.subscriptions().is_empty())
-        .then(|| "a subscription".to_owned())
 }

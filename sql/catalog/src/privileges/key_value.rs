@@ -1,14 +1,13 @@
 //! The privileges that key-value grants imply.
 //!
-//! A grant on all keyspaces, such as that of `reader`, covers all tables and sequences. Cluster version 1 has no access control lists, and
-//! stores `GRANT` as a key-value grant on `sql-TABLE` or on a sequence's key in the catalog. Such grants stay valid after an upgrade,
+//! A grant on all keyspaces, such as that of `reader`, covers all tables and sequences. Cluster version 1 had no access control lists, and
+//! stored `GRANT` as a key-value grant on `sql-TABLE` or on a sequence's key in the catalog. Such grants stay valid after an upgrade,
 //! until the next `GRANT` or `REVOKE` for their role converts them.
 
 use super::{Acl, Grant, Privileges};
 use crate::catalog::{BOOTSTRAP_ROLE, Catalog, Object, ObjectId};
 use crate::store::CATALOG;
 use std::collections::BTreeSet;
-use trandb_sql_types::error::{Result, SqlError};
 
 /// The key-value rights on data.
 pub(super) const DATA_RIGHTS: [&str; 4] = ["read", "scan", "write", "delete"];
@@ -119,31 +118,4 @@ pub fn without(grants: &[Grant], is_meant: impl Fn(ObjectId) -> bool) -> Vec<Gra
     }
     grants.retain(|grant| !grant.rights.is_empty());
     grants
-}
-
-/// The grant that stands for exactly these privileges in cluster version 1.
-///
-/// # Errors
-/// `0A000` if there is none.
-pub fn encode(object: &Object, privileges: Privileges) -> Result<Grant> {
-    let (keyspace, prefix, mapping) = match object {
-        Object::Table(table) => (format!("sql-{}", table.id), String::new(), &ON_TABLE),
-        Object::Sequence(sequence) => {
-            (CATALOG.to_owned(), format!("sequence/{}/", sequence.id), &ON_SEQUENCE)
-        }
-        other => return Err(needs_upgrade(&format!("a privilege on a {}", other.kind()))),
-    };
-
-    let held = mapping.iter().filter(|(_, part)| privileges.contains(*part));
-    let rights = held.flat_map(|(rights, _)| rights.iter().map(|&right| right.to_owned())).collect();
-    if implied(&rights, mapping) != privileges {
-        return Err(needs_upgrade("this combination of privileges"));
-    }
-    Ok(Grant { rights, keyspace: Some(keyspace), prefix })
-}
-
-/// The error for privileges that the cluster's version cannot store.
-pub fn needs_upgrade(what: &str) -> SqlError {
-    SqlError::unsupported(format!("until the cluster's upgrade is finalized, {what}"))
-        .hint("Run `trandb cluster upgrade finalize` once all nodes are upgraded.")
 }

@@ -152,14 +152,11 @@ pub enum Amendment {
     /// Count a keyspace as scanned at the statement's snapshot, for [`Self::ForbidWrites`].
     Observe(Arc<str>),
     /// Fail if the transaction has scanned a table, and another one has written to the table since. Writers must be locked out by now.
-    /// Where the table's history cannot be read, the commit checks that instead.
     ForbidWrites {
         /// The keyspace of the table's rows.
         rows: Arc<str>,
         /// Those of its indexes.
         indexes: Vec<Arc<str>>,
-        /// The keyspace of the rows is dropped after the commit: see `KvTransaction::close`.
-        closes: bool,
     },
 }
 

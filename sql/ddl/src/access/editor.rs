@@ -8,7 +8,7 @@ use trandb_sql_catalog::catalog::{
     PUBLIC_ROLE, Role, RoleId,
 };
 use trandb_sql_catalog::privileges::{
-    Acl, AclChange, Authority, Directory, Entry, Grantee, Privileges, Rights, RoleChange, key_value,
+    Acl, AclChange, Authority, Directory, Entry, Grantee, Privileges, Rights, RoleChange,
 };
 use trandb_sql_exec::kv::Database;
 use trandb_sql_expr::functions::Environment;
@@ -25,14 +25,9 @@ pub fn role_name<'a>(name: &'a str, authority: &'a Authority) -> &'a str {
 }
 
 /// The error for a statement that would write a record although [`Editor::has_catalog`] is false.
-pub fn needs_catalog(database: &dyn Database) -> SqlError {
-    match database.has_extended_catalog() {
-        true => SqlError::unsupported(
-            "combining these options with the session's own password or the first user's",
-        )
-        .hint("Use two statements. The first user must be an administrator."),
-        false => key_value::needs_upgrade("this use of a role"),
-    }
+pub fn needs_catalog() -> SqlError {
+    SqlError::unsupported("combining these options with the session's own password or the first user's")
+        .hint("Use two statements. The first user must be an administrator.")
 }
 
 /// The part of a schema change that concerns access. It reads and writes no rows.
@@ -135,7 +130,7 @@ impl Editor<'_> {
         let (Entry { record, role, .. }, directory) = (self.entry(name)?, self.directory());
         let grantee = match (record, role.name.clone()) {
             (Some(id), _) => return Ok(id),
-            _ if !self.has_catalog => return Err(needs_catalog(self.database)),
+            _ if !self.has_catalog => return Err(needs_catalog()),
             (_, name) if directory.cluster.users.contains_key(&name) => Grantee::User(name),
             (_, name) if directory.cluster.has(&name) => Grantee::Role(name),
             (_, name) => return Err(SqlError::unsupported(format!("changing the built-in role \"{name}\""))),

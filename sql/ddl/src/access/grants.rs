@@ -12,7 +12,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Grant, GrantObjects};
 
 /// A change to a list in the cluster. It converts the grantee's key-value grants, and removes its privileges on dropped objects.
-pub fn cluster_change(grantee: Grantee, roles: &Roles, catalog: &Catalog) -> AclChange {
+fn cluster_change(grantee: Grantee, roles: &Roles, catalog: &Catalog) -> AclChange {
     let listed = roles.acls.get(&grantee).into_iter().flatten();
     let dropped = listed.filter(|(id, _)| catalog.object(**id).is_none());
     let revoke = dropped.map(|(id, _)| (*id, Privileges::OF_TABLE | Privileges::OF_SEQUENCE)).collect();

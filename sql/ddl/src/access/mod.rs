@@ -14,7 +14,6 @@ mod targets;
 
 pub use authorize::authorize;
 pub use editor::{Editor, needs_catalog, role_name};
-pub use grants::cluster_change;
 pub use targets::{Requested, targets};
 
 use super::Schema;
@@ -32,7 +31,7 @@ impl Schema<'_> {
             catalog: &mut self.catalog,
             changed: &mut self.changed,
             notices: &mut self.notices,
-            has_catalog: self.database.has_extended_catalog(),
+            has_catalog: true,
         }
     }
 
@@ -70,9 +69,7 @@ impl Editor<'_> {
                     Err(SqlError::unsupported("a large object below cluster version 11"))
                 }
                 Access::ReassignOwned { roles, to } => self.reassign_owned(roles, to).await,
-                Access::DropOwned { .. } => {
-                    Err(trandb_sql_catalog::privileges::key_value::needs_upgrade("DROP OWNED"))
-                }
+                Access::DropOwned { .. } => Err(needs_catalog()),
             }
         })
     }

@@ -8,7 +8,7 @@ use trandb_sql_catalog::catalog::{
     AccessData, AccessRecord, AclItem, AclKind, BOOTSTRAP_ROLE, Object, ObjectAccess, ObjectId, PUBLIC,
     RoleId,
 };
-use trandb_sql_catalog::privileges::{Privileges, Rights, key_value};
+use trandb_sql_catalog::privileges::{Privileges, Rights};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Grant, Ident};
 
@@ -93,16 +93,13 @@ impl Editor<'_> {
     /// Resolves the role that is to own something. None: the owner stays, as it does with a warning if a dump names an unknown role.
     pub async fn new_owner(&mut self, name: &str) -> Result<Option<RoleId>> {
         let error = match self.entry(name) {
-            Ok(_) if self.has_catalog => {
+            Ok(_) => {
                 self.require_member(name)?;
                 return self.stored_id(name).await.map(Some);
             }
-            Ok(entry) if entry.is_predefined() || self.environment.authority.is_open() => return Ok(None),
-            Ok(entry) if Rights::of(entry.id, &self.directory()).owns_everything => return Ok(None),
-            Ok(_) => key_value::needs_upgrade("an owner that is not a superuser"),
             // The initial superuser of any PostgreSQL installation.
             Err(_) if name == "postgres" && self.rights().owns_everything => {
-                return Ok(self.has_catalog.then_some(BOOTSTRAP_ROLE));
+                return Ok(Some(BOOTSTRAP_ROLE));
             }
             Err(error) => error,
         };

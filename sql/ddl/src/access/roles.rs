@@ -4,7 +4,7 @@ use super::{Editor, role_name};
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 use trandb_sql_catalog::catalog::{BOOTSTRAP_ROLE, PUBLIC_ROLE, Role, SessionDefaults};
-use trandb_sql_catalog::privileges::{Entry, Rights, RoleChange, Roles, key_value};
+use trandb_sql_catalog::privileges::{Entry, Rights, RoleChange, Roles};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ident, RoleOptions, SetValue, SettingChange};
 use trandb_sql_types::types::Type;
@@ -140,9 +140,6 @@ impl Editor<'_> {
     }
 
     pub(super) async fn rename_role(&mut self, name: &str, to: &str) -> Result<()> {
-        if !self.database.has_version_11() {
-            return Err(key_value::needs_upgrade("renaming a role"));
-        }
         let (entry, directory, authority) =
             (self.entry(name)?, self.directory(), &self.environment.authority);
         let name = entry.role.name.as_str();
@@ -191,7 +188,7 @@ impl Editor<'_> {
     /// Passes `NOLOGIN` and `VALID UNTIL` on to the cluster. For an existing user it passes only those that the statement names, so that an
     /// attribute from before cluster version 8 keeps restricting only SQL.
     async fn restrict_login(&mut self, name: &str, options: &RoleOptions, is_new: bool) -> Result<()> {
-        if !self.database.has_version_8() || !self.directory().cluster.users.contains_key(name) {
+        if !self.directory().cluster.users.contains_key(name) {
             return Ok(());
         }
 
@@ -228,13 +225,7 @@ impl Editor<'_> {
             creates_databases: flag(options.create_db, old.creates_databases),
             creates_roles: flag(options.create_role, old.creates_roles),
             bypasses_row_security: flag(options.bypass_rls, old.bypasses_row_security),
-            // Earlier releases accept it for a superuser, and cannot store it.
-            replicates: flag(
-                options
-                    .replication
-                    .filter(|_| self.database.has_version_11() || options.superuser != Some(true)),
-                old.replicates,
-            ),
+            replicates: flag(options.replication, old.replicates),
             no_inherit: options.inherit.map_or(old.no_inherit, |inherit| !inherit),
             no_login: is_user && !options.login.unwrap_or(could_log_in),
             valid_until,

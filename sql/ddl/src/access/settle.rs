@@ -91,7 +91,7 @@ impl Editor<'_> {
             _ => before.object(object.id()).is_none(),
         };
         let new = self.changed_in(self.catalog).into_iter().filter(is_new);
-        for object in new.filter(|_| self.has_catalog).cloned().collect::<Vec<_>>() {
+        for object in new.cloned().collect::<Vec<_>>() {
             let owner = match (&object, named_owner) {
                 (_, Some(owner)) => owner,
                 (Object::Sequence(sequence), _)

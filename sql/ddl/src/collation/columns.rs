@@ -4,7 +4,6 @@ use crate::Schema;
 use crate::table::plain_column;
 use trandb_sql_catalog::catalog::{
     Column, Index, KeyOrder, ObjectId, OperatorClass, PartitionStrategy, Table, TypeReference,
-    is_legacy_collation,
 };
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::plan::{Derivation, Expr};
@@ -23,13 +22,13 @@ impl Schema<'_> {
         written.map_or(Ok(None), |name| Binder::new(self.environment, Vec::new()).collation_for(name, ty))
     }
 
-    /// Returns a collation unless it is implied. Below cluster version 11 the bytewise ones are alike, and only tables can store them.
+    /// Returns a collation unless it is implied.
     pub(crate) fn stored_collation(
         &self,
         collation: Option<ObjectId>,
         implied: ObjectId,
     ) -> Option<ObjectId> {
-        collation.filter(|id| *id != implied && (self.database.has_version_11() || !is_legacy_collation(*id)))
+        collation.filter(|id| *id != implied)
     }
 
     /// A base type or the type of an attribute, with its `COLLATE` clause.
@@ -45,12 +44,10 @@ impl Schema<'_> {
         Ok(TypeReference { collation, ..TypeReference::new((ty, modifier)) })
     }
 
-    /// Gives a column a collation, or that of its type. Below cluster version 6 a bytewise one cannot be stored.
+    /// Gives a column a collation, or that of its type.
     pub(crate) fn set_collation(&self, column: &mut Column, collation: Option<ObjectId>) {
         let implied = self.catalog.type_collation(column.ty(), column.modifier());
-        column.collation = collation.filter(|id| {
-            *id != implied && (self.database.has_extended_catalog() || !is_legacy_collation(*id))
-        });
+        column.collation = collation.filter(|id| *id != implied);
         column.collator = self.catalog.collator(collation.unwrap_or(implied), column.ty());
     }
 

@@ -129,7 +129,7 @@ impl Schema<'_> {
         index: &Index,
         create: &ast::CreateIndex,
     ) -> Result<IndexOptions> {
-        let mut method = options::method_of(create)?;
+        let method = options::method_of(create)?;
         let mut classes = Vec::with_capacity(create.keys.len());
         for (key, part) in create.keys.iter().zip(table.parts(index)) {
             key.operator_class.as_ref().map(|class| self.catalog.object_name(class)).transpose()?;
@@ -145,13 +145,7 @@ impl Schema<'_> {
                 return Err(options::no_gist_class(part.ty).hint("Run CREATE EXTENSION btree_gist."));
             }
         }
-        // Below cluster version 6, a plain B-tree stands in for a hash index and for the pattern classes.
-        let is_plain =
-            matches!(method, IndexMethod::Btree | IndexMethod::Hash) && !self.database.has_extended_catalog();
-        if is_plain {
-            method = IndexMethod::Btree;
-        }
-        if is_plain || classes.iter().all(|class| *class == OperatorClass::Scalar) {
+        if classes.iter().all(|class| *class == OperatorClass::Scalar) {
             classes.clear();
         }
         Ok(IndexOptions {
@@ -199,10 +193,10 @@ impl Schema<'_> {
     /// A hidden column that always has the value of an expression.
     pub(super) fn computed_column(&self, table: &mut Table, expr: &Expr) -> Result<u32> {
         let kind = Stored::OfRow(table);
-        let mut text = kind.define(&expr.without_parens().to_string(), self.environment)?;
-        if self.database.has_version_8() {
-            text = kind.with_function_ids(&text, self.environment);
-        }
+        let text = kind.with_function_ids(
+            &kind.define(&expr.without_parens().to_string(), self.environment)?,
+            self.environment,
+        );
         if let Some(column) = table
             .columns
             .iter()

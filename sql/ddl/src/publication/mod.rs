@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::publications::{ChangeLog, Operation, Publication, missing_publication};
 use trandb_sql_catalog::catalog::{AclKind, RoleId};
 use trandb_sql_catalog::privileges::{Privileges, Rights};
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterPublication, NamedOption, PublicationStatement};
 
@@ -77,9 +78,6 @@ impl Schema<'_> {
     }
 
     async fn new_publication(&mut self, name: &str, all_tables: bool) -> Result<Publication> {
-        if !self.database.has_version_11() {
-            return Err(SqlError::unsupported("a publication below cluster version 11"));
-        }
         self.environment.authority.require_on_database(Privileges::CREATE, &self.catalog)?;
         self.require_free_publication_name(name)?;
         let mut editor = self.editor();
@@ -179,7 +177,7 @@ impl Editor<'_> {
         let key = self.catalog.own_database_key();
         let mut database = self.database_access(key);
         database.change_log = match database.change_log {
-            ChangeLog::Off if !self.database.has_version_12() => ChangeLog::Off,
+            ChangeLog::Off if !self.database.has_feature(Feature::ChangeLog) => ChangeLog::Off,
             // Slots may be decoding the rows of writers that log nothing.
             ChangeLog::Off if !database.publications.is_empty() => ChangeLog::Starting,
             ChangeLog::Starting => ChangeLog::Starting,

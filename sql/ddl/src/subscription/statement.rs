@@ -4,7 +4,7 @@ use super::options::Options;
 use super::require_free_name;
 use crate::errors::fail;
 use trandb_sql_catalog::catalog::subscriptions::Subscription;
-use trandb_sql_exec::kv::Database;
+use trandb_sql_exec::kv::{Database, Feature};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ident, SubscriptionAction, SubscriptionStatement};
@@ -41,13 +41,11 @@ impl SubscriptionChange {
     ) -> Result<Option<Self>> {
         let Environment { authority, catalog, .. } = environment;
         let (name, options) = (&statement.name.name, Options::of(statement)?);
-        if !database.has_version_11() {
-            let error = SqlError::new(state::FEATURE_NOT_SUPPORTED, "subscriptions need cluster version 11");
-            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
-        }
         let is_given = |option: &&str| options.find(option).is_some();
-        if let Some(option) =
-            ["origin", "disable_at_lsn"].into_iter().find(is_given).filter(|_| !database.has_version_12())
+        if let Some(option) = ["origin", "disable_at_lsn"]
+            .into_iter()
+            .find(is_given)
+            .filter(|_| !database.has_feature(Feature::SubscriptionOrigins))
         {
             let error =
                 SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("{option} needs cluster version 12"));

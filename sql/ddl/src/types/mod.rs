@@ -61,8 +61,7 @@ impl Schema<'_> {
 
     fn put_type(&mut self, mut own: UserType) {
         if self.catalog.user_type(own.id).is_none_or(|old| old.name != own.name) {
-            own.yields_to_built_in = self.database.has_extended_catalog()
-                && Type::named(&own.name).is_some_and(|ty| !ty.needs_version_11());
+            own.yields_to_built_in = Type::named(&own.name).is_some_and(|ty| !ty.needs_version_11());
         }
         self.put(Object::Type(Arc::new(own)));
     }

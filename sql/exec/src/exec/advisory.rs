@@ -5,7 +5,6 @@ use crate::locks::{Level, Numbers, Scope, blocking_pids};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::privileges::key_value::needs_upgrade;
 use trandb_sql_catalog::store::{AdvisoryMode, CATALOG, LockMode, LockTarget, LockTimeout, Reading};
 use trandb_sql_expr::plan::{LockFunction, LockWait};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -74,7 +73,7 @@ impl Exec<'_> {
         wait: LockWait,
     ) -> Result<bool> {
         self.check()?;
-        let new_scope = self.advisory_scope(mode)?;
+        let new_scope = self.advisory_scope()?;
         let held = self.locks.held(&numbers).await;
         let scope = held.map_or(new_scope, |(scope, _)| scope);
         let request = Request { numbers, scope, mode, level, is_upgrade: held.is_some() };
@@ -99,13 +98,7 @@ impl Exec<'_> {
         waited.map(|()| true)
     }
 
-    fn advisory_scope(&self, mode: AdvisoryMode) -> Result<Scope> {
-        if !self.database.has_version_8() {
-            let is_exclusive = mode == AdvisoryMode::Exclusive;
-            return is_exclusive
-                .then_some(Scope::Cluster)
-                .ok_or_else(|| needs_upgrade("a shared advisory lock"));
-        }
+    fn advisory_scope(&self) -> Result<Scope> {
         let catalog = &self.environment.catalog;
         if catalog.database_name() == trandb_sql_types::DATABASE {
             return Ok(Scope::BuiltInDatabase);

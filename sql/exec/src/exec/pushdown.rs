@@ -7,14 +7,11 @@ use super::{Exec, Operator, Outer, place_of};
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
 use trandb_sql_catalog::stored::RowReader;
-use trandb_sql_expr::functions::{has_constrained_members, is_version_7_name, is_version_11_name};
-use trandb_sql_expr::plan::{
-    Aggregate, AggregateKind, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test,
-};
+use trandb_sql_expr::functions::has_constrained_members;
+use trandb_sql_expr::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
 use trandb_sql_expr::pushdown::{Fragment, Parent, Step};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::types::Type;
 
 /// Rows that a table is expected to have at least. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
@@ -22,33 +19,6 @@ const ROWS_MIN: f64 = 2000.0;
 /// Whether a type reaches another node incompletely: without enum labels, or without the fields of an anonymous record.
 fn is_opaque(ty: Type) -> bool {
     ty.contains(&|ty| matches!(ty, Type::Enum(_)) || ty.is_anonymous_record() || ty.is_catalog_name())
-}
-
-/// Whether nodes below cluster version 6 cannot compute something.
-fn is_extended(part: &Expr) -> bool {
-    let is_special = |value: &Value| matches!(value, Value::Numeric(number) if !number.is_finite());
-    part.ty.contains(&Type::is_extended)
-        || match &part.kind {
-            Kind::Call { function, .. } | Kind::Quantified { test: Test::Call(function), .. } => {
-                function.is_extended()
-            }
-            Kind::Const(Value::Array(array)) => array.elements.iter().any(is_special),
-            Kind::Const(value) => is_special(value),
-            // They know no field restrictions.
-            Kind::Cast { .. } => {
-                part.ty.contains(&|ty| ty == Type::Interval) && part.modifier != Modifier::NONE
-            }
-            _ => false,
-        }
-}
-
-fn needs_version_7(part: &Expr) -> bool {
-    matches!(&part.kind, Kind::Call { function, .. } if is_version_7_name(function.name))
-}
-
-fn needs_version_11(part: &Expr) -> bool {
-    part.ty.contains(&Type::needs_version_11)
-        || matches!(&part.kind, Kind::Call { function, .. } if function.applies_collation() || is_version_11_name(function.name))
 }
 
 /// Whether something can only be computed where the query runs.
@@ -102,15 +72,7 @@ pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
         let Kind::Param(number) = part.kind else { return None };
         Some(Expr { kind: Kind::Const(exec.params.get(number)?.clone()), ..part.clone() })
     });
-    let (has_version_6, has_version_7) =
-        (exec.database.has_extended_catalog(), exec.database.has_data_models());
-    let has_version_11 = exec.database.has_version_11();
-    let is_too_new = |part: &Expr| {
-        !has_version_6 && is_extended(part)
-            || !has_version_7 && needs_version_7(part)
-            || !has_version_11 && needs_version_11(part)
-    };
-    (!known.any(&mut |part| is_bound(part) || is_too_new(part))).then_some(known)
+    (!known.any(&mut is_bound)).then_some(known)
 }
 
 pub(super) fn all_portable<'e>(
@@ -193,7 +155,7 @@ impl<'p> Pipeline<'p> {
     /// Moves the steps into a fragment.
     pub(super) fn take_fragment(&mut self, groups: Option<Groups>, exec: &Exec<'_>) -> Result<Arc<Fragment>> {
         let (scan, mut reader) = (self.nodes.scan, reader_of(self.nodes.scan)?);
-        if !scan.unused.is_empty() && exec.database.has_version_10() {
+        if !scan.unused.is_empty() {
             reader.unused.clone_from(&scan.unused);
         }
         Ok(Arc::new(Fragment {
@@ -236,9 +198,7 @@ fn reader_of(scan: &Scan) -> Result<RowReader> {
 fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
     let mut aggregates = grouping.aggregates.clone();
     for aggregate in &mut aggregates {
-        let is_too_new =
-            matches!(aggregate.kind, AggregateKind::ByTime { .. }) && !exec.database.has_data_models();
-        if is_too_new || !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
+        if !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
             return None;
         }
         aggregate.args = all_portable(&aggregate.args, exec)?;

@@ -61,7 +61,7 @@ pub fn log_change<'f>(
     if database.is_planted(Fault::CatalogLogOmitsChanges) {
         changed.retain(|id| base.object(*id).is_none());
     }
-    let entry = (database.has_version_10() && changed.len() <= CHANGED_MAX).then(|| Entry {
+    let entry = (changed.len() <= CHANGED_MAX).then(|| Entry {
         version: base.version + 1,
         tag: database.random().max(1),
         previous: base.tag().unwrap_or(0),

@@ -174,10 +174,6 @@ pub trait Counters: Send + Sync {
     fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
         Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
     }
-    /// Whether `setval` on every node changes the guard first, as [`Self::add_guarded`] requires.
-    fn can_add_guarded(&self) -> bool {
-        true
-    }
     /// Starts an addition in the background. The future returns the sum, or None if the addition was refused or its outcome is unknown.
     fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>>;
     /// Passes a request to [`Sequences::serve`](crate::sequences::Sequences::serve) on the node that leads a counter. None unless that is another
@@ -237,22 +233,34 @@ pub trait CatalogInvalidation: Send + Sync {
     fn wait_for_commits(&self) -> BoxFuture<'static, ()>;
 }
 
+/// What the previous release lacks in SQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    /// Commits validate their locks, and a table's record lists its lock holders.
+    ValidatedLocks,
+    /// Schema changes lock their tables and commit atomically, and online ones keep their additions hidden.
+    AtomicSchemaChanges,
+    /// Regular expressions, casts and stemmers give PostgreSQL's results.
+    CorrectedFunctions,
+    /// Sequences can be in strict order.
+    OrderedSequences,
+    /// Published tables log their changes in order, with logical messages.
+    ChangeLog,
+    /// The subscription options `origin` and `disable_at_lsn`.
+    SubscriptionOrigins,
+}
+
+impl Feature {
+    /// The first cluster version that has it.
+    pub const fn since(self) -> u32 {
+        12
+    }
+}
+
 /// The features that the cluster version permits.
 pub trait VersionGates: Send + Sync {
-    /// Whether all nodes understand the catalog fields of cluster version 2.
-    fn is_upgraded(&self) -> bool;
-    /// Whether all nodes understand the objects, types and functions of cluster version 6.
-    fn has_extended_catalog(&self) -> bool;
-    /// Whether all nodes understand those of cluster version 7: graphs, spatial data, time series and automatic indexes.
-    fn has_data_models(&self) -> bool;
-    /// Whether all nodes understand the records, messages and plan fragments of cluster version 8.
-    fn has_version_8(&self) -> bool;
-    /// Whether all nodes understand the formats of cluster version 10.
-    fn has_version_10(&self) -> bool;
-    /// Whether all nodes understand the records, types and functions of cluster version 11.
-    fn has_version_11(&self) -> bool;
-    /// Whether all nodes understand the records, messages and functions of cluster version 12.
-    fn has_version_12(&self) -> bool;
+    /// Whether all nodes understand a feature's records and messages.
+    fn has_feature(&self, feature: Feature) -> bool;
 }
 
 /// Privileges, roles and the audit log. No method has a default, so an implementation cannot skip one by omission.

@@ -15,11 +15,6 @@ use trandb_sql_types::error::{Result, SqlError, state};
 /// Selects the large values to load, by the position of their row and the number of their column.
 pub type WantedInRows<'a> = &'a (dyn Fn(usize, u32) -> bool + Sync);
 
-/// The salt of [`trandb_sql_catalog::large::split`].
-pub fn salt(database: &dyn Database) -> Option<u64> {
-    database.has_version_10().then(|| database.random())
-}
-
 /// The writes of an encoded row: the row first, then its large values.
 pub fn puts_of(
     table: &Table,

@@ -16,9 +16,9 @@ pub mod subscriptions;
 mod transaction;
 
 pub use database::{
-    AccessControl, BatchInFlight, CatalogInvalidation, ClusterSessions, Counters, Database, GuardedAdd,
-    Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, counter_value,
-    repeat_if_unknown,
+    AccessControl, BatchInFlight, CatalogInvalidation, ClusterSessions, Counters, Database, Feature,
+    GuardedAdd, Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
+    counter_value, repeat_if_unknown,
 };
 pub use epoch::CatalogEpoch;
 pub use fault::Fault;

@@ -10,7 +10,7 @@
 //! taken one and released it.
 
 use super::advisory_keys::{Numbers, Scope};
-use crate::kv::{CatalogEpoch, Database, KvTransaction, lost_locks};
+use crate::kv::{CatalogEpoch, Database, Feature, KvTransaction, lost_locks};
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
@@ -363,7 +363,7 @@ impl Locks {
     /// Fails once if locks turn out to be lost.
     pub async fn verify(&self, database: &dyn Database) -> Result<()> {
         let (epoch, mut all) = (database.catalog_epoch(), self.state.lock().await);
-        if database.has_version_12() || !all.verified.covers(epoch) {
+        if database.has_feature(Feature::ValidatedLocks) || !all.verified.covers(epoch) {
             all.verify(false).await?;
             all.verified = epoch;
         }

@@ -13,8 +13,6 @@ pub(crate) type Numbers = Vec<i64>;
 /// The sessions that a lock excludes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Scope {
-    /// Those of all databases.
-    Cluster,
     /// Those of the built-in database.
     BuiltInDatabase,
     /// Those of another database.
@@ -32,7 +30,6 @@ impl Scope {
         let common = key("advisory", numbers);
         let mode = if mode == AdvisoryMode::Shared { LockMode::Share } else { LockMode::Update };
         match self {
-            Self::Cluster => vec![(common, LockMode::Exclusive)],
             Self::BuiltInDatabase => vec![(common, mode)],
             Self::Database(id) => {
                 vec![(common, LockMode::KeyShare), (key(&format!("advisory-{id}"), numbers), mode)]
@@ -43,7 +40,7 @@ impl Scope {
     /// The key that the first waiter holds, and for which the others wait. Without it, shared locks would overtake an exclusive waiter.
     pub(crate) fn queue(self, numbers: &[i64]) -> Bytes {
         match self {
-            Self::Cluster | Self::BuiltInDatabase => key("advisory-queue", numbers),
+            Self::BuiltInDatabase => key("advisory-queue", numbers),
             Self::Database(id) => key(&format!("advisory-queue-{id}"), numbers),
         }
     }

@@ -4,7 +4,6 @@ use super::transaction::row_checksum;
 use crate::kv::Database;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Excluded, ObjectId};
-use trandb_sql_catalog::privileges::key_value::needs_upgrade;
 use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState, WeakLock};
 use trandb_sql_types::error::Result;
 
@@ -13,9 +12,6 @@ const AWAITED: u8 = 128;
 
 /// The process IDs of the sessions that keep a session from acquiring a lock, in ascending order.
 pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<BTreeSet<i32>> {
-    if !database.has_version_8() {
-        return Err(needs_upgrade("pg_blocking_pids"));
-    }
     // The waits of a forwarded statement are known only to its leader, so the session's own entry cannot rule them out.
     let may_wait = |session: Activity| {
         session.state == SessionState::Active

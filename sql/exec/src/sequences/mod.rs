@@ -333,7 +333,7 @@ impl Sequences {
     async fn release_here(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
         self.follow_counters(database);
         self.settle(sequence).await;
-        if !database.can_add_guarded() || self.with_cache(sequence, |cache| cache.tail()).is_none() {
+        if self.with_cache(sequence, |cache| cache.tail()).is_none() {
             return Ok(());
         }
 
@@ -460,7 +460,7 @@ impl Sequences {
 
 /// Starts to allocate the next block in the background, if it is time for that.
 fn prefetch(cache: &mut Cache, sequence: &Sequence, now_ms: u64, database: &dyn Database) {
-    let Some(generation) = cache.version.1.filter(|_| database.can_add_guarded()) else { return };
+    let Some(generation) = cache.version.1 else { return };
     let Some(count) = cache.begin_prefetch(sequence, now_ms) else { return };
     let (by, guard) = (sequence.increment * count, (generation_key(sequence), generation));
     let added = database.add_guarded(GuardedAdd { key: counter_key(sequence), by, from: None, guard });

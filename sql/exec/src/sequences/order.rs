@@ -1,6 +1,6 @@
 //! Decides whether the sequences of a database rise in real time across nodes.
 
-use crate::kv::Database;
+use crate::kv::{Database, Feature};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, PUBLIC};
@@ -29,7 +29,7 @@ impl Order {
         let tables = catalog.permanent_tables().take(SAMPLED_TABLES_MAX);
         if !database.is_distributed() {
             Self::SingleNode
-        } else if !database.has_version_12() {
+        } else if !database.has_feature(Feature::OrderedSequences) {
             Self::Upgrading
         } else if catalog.has_strict_sequences() {
             Self::Required

@@ -4,7 +4,7 @@
 
 use super::cache::{Draw, Grant};
 use super::{Position, Sequences, counter_key, may_be_strict};
-use crate::kv::Database;
+use crate::kv::{Database, Feature};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ pub(super) async fn ask_leader(
     request: Request,
     database: &dyn Database,
 ) -> Option<Response> {
-    if !may_be_strict(sequence) || !database.has_version_12() {
+    if !may_be_strict(sequence) || !database.has_feature(Feature::OrderedSequences) {
         return None;
     }
     let sent = database.ask_counter_leader(&counter_key(sequence), &|| {

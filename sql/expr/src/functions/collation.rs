@@ -63,7 +63,7 @@ pub(crate) fn internal(name: &str) -> &'static Function {
 }
 
 impl Function {
-    /// Whether it applies a collation. It then needs cluster version 11.
+    /// Whether it applies a collation.
     pub fn applies_collation(&self) -> bool {
         INTERNAL.as_ptr_range().contains(&std::ptr::from_ref(self))
     }

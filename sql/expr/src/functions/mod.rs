@@ -81,7 +81,7 @@ pub use cast::{
     with_object_names,
 };
 pub use environment::{Environment, Introspection};
-pub use legacy::{is_legacy_name, is_version_7_name, is_version_11_name};
+pub use legacy::is_legacy_name;
 pub(crate) use like::LikePattern;
 use registry::named;
 pub use registry::{Extensions, all, register, rows_named};

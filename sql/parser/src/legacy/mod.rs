@@ -56,8 +56,6 @@ struct Reader<'f, T> {
     is_supported: fn(&T) -> bool,
     /// The bytes that may still be parsed again.
     budget: usize,
-    /// Whether a statement has got the release's reading.
-    has_translated: bool,
 }
 
 impl<T> Reader<'_, T> {
@@ -90,7 +88,6 @@ impl<T> Reader<'_, T> {
             (None, Ok(value)) => return Ok(value),
             (None, Err(error)) => read(text, &[]).ok_or(error)?,
         };
-        self.has_translated = true;
         Ok(value)
     }
 }
@@ -107,14 +104,7 @@ fn is_mistyped_delete(statement: &str) -> bool {
 
 /// Reads one query or expression, whose first `origin` bytes are not the client's.
 pub(crate) fn single<T>(text: &str, origin: usize, dialect: Dialect, lower: Lower<'_, T>) -> Result<T> {
-    let mut reader = Reader {
-        origin,
-        dialect,
-        lower,
-        is_supported: |_| true,
-        budget: REPARSED_BYTES_MAX,
-        has_translated: false,
-    };
+    let mut reader = Reader { origin, dialect, lower, is_supported: |_| true, budget: REPARSED_BYTES_MAX };
     match reader.as_postgres(text, 0) {
         (result, true) => result,
         (first, false) => reader.as_release(text, 0, first),
@@ -127,16 +117,14 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
         !script.statements.iter().any(|(statement, _)| matches!(statement, Statement::Unsupported(_)))
     };
     let budget = REPARSED_BYTES_MAX.min(REPARSED_BYTES_MIN + 16 * text.len());
-    let mut reader =
-        Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget, has_translated: false };
+    let mut reader = Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget };
     let whole = match reader.as_postgres(text, 0) {
         (result, true) => return result,
         (whole, false) => whole,
     };
 
     let ranges = statement_ranges(text);
-    let (mut all, mut has_legacy) =
-        (Script { statements: Vec::new(), long_names: Vec::new(), has_legacy_syntax: false }, false);
+    let (mut all, mut has_legacy) = (Script { statements: Vec::new(), long_names: Vec::new() }, false);
     for range in &ranges {
         let (statement, start) = (&text[range.clone()], range.start);
         let (first, is_final) = match &whole {
@@ -160,7 +148,6 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
         all.statements.extend(script.statements.into_iter().map(|(statement, _)| (statement, range.clone())));
         all.long_names.extend(script.long_names);
     }
-    all.has_legacy_syntax = reader.has_translated;
     // An unterminated comment is part of no statement.
     let rest = ranges.last().map_or(0, |last| last.end);
     if repair::parse(&text[rest..], 0).is_ok() { Ok(all) } else { whole }

@@ -37,7 +37,6 @@ impl Reader<'_, Script> {
     ) -> Result<Script> {
         let was_refused = first.is_err();
         if was_refused && let Some(script) = self.completed(text, start) {
-            self.has_translated = true;
             return Ok(script);
         }
         let mut script = self.as_release(text, start, first)?;

@@ -1,11 +1,8 @@
 //! Derives the dependencies of stored definitions by binding their text.
 
-mod version_gate;
+mod new_built_ins;
 
-pub use version_gate::{
-    later_built_in, names_function_by_id, version_7_function, version_8_forms, version_8_function,
-    version_11_function, version_12_function,
-};
+pub use new_built_ins::new_built_in;
 
 use super::stored::Stored;
 use std::borrow::Cow;

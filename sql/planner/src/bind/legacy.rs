@@ -96,7 +96,6 @@ impl Binder<'_> {
             let second = bind();
             // A missing privilege is a matter of the user, and not of the reading.
             if !second.as_ref().is_err_and(|error| error.state() != state::INSUFFICIENT_PRIVILEGE) {
-                self.has_legacy_form.set(true);
                 result = second;
             }
         }
@@ -174,7 +173,6 @@ impl Binder<'_> {
         if bound.ty != Type::Int4 || !is_constant() || !overflows() {
             return Ok(bound);
         }
-        self.has_legacy_form.set(true);
         let args = args.iter().map(|arg| self.implicit(arg.clone(), Type::Int8)).collect::<Result<_>>()?;
         self.call_bound(function.name, args)
     }

@@ -132,9 +132,6 @@ pub struct Binder<'a> {
     /// The whole text is a stored definition, whose values must be the same in all sessions.
     ignores_output_style: bool,
     reading: Cell<legacy::Reading>,
-    /// The text has got a meaning of release 7e9e899.
-    has_legacy_form: Cell<bool>,
-    reads_xmin: Cell<bool>,
     /// The statement reads a view with the positions of replication slots.
     reads_slots: Cell<bool>,
     row_markers: Cell<row_markers::RowMarkers>,
@@ -183,8 +180,6 @@ impl<'a> Binder<'a> {
             is_stored: Cell::new(false),
             ignores_output_style: false,
             reading: Cell::default(),
-            has_legacy_form: Cell::new(false),
-            reads_xmin: Cell::new(false),
             reads_slots: Cell::new(false),
             row_markers: Cell::default(),
             has_gapfill: Cell::new(false),

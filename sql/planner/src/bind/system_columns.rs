@@ -119,7 +119,6 @@ impl<'a> Binder<'a> {
         fields.iter().take(table.columns.len()).try_for_each(Field::check_readable)?;
 
         if name == XMIN {
-            self.reads_xmin.set(true);
             let visible = (0..table.columns.len()).filter(|place| table.columns[*place].is_visible());
             return self.call_bound("::xmin", version.into_iter().chain(visible.map(column)).collect());
         }

@@ -377,8 +377,7 @@ impl<'a> Paths<'a> {
             if table.compression().is_some() && table.time_place() != Some(column.0) {
                 return false;
             }
-            let can_scan = needed == Direction::Forward || self.estimator.options.can_scan_backward;
-            if !can_scan || key.nulls_first != key.descending && self.may_be_null(column.0) {
+            if key.nulls_first != key.descending && self.may_be_null(column.0) {
                 return false;
             }
             direction = Some(needed);

@@ -36,8 +36,6 @@ use trandb_sql_types::value::Value;
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     pub disabled: RuleSet,
-    /// All nodes support reverse scans.
-    pub can_scan_backward: bool,
     /// Reads may have to cross the network.
     pub is_distributed: bool,
     /// Automatic indexes may be read: the caller checks their [`markers`](trandb_sql_catalog::index::markers) before it runs the plan.

@@ -10,7 +10,6 @@ use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use trandb_backend::{Backend, RequestContext};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, NodeId, Timestamp};
 use trandb_sql::Result;
@@ -55,11 +54,11 @@ fn request_of(range: &Range, at: Timestamp) -> ScanRequest {
 /// Returns the first page of each range.
 pub(super) async fn scan_all(source: &Source, ranges: Vec<Range>, at: Timestamp) -> Result<Vec<Page>> {
     let mut pages: Vec<Page> = ranges.iter().map(|_| Page::default()).collect();
-    let (own, may_send) = (source.backend.node(), source.backend.cluster_version() >= ClusterVersion::V7);
+    let own = source.backend.node();
     let mut by_leader: BTreeMap<Option<NodeId>, (Vec<usize>, Vec<Range>)> = BTreeMap::new();
     for (position, range) in ranges.into_iter().enumerate() {
         let leader = match source.backend.placed(&request_of(&range, at)).as_deref() {
-            Ok([(_, leader)]) => leader.filter(|leader| may_send || *leader == own),
+            Ok([(_, leader)]) => *leader,
             _ => None,
         };
         by_leader.entry(leader).or_default().extend([(position, range)]);

@@ -8,7 +8,6 @@ use std::time::Duration;
 use tokio::time::timeout;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, WriteOutcome};
-use trandb_cluster::version::ClusterVersion;
 use trandb_sql::Result;
 use trandb_sql::kv::{Counters, GuardedAdd, KvTransaction, counter_value};
 use trandb_sql::store::{CATALOG, Once, Reading};
@@ -64,10 +63,6 @@ impl Counters for Source {
         Box::pin(async move {
             counter_value(store.get(&CATALOG.into(), key, Reading::Snapshot).await?.as_deref())
         })
-    }
-
-    fn can_add_guarded(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V9
     }
 
     fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>> {

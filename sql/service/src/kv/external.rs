@@ -61,8 +61,8 @@ impl CatalogSnapshot for Snapshot {
         self.0.database_keyspaces()
     }
 
-    fn later_feature(&self, version: u32, keys: &[Bytes]) -> Option<(String, u32)> {
-        self.0.later_feature(version, keys)
+    fn new_feature(&self, keys: &[Bytes]) -> Option<String> {
+        self.0.new_feature(keys)
     }
 
     fn has_table(&self, table: (Option<&str>, &str)) -> bool {

@@ -38,7 +38,7 @@ impl Source {
     }
 
     async fn read_slots<T: Default>(&self, select: impl FnOnce(&Jobs) -> T) -> Result<T> {
-        // Below cluster version 11 there are none.
+        // A backend without history has none.
         let Ok(feeds) = self.slot_feeds() else { return Ok(T::default()) };
         let read =
             || async { self.ask(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated) };

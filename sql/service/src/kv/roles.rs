@@ -5,7 +5,6 @@ use super::store::{REQUEST_MAX, Source};
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_backend::Backend;
 use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Proof, Rules, SignedIn, UserId};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, ErrorCode};
 use trandb_sql::privileges::{
     Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, Roles, User,
@@ -101,10 +100,9 @@ pub(super) fn unix_ms(micros: i64) -> Option<u64> {
 
 /// The privileges of a user under these rules.
 pub(super) fn authority_of(rules: &Arc<Rules>, user: Option<UserId>) -> Authority {
-    let supports_acls = rules.version() >= ClusterVersion::V2;
     let all = {
         let rules = rules.clone();
-        move || Roles { supports_acls, ..roles_of(rules.access(), None) }
+        move || roles_of(rules.access(), None)
     };
     match user.and_then(|user| rules.about(user)) {
         Some((name, _)) => Authority::of_user(name, &roles_of(rules.access(), Some(name)), all),

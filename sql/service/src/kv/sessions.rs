@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use trandb_backend::{Origin, SessionRequest};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId};
 use trandb_sql::session::{OfNode, Prepared, Session};
 use trandb_sql::store::{Activity, Signal, WeakLock};
@@ -259,7 +259,7 @@ impl Source {
     /// The sessions of the nodes that answer, and whether all do.
     pub(crate) async fn list_sessions(&self, awaited: Option<WeakLock>) -> (Vec<Activity>, bool) {
         let request = match awaited {
-            Some((pid, lock)) if self.backend.cluster_version() >= ClusterVersion::V12 => {
+            Some((pid, lock)) if self.backend.cluster_version().has(Feature::ReleaseWaits) => {
                 SessionRequest::ListAfterRelease(pid, lock)
             }
             Some(_) => {

@@ -10,7 +10,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use trandb_backend::SlotFeeds;
 use trandb_cluster::jobs::{Jobs, SlotCommand, SlotOwner, SlotProgress, SlotRefusal};
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, Timestamp};
 use trandb_sql::kv::repeat_if_unknown;
 use trandb_sql::kv::replication::{OwnedSlot, Progress, Slot};
@@ -54,9 +54,7 @@ pub(super) fn slot_named(name: &str, jobs: &Jobs) -> Option<Slot> {
 
 impl Source {
     pub(super) fn slot_feeds(&self) -> Result<&dyn SlotFeeds> {
-        let feeds =
-            self.backend.slot_feeds().filter(|_| self.backend.cluster_version() >= ClusterVersion::V11);
-        feeds.ok_or_else(|| SqlError::unsupported("a replication slot below cluster version 11"))
+        self.backend.slot_feeds().ok_or_else(|| SqlError::unsupported("a replication slot on this backend"))
     }
 
     pub(super) async fn change_slot(
@@ -98,7 +96,7 @@ impl Lease {
         let Progress { confirmed, restart, stream, transactions, bytes, recorded } =
             self.state().slot.progress;
         let (confirmed, restart) = (Timestamp(confirmed), Timestamp(restart));
-        let is_stored = self.source.backend.cluster_version() >= ClusterVersion::V12;
+        let is_stored = self.source.backend.cluster_version().has(Feature::SlotLineage);
         let recorded = recorded.filter(|_| is_stored).map(Timestamp);
         let progress = SlotProgress { confirmed, restart, stream, transactions, bytes, recorded };
         self.send(SlotCommand::Report(progress)).await

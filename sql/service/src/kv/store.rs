@@ -23,15 +23,14 @@ use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
 use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_memory::{Account, Owner};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::{
-    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Keyspaces,
-    KvTransaction, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
+    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Feature,
+    Keyspaces, KvTransaction, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
     repeat_if_unknown,
 };
 use trandb_sql::privileges::{Authority, RoleChange};
@@ -296,7 +295,7 @@ impl Transactions for Source {
     }
 
     fn can_ingest(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V3
+        true
     }
 
     fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
@@ -308,7 +307,7 @@ impl Transactions for Source {
     }
 
     fn can_ingest_sorted(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V10
+        true
     }
 
     fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
@@ -316,7 +315,7 @@ impl Transactions for Source {
     }
 
     fn can_load_indexes(&self) -> bool {
-        self.can_ingest_sorted()
+        true
     }
 
     fn changed_keys<'a>(
@@ -347,11 +346,6 @@ impl Keyspaces for Source {
     }
 
     fn check_policy(&self, policy: &PolicyOptions) -> Result<()> {
-        if self.backend.cluster_version() < ClusterVersion::V11 {
-            let error =
-                SqlError::new(state::FEATURE_NOT_SUPPORTED, "placement policies need cluster version 11");
-            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
-        }
         self.backend.check_policy(&parse_policy(policy)?).map_err(invalid_policy)
     }
 
@@ -417,32 +411,8 @@ impl CatalogInvalidation for Source {
 }
 
 impl VersionGates for Source {
-    fn is_upgraded(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V2
-    }
-
-    fn has_extended_catalog(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V6
-    }
-
-    fn has_data_models(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V7
-    }
-
-    fn has_version_8(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V8
-    }
-
-    fn has_version_10(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V10
-    }
-
-    fn has_version_11(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V11
-    }
-
-    fn has_version_12(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V12
+    fn has_feature(&self, feature: Feature) -> bool {
+        self.backend.cluster_version().number() >= feature.since()
     }
 }
 

@@ -32,9 +32,6 @@ pub(super) fn settings_of(catalog: &Catalog) -> Settings {
 impl Session {
     /// Checks a value of `ALTER DATABASE`.
     pub(crate) fn check_advisor_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
-        if !self.shared.database.has_data_models() {
-            return Err(SqlError::unsupported(format!("{name} below cluster version 7")));
-        }
         self.settings.clone().set(name, value).map(drop)
     }
 }

@@ -37,8 +37,7 @@ impl Session {
     pub(crate) fn advisor_interval(&self, catalog: &Catalog) -> Option<i64> {
         self.shared.of_node.statements.workload.tick(self.shared.database.now());
         let has_indexes = || catalog.marked(Mark::AutomaticIndex).next().is_some();
-        (self.shared.database.has_data_models() && (Mode::of(catalog) == Mode::On || has_indexes()))
-            .then_some(INTERVAL)
+        (Mode::of(catalog) == Mode::On || has_indexes()).then_some(INTERVAL)
     }
 
     /// Reviews the automatic indexes of the session's database, or else works on the next one. No transaction may be open.

@@ -4,6 +4,7 @@ use crate::Session;
 use crate::natives::{Call, Native, Returns, required};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::LogPosition;
 use trandb_sql_planner::bind::LOG_BYTES;
@@ -88,7 +89,7 @@ async fn log_bytes(call: Call<'_>) -> Result<Value> {
     };
     let session = call.session;
     let mut bytes = i128::from(upto) - i128::from(since);
-    if session.shared.database.has_version_12() {
+    if session.shared.database.has_feature(Feature::ChangeLog) {
         let (first, last) = (lsn::timestamp(upto.min(since)), lsn::timestamp(upto.max(since)));
         if last <= session.replication()?.position().await? {
             match session.count_log(first, last).await {

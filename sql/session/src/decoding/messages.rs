@@ -3,6 +3,7 @@
 use crate::natives::{Call, Input, Native, Returns, required};
 use bytes::Bytes;
 use trandb_sql_catalog::change_log::Change;
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{Bool, Bytea, PgLsn, Text};
@@ -40,7 +41,7 @@ async fn emit(call: Call<'_>) -> Result<Value> {
     };
     call.require_writable()?;
     let session = call.session;
-    if !session.shared.database.has_version_12() {
+    if !session.shared.database.has_feature(Feature::ChangeLog) {
         return Err(SqlError::unsupported("pg_logical_emit_message below cluster version 12"));
     }
     if session.open_catalog()?.has_legacy_decoding() {

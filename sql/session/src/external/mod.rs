@@ -2,10 +2,10 @@
 
 mod access_copy;
 mod database_copy;
+mod new_features;
 mod schema_change;
 mod table_rows;
 mod value_copy;
-mod version_gate;
 
 pub use access_copy::CopiedRole;
 pub use database_copy::DatabaseCopy;

@@ -159,10 +159,6 @@ fn action(call: &Call<'_>, table: &Table, kind: JobKind) -> Result<Action> {
         (JobKind::Compression, Some(_)) => {
             Err(SqlError::unsupported("a compression policy on a continuous aggregate"))
         }
-        // An older node could claim the job, and would fail to run it.
-        (JobKind::Retention, Some(_)) if !call.session.shared.database.has_version_11() => Err(
-            SqlError::unsupported("a retention policy on a continuous aggregate below cluster version 11"),
-        ),
         (JobKind::Retention, _) => Ok(Action::Retention { drop_after: age("drop_after")? }),
         (JobKind::Compression, None) if table.compression().is_some() => {
             Ok(Action::Compression { compress_after: age("compress_after")? })

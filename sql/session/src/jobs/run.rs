@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::jobs::{Job, Period, Timing};
 use trandb_sql_catalog::catalog::{Catalog, Mark, ObjectId, Table};
 use trandb_sql_exec::kv::jobs::{LEASE_MICROS, state_key, update_state};
-use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown, subscriptions};
+use trandb_sql_exec::kv::{Database, Fault, Feature, repeat_if_unknown, subscriptions};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 const RENEW_MICROS: i64 = LEASE_MICROS / 4;
@@ -188,7 +188,7 @@ impl Session {
             step(own, Task::Invalidations, self.continuous_interval(catalog)),
             step(own, Task::IndexBuilds, has_builds.then_some(INDEX_BUILDS_MICROS)),
         ]);
-        if catalog.has_legacy_decoding() && self.shared.database.has_version_12() {
+        if catalog.has_legacy_decoding() && self.shared.database.has_feature(Feature::ChangeLog) {
             jobs.push(step(own, Task::ChangeLog, Some(CHANGE_LOG_MICROS)));
         }
         for subscription in catalog.subscriptions() {

@@ -43,9 +43,6 @@ impl Session {
 
     /// Commits the record in a transaction of its own, so that concurrent creators of objects do not wait for the client's.
     async fn add_large_object_store(&mut self) -> Result<LargeObjectStore> {
-        if !self.shared.database.has_version_11() {
-            return Err(SqlError::unsupported("a large object below cluster version 11"));
-        }
         let (shared, environment) = (self.shared.clone(), self.current_environment());
         let name = environment.catalog.database_name();
         let key = environment.catalog.find_database(name)?;

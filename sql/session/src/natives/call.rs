@@ -64,10 +64,7 @@ impl Call<'_> {
             let message = format!("cannot execute {command} in a read-only transaction");
             return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
         }
-        match session.shared.database.has_data_models() {
-            true => Ok(()),
-            false => Err(SqlError::unsupported(format!("{command} below cluster version 7"))),
-        }
+        Ok(())
     }
 }
 

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Activity, SessionState, table_of_keyspace};
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::Result;
 
 /// How long the statements that may have chosen an index get to finish, in microseconds.
@@ -86,7 +87,7 @@ impl Session {
             uses_table.then_some(session.transaction_started)
         };
         // A node of an earlier release would go on reading a keyspace that stays.
-        let may_stay = self.shared.database.has_version_12();
+        let may_stay = self.shared.database.has_feature(Feature::AtomicSchemaChanges);
         if self.wait_for_writers().await.is_ok()
             && (!may_stay || self.wait_for_sessions(USERS_MICROS, &using).await)
         {

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, LoadState, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Isolation, Reading};
 use trandb_sql_ddl::Writers;
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{Ddl, LockMode, ObjectKind};
 
@@ -76,7 +77,9 @@ impl Session {
         changed: &BTreeSet<ObjectId>,
         has_deferred: bool,
     ) -> bool {
-        let (Some(open), has_hidden) = (&self.open, self.shared.database.has_version_12()) else {
+        let (Some(open), has_hidden) =
+            (&self.open, self.shared.database.has_feature(Feature::AtomicSchemaChanges))
+        else {
             return false;
         };
         changes(before, after, changed).all(|(old, new)| {
@@ -125,7 +128,7 @@ impl Session {
         let open = self.transaction();
         open.has_unlocked_change = !open.store.is_single_statement();
         let mut done = if has_deferred { self.build_additions(before, owner).await } else { Ok(()) };
-        if done.is_ok() && self.shared.database.has_version_12() {
+        if done.is_ok() && self.shared.database.has_feature(Feature::AtomicSchemaChanges) {
             done = self.retire_indexes(before, owner).await;
         }
         if done.is_err() {
@@ -160,7 +163,7 @@ impl Session {
         let objects = table.hidden.as_ref().map(|hidden| hidden.objects.clone()).unwrap_or_default();
         let is_large =
             table.indexes.len() > old.indexes.len() && is_worth_loading(&*self.shared.database, old).await?;
-        table.hidden.take_if(|_| !self.shared.database.has_version_12());
+        table.hidden.take_if(|_| !self.shared.database.has_feature(Feature::AtomicSchemaChanges));
 
         let open = self.transaction();
         for index in &mut table.indexes[old.indexes.len()..] {

@@ -91,15 +91,6 @@ fn parse_plpgsql(routine: &Routine) -> Result<Program> {
     Ok(plpgsql::parse(&routine.body, &header)?)
 }
 
-/// Returns the statements and expressions of a quoted body, or none if it does not parse.
-pub(crate) fn quoted_statements(routine: &Routine) -> Vec<String> {
-    match routine.language {
-        Language::Sql => parse_sql(routine).into_iter().flatten().map(|sql| sql.text).collect(),
-        Language::PlPgSql => parse_plpgsql(routine).map(|program| program.texts).unwrap_or_default(),
-        Language::SqlReturn | Language::SqlAtomic => Vec::new(),
-    }
-}
-
 fn default_conflict(routine: &Routine, environment: &Environment) -> Conflict {
     const SETTING: &str = "plpgsql.variable_conflict";
     let own = routine.settings.iter().find(|(name, _)| name == SETTING).map(|(_, value)| value.clone());

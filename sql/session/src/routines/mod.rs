@@ -22,7 +22,7 @@ mod statements;
 mod unavailable;
 
 pub(super) use activation::{Activation, Typed};
-pub(super) use code::{CodeCache, TRIGGER_VARIABLES, quoted_statements};
+pub(super) use code::{CodeCache, TRIGGER_VARIABLES};
 pub(super) use convert::{check_structure, convert, record_of, with_field_types};
 pub(super) use detached::detached_session;
 pub(super) use statements::Outcome;

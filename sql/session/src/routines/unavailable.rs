@@ -10,8 +10,8 @@ use trandb_sql_catalog::store::{
     Activity, Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values, WeakLock,
 };
 use trandb_sql_exec::kv::{
-    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, GuardedAdd, Keyspaces,
-    KvTransaction, Publishers, Resources, Runtime, Transactions, VersionGates,
+    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Feature, GuardedAdd,
+    Keyspaces, KvTransaction, Publishers, Resources, Runtime, Transactions, VersionGates,
 };
 use trandb_sql_expr::functions::environment::Clock;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -84,32 +84,8 @@ impl CatalogInvalidation for Unavailable {
 }
 
 impl VersionGates for Unavailable {
-    fn is_upgraded(&self) -> bool {
+    fn has_feature(&self, _feature: Feature) -> bool {
         true
-    }
-
-    fn has_extended_catalog(&self) -> bool {
-        self.is_upgraded()
-    }
-
-    fn has_data_models(&self) -> bool {
-        self.has_extended_catalog()
-    }
-
-    fn has_version_10(&self) -> bool {
-        false
-    }
-
-    fn has_version_11(&self) -> bool {
-        self.has_extended_catalog()
-    }
-
-    fn has_version_12(&self) -> bool {
-        self.has_extended_catalog()
-    }
-
-    fn has_version_8(&self) -> bool {
-        self.has_extended_catalog()
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Relation, Table};
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::truncated_tables;
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_exec::locks::TableRequest;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::Result;
@@ -179,8 +180,9 @@ impl Session {
     ) -> Result<bool> {
         let database = &self.shared.database;
         let request = match is_online {
-            _ if !database.has_extended_catalog() => return Ok(false),
-            true if database.has_version_12() => TableRequest::against_requests(mode),
+            true if database.has_feature(Feature::AtomicSchemaChanges) => {
+                TableRequest::against_requests(mode)
+            }
             true => TableRequest::against_requests(ShareUpdateExclusive),
             false => TableRequest::against_writers(mode),
         };

@@ -14,9 +14,8 @@ use std::time::Duration;
 use trandb_sql_catalog::catalog::{
     AccessData, AccessRecord, Catalog, Excluded, LockHolder, Lockers, ObjectId, TEMPORARY, TableLocks,
 };
-use trandb_sql_catalog::privileges::key_value::needs_upgrade;
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode as KeyMode, LockTarget};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{Feature, KvTransaction};
 use trandb_sql_exec::locks::{
     Grant, HeldTables, TableRequest, TableUsers, awaited_uses, holder_key, table_keys, table_users,
     waiter_token,
@@ -82,9 +81,6 @@ impl Session {
         if tables.is_empty() || request.mode == LockMode::AccessShare && database.is_in_recovery() {
             return Ok(false);
         }
-        if request.excludes.is_some() && !database.has_extended_catalog() {
-            return Err(needs_upgrade("locking a table against writers"));
-        }
         if open.store.locks.tables.companion.is_none() {
             let companion =
                 open.store.locks.tables.companion.insert(database.begin(Begin::lock_holder()).await?);
@@ -119,7 +115,7 @@ impl Session {
     /// False after a deadlock with a weak lock. The grant records what must be released in any case.
     async fn acquire(&mut self, grant: &mut Grant, wait: Wait) -> Result<bool> {
         let TableRequest { mode, excludes } = grant.request;
-        let has_holders = self.shared.database.has_version_12();
+        let has_holders = self.shared.database.has_feature(Feature::ValidatedLocks);
         if let Some(excluded) = excludes.filter(|_| !has_holders) {
             self.make_permanent(&grant.tables, excluded).await?;
             if !self.wait_for_users(grant, excluded, wait).await? {

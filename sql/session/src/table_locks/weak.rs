@@ -13,7 +13,7 @@ use crate::{Planned, Session};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{AccessRecord, Catalog, Lockers, ObjectId, TEMPORARY, TableLocks};
 use trandb_sql_catalog::store::{Begin, LockMode as KeyMode, LockTarget};
-use trandb_sql_exec::kv::Fault;
+use trandb_sql_exec::kv::{Fault, Feature};
 use trandb_sql_exec::locks::{HeldTables, TableRequest, Use, holder_key, table_keys};
 use trandb_sql_expr::plan::{Change, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -227,7 +227,7 @@ impl Session {
             Obstacle::Holder(token) => self.wait_for_holder(table, mode, token, wait).await,
             Obstacle::Keys => {
                 if wait == Wait::AtCommit
-                    || !self.shared.database.has_version_12()
+                    || !self.shared.database.has_feature(Feature::ValidatedLocks)
                     || !self.remove_permanent(table).await
                 {
                     self.request_tables(vec![table], TableRequest::against_requests(mode), wait).await?;

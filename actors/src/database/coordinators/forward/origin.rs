@@ -15,7 +15,7 @@ use trandb_cluster::calls::{ForwardCall, Forwarded, Work};
 use trandb_cluster::settings::FORWARDING;
 use trandb_cluster::txn::TxnOutcome;
 use trandb_cluster::txn::commit::PURSUE_MAX;
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
@@ -58,8 +58,7 @@ impl Database {
         let partition = partitions.next()??;
         let node = routes.leader(partition).filter(|node| *node != self.node())?;
         let system = self.context.system();
-        let is_usable = system.version() >= ClusterVersion::V9
-            && system.layout.settings.is_on(FORWARDING)
+        let is_usable = system.layout.settings.is_on(FORWARDING)
             && !routes.stopping.contains(&node)
             && !routes.full.contains(&node)
             && routes.table.rules().check_writable().is_ok();
@@ -134,8 +133,9 @@ impl Database {
         let (call, epoch) = (context.random.next_u64(), self.context.routes.borrow().table.epoch());
         let pending = context.transactions.forwarding.register(call, is_cancelled.clone());
         let is_cancelled = || is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
-        let anchor =
-            txn.and(Some(leader.partition)).filter(|_| context.cluster_version() >= ClusterVersion::V12);
+        let anchor = txn
+            .and(Some(leader.partition))
+            .filter(|_| context.cluster_version().has(Feature::ForwardedAnchors));
         let call = Box::new(ForwardCall { origin: self.node(), call, epoch, txn, anchor, work, trace });
         let make = |reply| CoordinatorsMessage::Forward(call, reply);
         let reply = tokio::select! {

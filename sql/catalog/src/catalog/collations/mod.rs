@@ -162,22 +162,3 @@ impl Object {
         of_columns.chain(of_keys).flatten().collect()
     }
 }
-
-/// Detects the records that need cluster version 11. The users of a user-defined collation or of a database's locale cannot precede it.
-pub(super) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    let is_new = match object {
-        Object::Collation(_) => true,
-        Object::Access(record) => {
-            matches!(&record.data, AccessData::Database(database) if database.collation.is_some())
-        }
-        _ => {
-            let in_text =
-                object.dependencies().unwrap_or_default().iter().map(|dependency| dependency.object);
-            in_text
-                .chain(object.needs().iter().copied())
-                .chain(object.declared_collations())
-                .any(built_in::is_linguistic)
-        }
-    };
-    is_new.then(|| "a collation".to_owned())
-}

@@ -2,9 +2,8 @@
 
 use super::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
 use crate::catalog::collations::C_COLLATION;
-use crate::catalog::{Catalog, INFORMATION_SCHEMA, Object};
+use crate::catalog::{INFORMATION_SCHEMA, Object};
 use std::sync::{Arc, LazyLock};
-use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::types::{Modifier, Type};
 
 /// Each domain has an OID for itself, for its array type and for its check.
@@ -72,17 +71,4 @@ pub(super) fn built_in_type(oid: u32) -> Option<Type> {
     let Some(own) = with_oid(oid) else { return Type::of_oid(oid) };
     let base = Type::of_oid(own.domain()?.base.type_id)?;
     if oid == own.id { Some(base) } else { base.array() }
-}
-
-/// Finds one of these domains in a signature or a definition. A column may have one: an older node sees its base type.
-pub(in crate::catalog) fn version_11_feature(object: &Object, _: &Catalog) -> Option<String> {
-    let mut found =
-        if let Object::Function(routine) = object { routine.type_ids().find_map(with_oid) } else { None };
-    for (_, text) in object.clone().definitions_mut() {
-        let words: Vec<&str> = significant(text).map(|word| word.text).collect();
-        let mut qualified =
-            words.windows(3).filter(|words| words[0] == "information_schema" && words[1] == ".");
-        found = found.or_else(|| qualified.find_map(|words| named(words[2])));
-    }
-    found.map(|own| format!("the type information_schema.{}", own.name))
 }

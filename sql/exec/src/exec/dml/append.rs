@@ -7,7 +7,7 @@ use super::insert::whole_row;
 use super::part::Part;
 use super::{change_log, legacy_records, write};
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
-use crate::kv::large::{puts_of, salt};
+use crate::kv::large::puts_of;
 use bytes::{Bytes, BytesMut};
 use trandb_sql_catalog::catalog::{Deferral, Index};
 use trandb_sql_catalog::counters::Event;
@@ -90,7 +90,7 @@ pub(super) async fn append(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let (table, mut rows) = (&part.change.table, rows.into_iter());
-    let (version, has_key) = (write::written_version(exec), table.has_primary_key());
+    let (version, has_key) = (write::own_version(exec), table.has_primary_key());
     let (is_ingested, is_logged) =
         (exec.store.has_ingested(&table.rows.keyspace), change_log::is_logged(table, exec));
     let (mut key_buffer, mut value_buffer, mut arena) = (KeyBuilder::default(), Vec::new(), Arena::default());
@@ -119,7 +119,7 @@ pub(super) async fn append(
             build_key(table, &table.rows, &row, &mut key_buffer);
             build_value(table, &row, version, &mut value_buffer)?;
             let (key, value) = (arena.copy(key_buffer.as_bytes()), arena.copy(&value_buffer));
-            let (first, encoded) = (puts.len(), split(table, &key, value, &|| salt(&*exec.database))?);
+            let (first, encoded) = (puts.len(), split(table, &key, value, &|| Some(exec.database.random()))?);
             puts.extend(puts_of(table, key, encoded, has_key));
             origins.resize(puts.len(), (written.len(), &table.rows));
             for index in &table.indexes {

@@ -5,7 +5,7 @@ use super::statement::run_queues;
 use super::{automatic, legacy_records, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS};
 use crate::kv::KvTransaction;
-use crate::kv::large::{load, salt};
+use crate::kv::large::load;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -105,7 +105,7 @@ pub fn catch_up<'f>(
                     write::check(table, &rules, &values, exec).await?;
                     write::check_partition(table, &rules, &values, exec).await?;
                     let next = (&key[..], &values[..], row.version);
-                    let encoded = encode_update(table, &row, next, &|| salt(&*exec.database))?;
+                    let encoded = encode_update(table, &row, next, &|| Some(exec.database.random()))?;
                     super::large::write_values(table, encoded.writes, exec).await?;
                     exec.store.write(&table.rows.keyspace, key.clone(), Some(encoded.row)).await?;
                 }

@@ -4,7 +4,7 @@ use super::conflicts::{Conflicts, Outcome};
 use super::part::{Part, assigned};
 use super::recheck::is_touched;
 use super::source::{begin_row_by_row, is_row_by_row, may_read_tables};
-use super::write::written_version;
+use super::write::own_version;
 use super::writer::Locked;
 use super::{append, large};
 use crate::exec::queue::Queue;
@@ -185,7 +185,7 @@ async fn upsert(
     let mut both = member.layout.in_target(&existing.values).into_owned();
     both.push(existing.version.into());
     both.extend(member.layout.in_target(row).into_owned());
-    both.push(written_version(exec).into());
+    both.push(own_version(exec).into());
     let mut old = Locked { member, row: existing, rewrites: exec.nested_rewrites() };
     // The constraint has found the row regardless of policies, so these must pass before any other expression sees it.
     part.writer.check(CheckedRow::Existing(TriggerEvent::Update), &both, exec).await?;

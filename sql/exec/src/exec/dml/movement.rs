@@ -11,15 +11,12 @@
 //! | have any other new record | may have moved: `40001`, as PostgreSQL reports for a row that has left its partition |
 //!
 //! For a cursor, the snapshot is the one at which it found its rows.
-//!
-//! **Caveat:** below cluster version 8 there is only a flag for each partition and hypertable that a row has ever left.
 
 use super::large::read_locked;
 use super::member::Layout;
 use super::write::own_version;
 use crate::exec::keys::after;
 use crate::exec::{BATCH, Exec, table_access};
-use crate::kv::repeat_if_unknown;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
@@ -80,13 +77,6 @@ pub(super) async fn record(
     if table.schema == TEMPORARY {
         return Ok(());
     }
-    if !exec.database.has_version_8() && row.version == RowVersion::NONE {
-        return if new_key.is_none() || !has_identities(table) {
-            set_flag(table, exec).await
-        } else {
-            Ok(())
-        };
-    }
     let (slot, key) = if exec.store.has_single_snapshot() {
         let session = exec.environment.connection.rem_euclid(SESSION_SLOTS);
         (SLOTS + 1, format!("{}{session}", session_prefix(table)).into())
@@ -118,10 +108,6 @@ pub(super) async fn follow(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
-    let may_be_flagged = layout.is_tree && table.is_partition() || !has_identities(table);
-    if may_be_flagged && !exec.database.has_version_8() && is_flagged(table, exec).await? {
-        return Err(may_have_moved());
-    }
 
     let keys = gone.iter().map(|(key, _)| record_key(table, key)).collect();
     let records = exec.store.get_all(&CATALOG.into(), keys, Reading::Current).await?;
@@ -239,20 +225,4 @@ fn may_have_moved() -> SqlError {
     let message =
         "tuple to be locked was deleted or moved to another partition or key due to concurrent update";
     SqlError::new(state::SERIALIZATION_FAILURE, message)
-}
-
-fn flag_of(table: &Table) -> Bytes {
-    format!("moved-from-{}", table.id).into()
-}
-
-async fn is_flagged(table: &Table, exec: &Exec<'_>) -> Result<bool> {
-    Ok(repeat_if_unknown(|| exec.database.number(flag_of(table))).await? != 0)
-}
-
-/// Sets the flag outside of the transaction, before that can commit.
-async fn set_flag(table: &Table, exec: &mut Exec<'_>) -> Result<()> {
-    if exec.pending().moved_from.insert((table.id, SLOTS)) && !is_flagged(table, exec).await? {
-        repeat_if_unknown(|| exec.database.set(flag_of(table), 1)).await?;
-    }
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! One change of a statement while it runs: its assignments and its result.
 
 use super::find::ToChange;
-use super::write::written_version;
+use super::write::own_version;
 use super::writer::{Locked, Writer};
 use crate::exec::queue::{Queue, Queued, pop_record};
 use crate::exec::spill::Gathering;
@@ -162,7 +162,7 @@ impl<'a> Part<'a> {
     ) -> Result<()> {
         let Some(mut row) = row else { return Ok(()) };
         if self.change.returning.is_some() {
-            row.extend((self.change.target != TargetKind::View).then(|| written_version(exec).into()));
+            row.extend((self.change.target != TargetKind::View).then(|| own_version(exec).into()));
             row.extend_from_slice(rest);
         }
         self.count(&row, exec).await

@@ -3,7 +3,6 @@
 use super::{large, movement};
 use crate::exec::Exec;
 use crate::kv::Fault;
-use crate::kv::large::salt;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, LoadState, Table};
@@ -62,9 +61,6 @@ pub(in crate::exec) async fn check(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     trandb_sql_types::value::size::announce(row.iter().map(Value::weight).sum())?;
-    if row.iter().any(is_special_numeric) && !exec.database.has_extended_catalog() {
-        return Err(SqlError::unsupported("storing numeric NaN or Infinity before cluster version 6"));
-    }
     for (column, value) in table.columns.iter().zip(row) {
         if value.is_null() && table.refuses_null(column) {
             let message = format!(
@@ -90,14 +86,6 @@ pub(in crate::exec) async fn check(
         }
     }
     Ok(())
-}
-
-fn is_special_numeric(value: &Value) -> bool {
-    match value {
-        Value::Numeric(number) => !number.is_finite(),
-        Value::Array(array) => array.elements.iter().any(is_special_numeric),
-        _ => false,
-    }
 }
 
 fn shown(table: &Table, row: &[Value]) -> String {
@@ -211,14 +199,9 @@ async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>)
     Ok(())
 }
 
-/// The version of the rows that the transaction inserts, if rows have versions.
+/// The version of the rows that the transaction inserts.
 pub(super) fn own_version(exec: &Exec<'_>) -> RowVersion {
     RowVersion::inserted_by(transaction_id(exec.environment))
-}
-
-/// The version that a new row gets. An older node would keep a version when it updates the row.
-pub(super) fn written_version(exec: &Exec<'_>) -> RowVersion {
-    if exec.database.has_version_8() { own_version(exec) } else { RowVersion::NONE }
 }
 
 /// Writes a new row. That there is such a row already may be told later: when others are written, or at the end of the statement.
@@ -226,7 +209,7 @@ pub(super) fn written_version(exec: &Exec<'_>) -> RowVersion {
 /// # Errors
 /// `23505` where there is such a row.
 pub(in crate::exec) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
-    let version = written_version(exec);
+    let version = own_version(exec);
     insert_version(table, row, version, exec).await
 }
 
@@ -238,7 +221,7 @@ pub(in crate::exec) async fn insert_version(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
-    let Encoded { row: value, writes } = split(table, &key, value, &|| salt(&*exec.database))?;
+    let Encoded { row: value, writes } = split(table, &key, value, &|| Some(exec.database.random()))?;
     large::write_values(table, writes, exec).await?;
     // A key that was made up for the row is new.
     if !table.has_primary_key() && table.indexes.is_empty() {
@@ -283,12 +266,9 @@ pub(in crate::exec) async fn update(
 ) -> Result<()> {
     let is_kept = |index: &Index| are_identical(table, index.needs(), &before.values, row);
     let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
-    let version = match exec.database.has_version_8() || before.version != RowVersion::NONE {
-        true => before.version.updated_by(own_version(exec), &before.key),
-        false => RowVersion::NONE,
-    };
+    let version = before.version.updated_by(own_version(exec), &before.key);
     let Encoded { row: value, mut writes } =
-        encode_update(table, before, (&key[..], row, version), &|| salt(&*exec.database))?;
+        encode_update(table, before, (&key[..], row, version), &|| Some(exec.database.random()))?;
     writes.append(&mut large::planted_deletions(before, exec));
     large::write_values(table, writes, exec).await?;
     let is_moved = key != before.key;

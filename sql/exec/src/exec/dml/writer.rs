@@ -70,7 +70,7 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         let mut row = member.layout.in_target(row).into_owned();
-        row.push(write::written_version(exec).into());
+        row.push(write::own_version(exec).into());
         self.check(kind, &row, exec).await
     }
 

@@ -44,11 +44,6 @@ fn qualified_calls(text: &str) -> Vec<[Token<'_>; 2]> {
         .collect()
 }
 
-/// Whether a text may name a function by OID.
-pub fn may_have_id(text: &str) -> bool {
-    text.contains(PREFIX) || text.contains(CAST)
-}
-
 /// Whether a text may find a function by the name of its schema.
 pub fn has_qualified_call(text: &str) -> bool {
     qualified_calls(text)

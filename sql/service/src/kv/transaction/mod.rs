@@ -19,7 +19,7 @@ use trandb_backend::{
 };
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Isolation as Level, SqlOp, TxnKey, TxnOp, TxnResponse};
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::Feature;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_memory::Account;
@@ -81,7 +81,7 @@ impl Transaction {
     pub(crate) fn new(source: Source, begin: Begin) -> Self {
         Self {
             forwarded: source.worker.as_ref().and_then(|worker| worker.replace_commit(None)),
-            revokes_locks: source.backend.cluster_version() >= ClusterVersion::V12,
+            revokes_locks: source.backend.cluster_version().has(Feature::LockRevocation),
             source,
             txn: None,
             begin,
@@ -236,24 +236,19 @@ impl Transaction {
     }
 
     /// See [`trandb_sql::store::Amendment::ForbidWrites`].
-    async fn forbid_writes(&mut self, rows: Arc<str>, indexes: &[Arc<str>], closes: bool) -> Result<()> {
+    async fn forbid_writes(&mut self, rows: Arc<str>, indexes: &[Arc<str>]) -> Result<()> {
         let scans = indexes.iter().chain([&rows]).filter_map(|keyspace| self.first_scans.get(keyspace));
         let Some(&since) = scans.min() else { return Ok(()) };
 
-        if self.source.can_load_indexes() {
-            let mut next = Some(Bytes::new());
-            while let Some(start) = next {
-                let page = self.source.list_changed_keys(&rows, start, since).await?;
-                if !page.entries.is_empty() {
-                    return Err(SqlError::new(state::SERIALIZATION_FAILURE, "the table was written"));
-                }
-                next = page.next;
+        let mut next = Some(Bytes::new());
+        while let Some(start) = next {
+            let page = self.source.list_changed_keys(&rows, start, since).await?;
+            if !page.entries.is_empty() {
+                return Err(SqlError::new(state::SERIALIZATION_FAILURE, "the table was written"));
             }
-            return Ok(());
+            next = page.next;
         }
-        let op = TxnOp::Sql(SqlOp::ForbidWrites(rows.to_string(), since));
-        self.ask(op).await.map_err(translated)?;
-        if closes { self.close(&rows).await } else { Ok(()) }
+        Ok(())
     }
 
     fn writes(&mut self, puts: Vec<Put>) -> Vec<SessionWrite> {

@@ -245,8 +245,8 @@ impl KvTransaction for Transaction {
                     }
                     return Ok(());
                 }
-                Amendment::ForbidWrites { rows, indexes, closes } => {
-                    return self.forbid_writes(rows, &indexes, closes).await;
+                Amendment::ForbidWrites { rows, indexes } => {
+                    return self.forbid_writes(rows, &indexes).await;
                 }
             };
             self.ask(TxnOp::Sql(op)).await.map(drop).map_err(translated)
