@@ -80,7 +80,7 @@ pub enum Command {
     Write(WriteBatch),
     /// Steps of transactions.
     Txn(TxnEntry),
-    /// Prepares, resolutions and finishes that took no timestamps. Requires cluster version 9.
+    /// Prepares, resolutions and finishes that took no timestamps.
     ///
     /// The entry's timestamp is the leader's estimate of the time. It starts leases and feeds checks that the anchor repeats, but never
     /// becomes a version or the partition's applied timestamp.

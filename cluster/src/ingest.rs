@@ -1,4 +1,4 @@
-//! Sorted batches of puts, which a partition applies as blocks of a run. Requires cluster version 10.
+//! Sorted batches of puts, which a partition applies as blocks of a run.
 //!
 //! They fill the keyspaces of a new table or index, and the staged ones of a restore. The sender repeats a batch until it is applied.
 //! [`Ingest::since`] makes that idempotent, and [`Ingest::before`] bounds the life of a lost copy.

@@ -1,4 +1,4 @@
-//! Regions and placement policies. They need cluster version 11.
+//! Regions and placement policies.
 //!
 //! A policy applies to a ring: a [colocation group](crate::colocation), or the partitions of one keyspace. A keyspace that wants another policy
 //! than the rest of its ring is relocated to a new group. The shared ring has the cluster's policy.

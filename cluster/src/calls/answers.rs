@@ -58,7 +58,7 @@ pub enum LockAsk {
     Release,
     /// The transaction's coordinator is alive. Sent below cluster version 12.
     Keep,
-    /// The same, and these are its escalated locks. Requires cluster version 10.
+    /// The same, and these are its escalated locks.
     Spans(LockSpans),
 }
 

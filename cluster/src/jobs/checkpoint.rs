@@ -1,4 +1,4 @@
-//! The positions from which a backup or a restore continues after a takeover. They need cluster version 8.
+//! The positions from which a backup or a restore continues after a takeover.
 
 use crate::backup::{DataFile, RecordBuilder};
 use crate::history::ScanPosition;

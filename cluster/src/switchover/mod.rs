@@ -12,7 +12,7 @@
 //! ```
 //!
 //! The primary's system group decides each switchover once: it is either demoted or released. The standby becomes writable only after it
-//! has learned of the demotion, so both clusters are never writable together. All of this needs cluster version 8.
+//! has learned of the demotion, so both clusters are never writable together.
 
 mod driver;
 mod fence;

@@ -2,6 +2,7 @@
 
 use super::{LockMode, TxnId, TxnKey};
 use crate::ids::KeyspaceId;
+use crate::timestamp::Timestamp;
 use crate::wire::ScanRequest;
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,8 @@ pub enum SqlOp {
     DoubleBounds,
     /// Weakens locks, releases those without a mode, and ends waits for them. It is for a transaction that only holds locks and never commits.
     Unlock(Vec<(TxnKey, Option<LockMode>)>),
+    /// The commit fails if another transaction has written to the keyspace after this time.
+    ForbidWrites(String, Timestamp),
 }
 
 impl SqlOp {
@@ -66,7 +69,8 @@ impl SqlOp {
             | Self::Written(_)
             | Self::Discard(_)
             | Self::DoubleBounds
-            | Self::Unlock(_) => &[],
+            | Self::Unlock(_)
+            | Self::ForbidWrites(..) => &[],
         }
     }
 
@@ -74,7 +78,7 @@ impl SqlOp {
     pub fn needs_session(&self) -> bool {
         match self {
             Self::Lock { siblings, .. } => !siblings.is_empty(),
-            other => matches!(other, Self::Unlock(_)),
+            other => matches!(other, Self::Unlock(_) | Self::ForbidWrites(..)),
         }
     }
 

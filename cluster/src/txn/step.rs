@@ -73,10 +73,10 @@ pub enum TxnStep {
         /// When the first of the values ends that it has read in what was prepared: it can only commit before.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         before: Option<Timestamp>,
-        /// A former primary applies changes of the new one, which its fence admits. Requires cluster version 8.
+        /// A former primary applies changes of the new one, which its fence admits.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_replicated: bool,
-        /// The result of forwarded work, which is retained with the outcome. Requires cluster version 9.
+        /// The result of forwarded work, which is retained with the outcome.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         result: Option<Bytes>,
         /// It relies on locks since then. The leader aborts it if they are [revoked](super::Revocations). Requires cluster version 12.
@@ -131,18 +131,18 @@ pub enum TxnStep {
     DropKeys {
         /// The keyspace.
         keyspace: KeyspaceId,
-        /// All keys go in this step. Requires cluster version 3.
+        /// All keys go in this step.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         at_once: bool,
-        /// The keyspace is only closed, because a backup or standby still needs its history. Requires cluster version 4.
+        /// The keyspace is only closed, because a backup or standby still needs its history.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keeps_history: bool,
     },
     /// No step of a transaction either: one of the split or merge with this ID.
     Reshape(u64, ReshapeStep),
-    /// Nor is this: a sorted batch of a bulk load. Requires cluster version 10.
+    /// Nor is this: a sorted batch of a bulk load.
     Ingest(Box<Ingest>),
-    /// Shortens the list of dropped keyspaces, unless the partition is in a split or merge. Requires cluster version 10.
+    /// Shortens the list of dropped keyspaces, unless the partition is in a split or merge.
     Forget(Forgotten),
 }
 
@@ -227,7 +227,7 @@ pub struct Prepare {
     /// What is checked and held.
     pub effects: Effects,
     /// It is a part of a spilled transaction, which the partition keeps on disk. Such parts have numbers of their own, come in key order
-    /// and have no ranges. Requires cluster version 10.
+    /// and have no ranges.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_staged: bool,
     /// The transaction is prepared in another source of the same merge, which drains only if this one admits it. Requires cluster version 12.
@@ -429,7 +429,7 @@ pub enum Conflict {
     Ended,
     /// The partition is retired, or about to be. The step can be repeated, or sent to its successors.
     Moved,
-    /// A spilled transaction holds a span with the key, and may hold it for minutes. Requires cluster version 10.
+    /// A spilled transaction holds a span with the key, and may hold it for minutes.
     Staged {
         /// The key.
         key: EncodedKey,

@@ -175,7 +175,7 @@ pub struct RowReader {
     columns: Vec<Option<(usize, Type)>>,
     /// The parts of the key, and the places of those that are read.
     key: Option<(Vec<Part>, Vec<Option<usize>>)>,
-    /// The numbers of the columns whose large values a fragment does not load. Empty below cluster version 10.
+    /// The numbers of the columns whose large values a fragment does not load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused: Vec<u32>,
 }

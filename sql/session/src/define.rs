@@ -22,7 +22,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::new_built_in;
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
+use trandb_sql_types::parse::ast::{self, Ddl, Dml, ObjectKind, Statement};
 
 /// The outcome of a statement, before it has locked its footprint.
 struct Attempt {

@@ -21,9 +21,9 @@ use trandb_sql::store::{
     Activity, Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put,
     Range, Reading, Values, WeakLock,
 };
-use trandb_sql::stored::{row_key, row_value};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
+use trandb_sql_catalog::stored::{row_key, row_value};
 
 type Key = (Arc<str>, Bytes);
 

@@ -4,10 +4,9 @@
 //! `scripts.rs`. A `-- differs:` line marks a result that has been corrected since, or a form that is refused.
 
 use crate::harness::{now, run, shared, shown};
-use crate::memory::Memory;
 use std::path::Path;
 use std::sync::Arc;
-use trandb_sql::session::{Answer, Session, Shared};
+use trandb_sql::session::{Answer, Session};
 use trandb_sql::value::Value;
 
 fn check(name: &str) {

@@ -11,6 +11,46 @@ use trandb_sql::kv::Transactions;
 use trandb_sql::session::{Session, Shared};
 use trandb_sql::store::{Begin, CATALOG, Range, Reading};
 
+const BASIC_OBJECTS: &[&str] = &[
+    "CREATE SCHEMA s",
+    "CREATE TYPE mood AS ENUM ('sad')",
+    "CREATE FUNCTION one() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'",
+    "CREATE TABLE t (id serial PRIMARY KEY, a text COLLATE \"C\" UNIQUE CHECK (a <> ''), m mood[], up int REFERENCES t) WITH (fillfactor = 90)",
+    "CREATE INDEX ON t USING hash (lower(a)) WHERE up > 0",
+    "CREATE VIEW v AS SELECT id FROM t",
+    "CREATE MATERIALIZED VIEW m AS SELECT id FROM t",
+    "CREATE VIEW w AS SELECT to_json(t), extract(year FROM now()), a LIKE 'x' OR a || 'b' ~ 'c', row_number() OVER () FROM t",
+    "CREATE TABLE waits (a interval(3) DEFAULT INTERVAL '1' DAY, b text DEFAULT 'ROWS WITH TIES')",
+    "COMMENT ON TABLE t IS 'x'",
+    "ALTER SEQUENCE t_id_seq RESTART",
+];
+
+const FURTHER_OBJECTS: &[&str] = &[
+    "CREATE TABLE p (k int PRIMARY KEY REFERENCES t) PARTITION BY LIST (k)",
+    "CREATE TABLE child () INHERITS (t)",
+    "CREATE TABLE hosts (a inet[])",
+    "CREATE TABLE nested (a v)",
+    "CREATE TABLE documents (a jsonb UNIQUE)",
+    "CREATE VIEW searching AS SELECT 1 FROM t WHERE to_tsvector('simple', a) @@ 'x'",
+    "ALTER TABLE t ADD CHECK (a::inet IS NOT NULL)",
+    "CREATE TABLE ages (a interval year)",
+    "CREATE VIEW ties AS SELECT id FROM t ORDER BY 1 FETCH FIRST 1 ROW WITH TIES",
+    "CREATE VIEW paths AS SELECT jsonb_path_query('1', '$')",
+    "CREATE UNLOGGED SEQUENCE q",
+    "CREATE DOMAIN d AS mood DEFAULT 'sad' CHECK (one() = 1)",
+    "CREATE TYPE pair AS (a int, b mood)",
+    "CREATE TYPE moods AS RANGE (subtype = mood)",
+    "CREATE INDEX ON t USING gin (m)",
+    "CREATE VIEW calling AS SELECT one()",
+    "CREATE VIEW checked AS SELECT id FROM t WHERE id > 0 WITH CHECK OPTION",
+    "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
+    "CREATE POLICY own ON t USING (id = currval('t_id_seq'))",
+    "CREATE EXTENSION pg_trgm SCHEMA s",
+    "ALTER TABLE t ADD CHECK (up > 0) NOT VALID",
+    "ALTER TABLE t ADD UNIQUE (up) DEFERRABLE",
+    "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+];
+
 fn node(memory: Memory) -> Arc<Shared> {
     Arc::new(Shared::new(Arc::new(memory), Arc::default(), 64 << 20))
 }
@@ -55,7 +95,7 @@ fn a_restored_database_keeps_no_old_oid() {
         "COMMENT ON POLICY own ON t IS 'x'",
         "COMMENT ON CONSTRAINT d_check ON DOMAIN d IS 'x'",
     ];
-    run_all(&mut session, &[OF_VERSION_5, OF_VERSION_6, &built_on_them].concat());
+    run_all(&mut session, &[BASIC_OBJECTS, FURTHER_OBJECTS, &built_on_them].concat());
 
     let entries = catalog_entries(&memory);
     let snapshot = CatalogSnapshot::parse(&entries).expect("is parsed");

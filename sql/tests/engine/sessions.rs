@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql::session::{Answer, Session, Shared};
 use trandb_sql::value::Value;
-use trandb_sql::value::Value;
 
 #[test]
 fn so_many_rows_of_a_transaction_wait_for_what_they_refer_to() {

@@ -7,9 +7,6 @@
 //!
 //! A lease ends at a timestamp of the oracle, and the partition that decides the commit checks it. So it also holds for a node that is frozen
 //! or has a wrong clock.
-//!
-//! **Caveat:** below cluster version 2, nodes may not understand the message and may commit without a lease. A schema change then waits for
-//! every copy to expire, and gives a silent node as long as a commit is pursued.
 
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};

@@ -60,6 +60,10 @@ pub(super) async fn run(
             storage.lower_locks(core.txn(), lowered).await;
             Ok(TxnResponse::Done)
         }
+        SqlOp::ForbidWrites(name, since) => {
+            let all = Range::of(&ScanRequest::default(), storage.keyspace(Some(&name))?)?;
+            core.check_range(all.start, all.end, since).map(done)
+        }
     }
 }
 

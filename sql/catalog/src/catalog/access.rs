@@ -1,4 +1,4 @@
-//! The records that hold owners, privileges and role attributes. They need cluster version 6.
+//! The records that hold owners, privileges and role attributes.
 //!
 //! An object's privileges are a record of their own, whose OID is derived from the object's. So they work alike for every kind of object,
 //! including the built-in schema and database, which have no record. An object without one belongs to [`BOOTSTRAP_ROLE`].
@@ -112,7 +112,7 @@ pub struct DatabaseAccess {
     /// By role. Those of [`PUBLIC_ROLE`] apply to all.
     pub settings: BTreeMap<RoleId, SessionDefaults>,
     pub extensions: BTreeMap<String, super::extensions::Installed>,
-    /// By the OID of the large object. They need cluster version 11.
+    /// By the OID of the large object.
     #[serde(skip_serializing_if = "super::is_default")]
     pub large_object_comments: Arc<BTreeMap<u32, String>>,
     pub refuses_connections: bool,
@@ -124,7 +124,7 @@ pub struct DatabaseAccess {
     /// The default collation, unless that is one of the bytewise locales.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub collation: Option<Box<super::Locale>>,
-    /// The options of its placement policy. They need cluster version 11.
+    /// The options of its placement policy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub placement: Vec<(String, String)>,
     /// `sequence_order = strict`. It needs cluster version 12.

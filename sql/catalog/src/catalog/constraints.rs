@@ -29,7 +29,7 @@ pub struct Index {
     /// it deletes the row.
     #[serde(default)]
     pub only_deletes: bool,
-    /// The progress of its load from a snapshot, while [`Self::only_deletes`] is set. Requires cluster version 10.
+    /// The progress of its load from a snapshot, while [`Self::only_deletes`] is set.
     #[serde(default, skip_serializing_if = "is_default")]
     pub load_state: LoadState,
     /// It has only rows for which this column is true: a hidden one with the condition.

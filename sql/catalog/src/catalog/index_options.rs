@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::types::Type;
 
-/// The properties that distinguish an index from a plain B-tree. Any but the default needs cluster version 6.
+/// The properties that distinguish an index from a plain B-tree.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IndexOptions {
@@ -33,7 +33,7 @@ impl IndexOptions {
         self.classes.get(position).copied().unwrap_or_default()
     }
 
-    /// Whether it is a `gist` index on a `geometry` or a `geography`. It needs cluster version 7.
+    /// Whether it is a `gist` index on a `geometry` or a `geography`.
     pub fn is_spatial(&self) -> bool {
         use OperatorClass::{Geography, Geometry, GeometryNd};
         self.classes.iter().any(|class| matches!(class, Geometry | GeometryNd | Geography))

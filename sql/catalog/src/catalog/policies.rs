@@ -1,4 +1,4 @@
-//! Row-level security policies. They need cluster version 6.
+//! Row-level security policies.
 
 use super::{ObjectId, RoleId};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Publications. They need cluster version 11.
+//! Publications.
 //!
 //! A publication is stored in the record of its database, and each table stores its own memberships. So a row filter or a column list
 //! follows the table's changes like a check constraint.

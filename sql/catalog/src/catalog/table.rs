@@ -40,7 +40,7 @@ pub struct Table {
     /// What `ANALYZE` has found out about its rows.
     #[serde(default)]
     pub statistics: Option<Arc<TableStatistics>>,
-    /// The objects of `CREATE STATISTICS`. They need cluster version 11.
+    /// The objects of `CREATE STATISTICS`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub statistics_objects: Vec<super::StatisticsObject>,
     /// The query whose rows it holds, where it is a materialized view.

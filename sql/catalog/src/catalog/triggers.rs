@@ -3,7 +3,7 @@
 use super::{Catalog, Deferral, Object, ObjectId, Table, View};
 use serde::{Deserialize, Serialize};
 
-/// A trigger. It needs cluster version 6.
+/// A trigger.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Trigger {
     pub id: ObjectId,

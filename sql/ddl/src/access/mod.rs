@@ -66,7 +66,7 @@ impl Editor<'_> {
                     self.change_defaults(roles, schemas, *kind, grant).await
                 }
                 Access::LargeObjects { .. } => {
-                    Err(SqlError::unsupported("a large object below cluster version 11"))
+                    Err(SqlError::internal("the session grants privileges on large objects"))
                 }
                 Access::ReassignOwned { roles, to } => self.reassign_owned(roles, to).await,
                 Access::DropOwned { .. } => Err(needs_catalog()),

@@ -1,6 +1,6 @@
 //! Loads and writes the large values of rows. `trandb_sql_catalog::large` decides which values these are.
 
-use super::{Database, KvTransaction};
+use super::KvTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;

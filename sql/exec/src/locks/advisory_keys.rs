@@ -1,6 +1,6 @@
 //! The keys behind an advisory lock.
 //!
-//! Below cluster version 8, a lock is one key that all databases share, and its mode is `Exclusive`. Such a lock may outlast the upgrade, so
+//! Below cluster version 8, a lock was one key that all databases shared, in the mode `Exclusive`. The previous release still locks that key, so
 //! later locks take that key too, in a mode that conflicts with `Exclusive` but not with the locks of other databases.
 
 use bytes::Bytes;

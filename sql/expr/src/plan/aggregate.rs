@@ -77,7 +77,7 @@ pub enum AggregateKind {
     Statistic(Statistic),
     /// The rank that a further row would have.
     Hypothetical(Ranking),
-    /// `first` and `last`: the value beside the least or the greatest time. Needs cluster version 7 in a fragment.
+    /// `first` and `last`: the value beside the least or the greatest time.
     ByTime {
         /// `last`
         latest: bool,

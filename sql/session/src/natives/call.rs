@@ -53,7 +53,7 @@ impl Call<'_> {
         }
     }
 
-    /// Fails where a statement could not write, as in a read-only transaction, and below cluster version 7.
+    /// Fails where a statement could not write, as in a read-only transaction.
     pub(crate) fn require_writable(&self) -> Result<()> {
         let (session, command) = (&self.session, format!("{}()", self.native.name));
         session.refuse_if_restricted(&command)?;

@@ -171,7 +171,6 @@ fn changed_tables(
 }
 
 impl Session {
-    /// Below cluster version 6 there are no strong locks. A rewrite then conflicts with concurrent writes at its commit.
     async fn request_for_change(
         &mut self,
         tables: Vec<ObjectId>,
