@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, Node, StopOnDrop, eventually, request, within};
 use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::{connect, try_connect};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use trandb_client::ErrorCode;
@@ -11,6 +12,12 @@ use trandb_client::blocking::Client;
 /// The kinds of actors below the root supervisor.
 const KINDS: &str =
     "control controller coordinator coordinators group jobs oracle partition replicas router sql_jobs wal";
+
+/// The background tasks that are restarted, and those without which the node stops.
+const RESTARTED_TASKS: &str = "address_announcement address_report attribute_report bootstrap clocks closed_timestamps cpu disk_space engine_health \
+    gossip loads log_failure log_space map_changes member_discovery memory metric_history readiness replica_monitor rollback_detection version_fence";
+const FATAL_TASKS: &str =
+    "catching_up exits fitness log_truncation peers start_time system_checkpoints turns";
 
 /// Well below `txn.idle_timeout_ms`, after which any lock is released.
 const RELEASE_MAX: Duration = Duration::from_secs(20);
@@ -88,7 +95,12 @@ fn kill(cluster: &mut Cluster, kind: &str) {
     eventually("a row lock", || session.batch_execute("ROLLBACK; BEGIN; UPDATE t SET n = 1 WHERE id = 4"));
     if kind == "control" {
         let listed = victim.http("POST", "/admin/debug/kill", &[], b"").json();
-        assert_eq!(listed["detail"], format!("no such actor; running: {KINDS}"), "a kind is not tested");
+        let running =
+            listed["detail"].as_str().and_then(|text| text.strip_prefix("no such actor; running: "));
+        let tested = BTreeSet::from_iter(
+            [KINDS, RESTARTED_TASKS, FATAL_TASKS].into_iter().flat_map(|kinds| kinds.split(' ')),
+        );
+        assert_eq!(running.map(|kinds| kinds.split(' ').collect()), Some(tested), "a kind is not tested");
     }
 
     let is_fatal = ["replicas", "wal"].contains(&kind);
@@ -161,6 +173,44 @@ fn killing_any_actor_loses_nothing_and_releases_its_locks() {
     keys.check(found[0]);
     let found = ask(&mut connect(&addrs[0]), "SELECT DISTINCT n FROM t WHERE id < 4");
     rows.check(found.parse().unwrap_or_else(|_| panic!("the rows differ: {found}")));
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_killed_background_task_is_restarted_or_stops_its_node() {
+    let mut cluster = Cluster::start_with_hooks(1, &["--partitions", "1"]);
+    let node = &mut cluster.nodes[0];
+    let path = |task: &str| format!("/admin/debug/kill?actor={task}");
+    let write = |node: &Node, task: &str| {
+        eventually(task, || node.client().put(task, "written"));
+    };
+
+    for task in RESTARTED_TASKS.split(' ') {
+        // The second kill finds the task only if it runs again.
+        for restarts in 1..=2 {
+            assert_eq!(node.http("POST", &path(task), &[], b"").status, 204, "{task}");
+            let line = format!("trandb_actor_restarts_total{{actor=\"{task}\"}} {restarts}");
+            eventually(&line, || {
+                node.http("GET", "/metrics", &[], b"")
+                    .text()
+                    .contains(&line)
+                    .then_some(())
+                    .ok_or("is missing")
+            });
+        }
+        write(node, task);
+    }
+    for task in FATAL_TASKS.split(' ') {
+        // The node may exit before it answers.
+        drop(request(&node.ports.http, "POST", &path(task), &[], b""));
+        assert_eq!(node.wait_exit(), Some(1), "{task}");
+        node.wait_logged(&format!("the background task {task} died"));
+        node.restart();
+        write(node, task);
+    }
+    for task in RESTARTED_TASKS.split(' ').chain(FATAL_TASKS.split(' ')) {
+        assert!(node.client().get(task).expect("is read").is_some(), "{task}");
+    }
 }
 
 #[test]

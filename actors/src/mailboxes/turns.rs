@@ -10,7 +10,7 @@
 use crate::mailboxes::{Asker, LocalPartition, PartitionMessage};
 use ractor::{ActorRef, ActorStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use trandb_replica::{Input, Patience};
 use trandb_runtime::raft::LogSink;
@@ -93,13 +93,7 @@ struct Shared {
     log: Arc<dyn LogSink>,
     state: Mutex<State>,
     /// A round may begin.
-    news: Arc<Notify>,
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        self.news.notify_one();
-    }
+    news: Notify,
 }
 
 #[derive(Default)]
@@ -122,12 +116,23 @@ impl State {
 }
 
 impl Turns {
-    /// Rounds that write to `log`.
-    pub(crate) fn begin(log: Arc<dyn LogSink>) -> Self {
-        let news = Arc::new(Notify::new());
-        let turns = Self(Arc::new(Shared { log, state: Mutex::default(), news: news.clone() }));
-        tokio::spawn(run(Arc::downgrade(&turns.0), news));
-        turns
+    /// Rounds that write to `log`. They need [`Self::run`].
+    pub(crate) fn new(log: Arc<dyn LogSink>) -> Self {
+        Self(Arc::new(Shared { log, state: Mutex::default(), news: Notify::new() }))
+    }
+
+    /// Starts each round. It never returns.
+    pub(crate) async fn run(self) {
+        loop {
+            self.0.news.notified().await;
+            // All that can be read from sockets now is for this round.
+            tokio::task::yield_now().await;
+            let round = self.state().next_round();
+            for seat in round {
+                // A partition that has ended gives its turn back by dropping it.
+                let _ = seat.actor.cast(PartitionMessage::Local(LocalPartition::Turn(Turn(self.clone()))));
+            }
+        }
     }
 
     /// A partition wants a turn.
@@ -213,21 +218,6 @@ impl Drop for Turn {
     }
 }
 
-/// Begins one round after the other.
-async fn run(turns: Weak<Shared>, news: Arc<Notify>) {
-    loop {
-        news.notified().await;
-        // All that can be read from sockets now is for this round.
-        tokio::task::yield_now().await;
-        let Some(turns) = turns.upgrade().map(Turns) else { return };
-        let round = turns.state().next_round();
-        for seat in round {
-            // A partition that has ended gives its turn back by dropping it.
-            let _ = seat.actor.cast(PartitionMessage::Local(LocalPartition::Turn(Turn(turns.clone()))));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -287,7 +277,8 @@ mod tests {
     #[tokio::test]
     async fn a_round_is_one_batch_and_a_dead_partition_holds_nobody_up() {
         let (submit, mut submitted) = unbounded_channel();
-        let turns = Turns::begin(Arc::new(Log(submit)));
+        let turns = Turns::new(Arc::new(Log(submit)));
+        tokio::spawn(turns.clone().run());
         let ((first, mut first_turns), (second, mut second_turns)) = (seat().await, seat().await);
         let (dead, _) = seat().await;
         dead.actor.stop_and_wait(None, None).await.expect("stops");

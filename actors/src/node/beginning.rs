@@ -6,6 +6,8 @@ use super::parts::Parts;
 use super::root::{self, RootArguments};
 use super::status::NodeStatus;
 use super::storage::Storage;
+use super::tasks::OnFailure::{Restart, StopNode};
+use super::tasks::Task;
 use super::{
     Addresses, StartError, catching_up, first_admin, fitness, members, monitor, readiness, room, upgrade,
 };
@@ -20,10 +22,12 @@ use crate::gauges::Gauges;
 use crate::large;
 use crate::large::LargeWrites;
 use crate::mailboxes::Turns;
-use crate::replica::SystemMachine;
+use crate::replica::{SystemMachine, checkpoint_loop};
+use crate::retention::keep_log_short;
 use crate::snapshot_throttle::SnapshotThrottle;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -102,7 +106,7 @@ impl Beginning {
         let (log_failed, log_full) = (writer.failed(), writer.full());
         let (wal_actor, sink) = root::start_wal(writer.clone()).await?;
         parts.wal = Some(wal_actor.clone());
-        let turns = Turns::begin(Arc::new(sink));
+        let turns = Turns::new(Arc::new(sink));
         let sign_ins = SignIns::new(&self.random);
         let audit = AuditLog::open(&config.audit).map_err(StartError::Audit)?;
         let issuer = Issuer::open(&config.jwt).map_err(StartError::Issuer)?;
@@ -178,7 +182,80 @@ impl Beginning {
             .map_err(StartError::Checkpoint)?;
         hub.set_peers(place.peers.clone());
         let failed = context.failed.subscribe();
+        let directory: Option<PathBuf> = storage.directory().map(Into::into);
+        let (with_system, with_addresses) = (&(context.clone(), system.clone()), &(context.clone(), own));
+        let database = Database::new(context.clone());
+        let mut tasks = vec![
+            Task::new("system_checkpoints", StopNode, with_system, |(context, system)| {
+                checkpoint_loop(context, system)
+            }),
+            Task::new("catching_up", StopNode, with_system, |(context, system)| {
+                catching_up::watch(context, system)
+            }),
+            Task::new(
+                "log_truncation",
+                StopNode,
+                &(with_system.clone(), wal_actor.clone()),
+                |((context, system), wal)| keep_log_short(context, system, wal),
+            ),
+            Task::new("log_space", Restart, &context, room::watch_log),
+            Task::new("fitness", StopNode, &context, fitness::watch),
+            Task::new("rollback_detection", Restart, &context, members::heed_reverted),
+            Task::new("version_fence", Restart, &context, upgrade::follow_version),
+            Task::new("clocks", Restart, &context, watch_clocks),
+            Task::new("start_time", StopNode, &database, Database::record_start),
+            Task::new("readiness", Restart, &context, readiness::watch),
+            Task::new("replica_monitor", Restart, &context, monitor::watch),
+            Task::new("loads", Restart, &context, tell_loads),
+            Task::new("cpu", Restart, &context, watch_cpu),
+            Task::new("closed_timestamps", Restart, &database, Database::close_timestamps),
+            Task::new(
+                "metric_history",
+                Restart,
+                &(context.clone(), self.process.metrics, directory.clone()),
+                |(context, metrics, directory)| crate::monitoring::record(context, metrics, directory),
+            ),
+            Task::new("member_discovery", Restart, &context, members::catch_up),
+            Task::new(
+                "memory",
+                Restart,
+                &(context.clone(), self.meter, self.available_bytes),
+                |(context, meter, bytes)| watch_memory(context, meter, bytes),
+            ),
+            Task::new(
+                "disk_space",
+                Restart,
+                &(context.clone(), directory.clone()),
+                |(context, directory)| watch_storage(context, directory),
+            ),
+            Task::new("address_report", Restart, with_addresses, |(context, own)| {
+                members::report(context, own)
+            }),
+            Task::new("address_announcement", Restart, with_addresses, |(context, own)| {
+                members::knock(context, own)
+            }),
+            Task::new(
+                "attribute_report",
+                Restart,
+                &(context.clone(), addresses.grpc.clone()),
+                |(context, grpc)| members::report_attributes(context, grpc),
+            ),
+        ];
+        if let Some(directory) = directory {
+            tasks.push(Task::new(
+                "engine_health",
+                Restart,
+                &(context.clone(), directory),
+                |(context, directory)| room::watch_engine(context, directory),
+            ));
+        }
+        if let Some(nodes) = place.founders.clone() {
+            tasks.push(Task::new("bootstrap", Restart, &(context.clone(), nodes), |(context, nodes)| {
+                members::found(context, nodes)
+            }));
+        }
         let root = root::start(RootArguments {
+            tasks,
             context: context.clone(),
             wal: wal_actor.clone(),
             system: system.clone(),
@@ -192,39 +269,6 @@ impl Beginning {
         self.receptionist.hand_over(&context);
 
         parts.root = Some(root);
-        parts.chores = vec![
-            tokio::spawn(crate::replica::checkpoint_loop(context.clone(), system.clone())),
-            tokio::spawn(catching_up::watch(context.clone(), system.clone())),
-            tokio::spawn(crate::retention::keep_log_short(context.clone(), system, wal_actor)),
-            tokio::spawn(room::watch_log(context.clone())),
-            tokio::spawn(fitness::watch(context.clone())),
-            tokio::spawn(members::heed_reverted(context.clone())),
-            tokio::spawn(upgrade::follow_version(context.clone())),
-            tokio::spawn(watch_clocks(context.clone())),
-            tokio::spawn(Database::new(context.clone()).record_start()),
-            tokio::spawn(readiness::watch(context.clone())),
-            tokio::spawn(monitor::watch(context.clone())),
-            tokio::spawn(tell_loads(context.clone())),
-            tokio::spawn(watch_cpu(context.clone())),
-            tokio::spawn(Database::new(context.clone()).close_timestamps()),
-            tokio::spawn(crate::monitoring::record(
-                context.clone(),
-                self.process.metrics,
-                storage.directory().map(Into::into),
-            )),
-            tokio::spawn(members::catch_up(context.clone())),
-            tokio::spawn(watch_memory(context.clone(), self.meter, self.available_bytes)),
-            tokio::spawn(watch_storage(context.clone(), storage.directory().map(Into::into))),
-            tokio::spawn(members::report(context.clone(), own.clone())),
-            tokio::spawn(members::knock(context.clone(), own)),
-            tokio::spawn(members::report_attributes(context.clone(), addresses.grpc.clone())),
-        ];
-        if let Some(directory) = storage.directory() {
-            parts.chores.push(tokio::spawn(room::watch_engine(context.clone(), directory.to_owned())));
-        }
-        if let Some(nodes) = place.founders {
-            parts.chores.push(tokio::spawn(members::found(context.clone(), nodes)));
-        }
         self.startup
             .set_reason("the node has not caught up with the system group since it started".to_owned());
         let cluster = wait_for_cluster(&context, &failed, storage.identity().cluster).await?;
@@ -233,7 +277,6 @@ impl Beginning {
         catching_up::wait(&context).await;
         first_admin::wait(&context).await?;
 
-        let database = Database::new(context.clone());
         Ok(Serving { context, database, addresses, failed, cluster, storage })
     }
 }

@@ -1,23 +1,27 @@
 //! Kills supervised actors, for tests of the supervisors. Only debug builds have a route to it.
 
-use crate::controller::ControllerMessage;
-use crate::jobs::JobsMessage;
-use crate::mailboxes::{
-    ControlMessage, CoordinatorsMessage, OracleMessage, PartitionMessage, RouterMessage, SessionMessage,
-    SystemMessage,
-};
+use crate::mailboxes::{PartitionMessage, SessionMessage, SystemMessage};
 use crate::replica::ReplicasMessage;
 use crate::wal::WalMessage;
-use ractor::ActorCell;
+use ractor::{ActorCell, ActorId};
 use std::any::TypeId;
 use trandb_cluster::Error;
 
-/// Kills all actors of one kind below the root supervisor.
+/// Kills all actors of one kind below the root supervisor. Those that are not `named` are known by their messages.
 ///
 /// # Errors
 /// `not_found` if there is none; the message lists the kinds that are running.
-pub(super) fn kill_actors(root: &ActorCell, sql_jobs: Option<&ActorCell>, wanted: &str) -> Result<(), Error> {
-    let kind = |actor: &ActorCell| if Some(actor) == sql_jobs { "sql_jobs" } else { kind_by_mailbox(actor) };
+pub(super) fn kill_actors(
+    root: &ActorCell,
+    named: &[(ActorId, &'static str)],
+    wanted: &str,
+) -> Result<(), Error> {
+    let kind = |actor: &ActorCell| {
+        named
+            .iter()
+            .find(|(id, _)| *id == actor.get_id())
+            .map_or_else(|| kind_by_mailbox(actor), |(_, name)| *name)
+    };
     let mut actors = root.get_children();
     actors.extend(actors.iter().flat_map(ActorCell::get_children).collect::<Vec<_>>());
     if !actors.iter().any(|actor| kind(actor) == wanted) {
@@ -32,16 +36,10 @@ pub(super) fn kill_actors(root: &ActorCell, sql_jobs: Option<&ActorCell>, wanted
 
 fn kind_by_mailbox(actor: &ActorCell) -> &'static str {
     let kinds = [
-        ("control", TypeId::of::<ControlMessage>()),
-        ("controller", TypeId::of::<ControllerMessage>()),
         ("coordinator", TypeId::of::<SessionMessage>()),
-        ("coordinators", TypeId::of::<CoordinatorsMessage>()),
         ("group", TypeId::of::<SystemMessage>()),
-        ("jobs", TypeId::of::<JobsMessage>()),
-        ("oracle", TypeId::of::<OracleMessage>()),
         ("partition", TypeId::of::<PartitionMessage>()),
         ("replicas", TypeId::of::<ReplicasMessage>()),
-        ("router", TypeId::of::<RouterMessage>()),
         ("wal", TypeId::of::<WalMessage>()),
     ];
     kinds.iter().find(|(_, messages)| *messages == actor.get_type_id()).map_or("unknown", |(name, _)| name)

@@ -35,6 +35,7 @@ mod room_tests;
 mod root;
 mod status;
 mod storage;
+mod tasks;
 mod upgrade;
 
 use handover::hand_over;

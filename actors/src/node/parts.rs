@@ -5,7 +5,6 @@ use crate::mailboxes::RootMessage;
 use crate::wal::WalMessage;
 use ractor::ActorRef;
 use std::sync::Arc;
-use tokio::task::JoinHandle;
 use trandb_runtime::engine::Worker;
 use trandb_runtime::peer::PeerHub;
 use trandb_runtime::runs::RunStore;
@@ -18,20 +17,16 @@ pub(super) struct Parts {
     /// Ended by the root, once there is one.
     pub(super) wal: Option<ActorRef<WalMessage>>,
     pub(super) root: Option<ActorRef<RootMessage>>,
-    pub(super) chores: Vec<JoinHandle<()>>,
 }
 
 impl Parts {
     /// A node begins with these.
     pub(super) fn new(hub: PeerHub, engine: Worker, runs: Arc<RunStore>) -> Self {
-        Self { hub, engine, runs, wal: None, root: None, chores: Vec::new() }
+        Self { hub, engine, runs, wal: None, root: None }
     }
 
     /// Ends them, the log after those that write to it.
     pub(super) async fn end(self) {
-        for chore in &self.chores {
-            chore.abort();
-        }
         if let Some(root) = self.root {
             root::stop(root).await;
         } else if let Some(wal) = self.wal {

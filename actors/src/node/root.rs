@@ -1,15 +1,16 @@
-//! The root supervisor. It starts the node's actors, starts again what dies and can be replaced, and fails the
+//! The root supervisor. It starts the node's actors and background tasks, starts again what dies and can be replaced, and fails the
 //! node when something dies that cannot, or dies too often.
 
 use super::StartError;
 use super::kill::kill_actors;
+use super::tasks::{OnFailure, Task};
 use crate::context::Fatal;
 use crate::context::{NodeContext, watch_exits};
 use crate::control::NodeControl;
 use crate::controller::ControllerActor;
 use crate::database::{CoordinatorsActor, coordinators};
 use crate::jobs::JobsActor;
-use crate::mailboxes::{COORDINATORS, RootMessage, RouterMessage};
+use crate::mailboxes::{COORDINATORS, RootMessage, RouterMessage, Turns};
 use crate::oracle::OracleActor;
 use crate::replica::{ReplicasActor, ReplicasArguments, ReplicasMessage, SystemMachine};
 use crate::router::RouterActor;
@@ -20,7 +21,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use trandb_backend::SqlJobs;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::peer::PeerState;
@@ -30,6 +30,8 @@ use trandb_runtime::wal::{RecoveredGroup, WalError, Writer};
 const STOP_MAX: Duration = Duration::from_secs(10);
 
 pub(super) struct RootArguments {
+    /// They start after the actors.
+    pub(super) tasks: Vec<Task>,
     pub(super) context: Arc<NodeContext>,
     pub(super) wal: ActorRef<WalMessage>,
     pub(super) system: Arc<SystemMachine>,
@@ -76,7 +78,8 @@ struct Root {
     wal: ActorRef<WalMessage>,
     replicas: Option<ActorRef<ReplicasMessage>>,
     children: BTreeMap<Child, ActorCell>,
-    watchers: Vec<JoinHandle<()>>,
+    /// The first one starts the partitions' turns, so it precedes and outlasts the replicas.
+    tasks: Vec<(Task, ActorCell)>,
     restarts: Restarts,
     /// None until the node serves requests.
     sql: Option<Box<dyn SqlJobs>>,
@@ -122,30 +125,41 @@ impl Actor for RootActor {
         me: ActorRef<RootMessage>,
         arguments: RootArguments,
     ) -> Result<Root, ActorProcessingErr> {
-        let RootArguments { context, wal, system, founders, recovered, log_failed } = arguments;
+        let RootArguments { tasks, context, wal, system, founders, recovered, log_failed } = arguments;
         wal.get_cell().link(me.get_cell());
         let mut root = Root {
             context: context.clone(),
             wal,
             replicas: None,
             children: BTreeMap::new(),
-            watchers: Vec::new(),
+            tasks: Vec::new(),
             restarts: Restarts::default(),
             sql: None,
             log_failed: log_failed.clone(),
         };
+        root.start_task(Task::new("turns", OnFailure::StopNode, &context.turns, Turns::run), &me).await?;
         for child in Child::INITIAL {
             root.spawn(child, &me).await?;
         }
-        let arguments = ReplicasArguments { context, system, founders, recovered };
+        let arguments = ReplicasArguments { context: context.clone(), system, founders, recovered };
         let (replicas, _task) = Actor::spawn_linked(None, ReplicasActor, arguments, me.get_cell()).await?;
-        root.watchers = vec![
-            tokio::spawn(watch_log(log_failed, root.context.clone())),
-            tokio::spawn(watch_map(root.context.clone())),
-            tokio::spawn(watch_gossip(root.context.clone())),
-            tokio::spawn(watch_exits(root.context.clone())),
-            tokio::spawn(watch_peers(root.context.clone(), replicas.clone())),
+        let watchers = [
+            Task::new("log_failure", OnFailure::Restart, &(log_failed, context.clone()), |(log, context)| {
+                watch_log(log, context)
+            }),
+            Task::new("map_changes", OnFailure::Restart, &context, watch_map),
+            Task::new("gossip", OnFailure::Restart, &context, watch_gossip),
+            Task::new("exits", OnFailure::StopNode, &context, watch_exits),
+            Task::new(
+                "peers",
+                OnFailure::StopNode,
+                &(context.clone(), replicas.clone()),
+                |(context, replicas)| watch_peers(context, replicas),
+            ),
         ];
+        for task in watchers.into_iter().chain(tasks) {
+            root.start_task(task, &me).await?;
+        }
         root.replicas = Some(replicas);
         Ok(root)
     }
@@ -159,7 +173,10 @@ impl Actor for RootActor {
         match message {
             // The caller may have stopped waiting.
             RootMessage::Kill(kind, reply) => {
-                drop(reply.send(kill_actors(&me, root.children.get(&Child::SqlJobs), &kind)));
+                let tasks = root.tasks.iter().map(|(task, cell)| (cell.get_id(), task.name));
+                let named =
+                    root.children.iter().map(|(child, cell)| (cell.get_id(), child.name())).chain(tasks);
+                drop(reply.send(kill_actors(&me, &Vec::from_iter(named), &kind)));
             }
             RootMessage::ScheduleSqlJobs(sql) => {
                 root.sql = Some(sql);
@@ -183,15 +200,13 @@ impl Actor for RootActor {
             _ => return Ok(()),
         };
         let child = root.children.iter().find(|(_, cell)| cell.get_id() == dead).map(|(child, _)| *child);
+        let task = root.tasks.iter().position(|(_, cell)| cell.get_id() == dead);
         let result = match child {
-            Some(child) => {
-                tracing::error!(actor = child.name(), why, "an actor failed and is being restarted");
-                root.context.gauges.restarted(child.name());
-                match root.restarts.count(child.name(), tokio::time::Instant::now()) {
-                    Ok(()) => root.spawn(child, &me).await.map_err(|error| error.to_string()),
-                    Err(too_often) => Err(format!("{too_often}; last: {why}")),
-                }
-            }
+            Some(child) => match root.count_restart(child.name(), &why) {
+                Ok(()) => root.spawn(child, &me).await.map_err(|error| error.to_string()),
+                too_often => too_often,
+            },
+            None if let Some(position) = task => root.handle_task_failure(position, &why, &me).await,
             None if dead == root.wal.get_id() => Err(format!("the write-ahead log's actor died: {why}")),
             None if root.replicas.as_ref().is_some_and(|replicas| replicas.get_id() == dead) => {
                 Err(format!("the replicas' supervisor died: {why}"))
@@ -208,8 +223,8 @@ impl Actor for RootActor {
     }
 
     async fn post_stop(&self, _me: ActorRef<RootMessage>, root: &mut Root) -> Result<(), ActorProcessingErr> {
-        for watcher in &root.watchers {
-            watcher.abort();
+        for (_, cell) in root.tasks.iter().skip(1) {
+            cell.kill();
         }
         // In this order: whoever writes ends before the log does.
         for child in [
@@ -230,12 +245,45 @@ impl Actor for RootActor {
         if let Some(router) = root.children.remove(&Child::Router) {
             router.stop_and_wait(None, Some(STOP_MAX)).await.ok();
         }
+        root.tasks.iter().for_each(|(_, cell)| cell.kill());
         root.wal.stop_and_wait(None, Some(STOP_MAX)).await.ok();
         Ok(())
     }
 }
 
 impl Root {
+    /// Fails if the child has died too often.
+    fn count_restart(&mut self, name: &'static str, why: &str) -> Result<(), String> {
+        tracing::error!(actor = name, why, "an actor failed and is being restarted");
+        self.context.gauges.restarted(name);
+        self.restarts
+            .count(name, tokio::time::Instant::now())
+            .map_err(|too_often| format!("{too_often}; last: {why}"))
+    }
+
+    async fn start_task(&mut self, task: Task, me: &ActorRef<RootMessage>) -> Result<(), ActorProcessingErr> {
+        let cell = task.spawn(me.get_cell()).await?;
+        self.tasks.push((task, cell));
+        Ok(())
+    }
+
+    /// Fails if the node must stop.
+    async fn handle_task_failure(
+        &mut self,
+        position: usize,
+        why: &str,
+        me: &ActorRef<RootMessage>,
+    ) -> Result<(), String> {
+        let Task { name, on_failure, .. } = self.tasks[position].0;
+        if on_failure == OnFailure::StopNode {
+            return Err(format!("the background task {name} died: {why}"));
+        }
+        self.count_restart(name, why)?;
+        let (task, cell) = &mut self.tasks[position];
+        *cell = task.spawn(me.get_cell()).await.map_err(|error| error.to_string())?;
+        Ok(())
+    }
+
     async fn spawn(&mut self, child: Child, me: &ActorRef<RootMessage>) -> Result<(), ActorProcessingErr> {
         let context = self.context.clone();
         let supervisor = me.get_cell();
