@@ -97,7 +97,7 @@ impl<'a> Survey<'a> {
         let region = layout.regions.has_policies().then(|| self.state.policy_of(id).leader_region)??;
         let nodes = match layout.pinned.contains(&id) {
             true => Vec::from_iter(self.planned(id)),
-            false => self.state.seat_of(id).map(|seat| seat.among).unwrap_or_default(),
+            false => self.state.ring_position_of(id).map(|position| position.among).unwrap_or_default(),
         };
         (nodes.is_empty() || nodes.iter().any(|node| layout.regions.of_node(*node) == region))
             .then_some(region)
@@ -158,18 +158,18 @@ impl<'a> Survey<'a> {
     pub(crate) fn follows_policy(&self, id: PartitionId) -> bool {
         let leads_from = self.groups.routes.leader(id).map(|node| self.state.layout.regions.of_node(node));
         let is_led = self.leader_region(id).is_none_or(|region| leads_from == Some(&region));
-        let Some(seat) = self.state.seat_of(id) else { return is_led };
+        let Some(position) = self.state.ring_position_of(id) else { return is_led };
         let (planned, regions) = (self.planned(id), &self.state.layout.regions);
         let members = self.state.members().map(|(node, _)| node);
         let allowed: BTreeSet<NodeId> =
-            members.filter(|node| seat.among.is_empty() || seat.among.contains(node)).collect();
+            members.filter(|node| position.among.is_empty() || position.among.contains(node)).collect();
         let count_regions = |nodes: &mut dyn Iterator<Item = &NodeId>| {
             nodes.map(|node| regions.of_node(*node)).collect::<BTreeSet<_>>().len()
         };
         let reachable = count_regions(&mut allowed.iter().filter(|node| self.status(**node) == Status::Up));
         is_led
             && planned.is_subset(&allowed)
-            && planned.len() == seat.replicas.min(allowed.len())
+            && planned.len() == position.replicas.min(allowed.len())
             && (count_regions(&mut planned.iter()) >= reachable.min(planned.len())
                 || self.state.layout.pinned.contains(&id))
             && !self.is_moving(id)
@@ -255,25 +255,25 @@ impl<'a> Survey<'a> {
                 },
             )
         });
-        let seats = self.state.seats().into_iter().zip(self.state.partitions.values());
-        let started = seats.filter(|(seat, _)| !self.members(seat.id).is_empty());
+        let ring_positions = self.state.ring_positions().into_iter().zip(self.state.partitions.values());
+        let started = ring_positions.filter(|(position, _)| !self.members(position.id).is_empty());
         let (oracle, homed) = (self.groups.routes.leader(PartitionId::SYSTEM), self.homed());
-        let partitions = started.map(|(seat, info)| Placed {
-            home: oracle.filter(|_| homed.contains(&seat.id)),
-            id: seat.id,
+        let partitions = started.map(|(position, info)| Placed {
+            home: oracle.filter(|_| homed.contains(&position.id)),
+            id: position.id,
             replicas: info.replicas.clone(),
-            wanted: seat.replicas,
-            among: seat.among,
-            leader_region: self.leader_region(seat.id),
-            receivers: if self.is_moving(seat.id) { self.receivers(seat.id) } else { Vec::new() },
-            bytes: self.bytes(seat.id),
-            is_weightless: !layout.is_active(seat.id),
-            is_pinned: !unpinned && layout.pinned.contains(&seat.id)
-                || !layout.is_active(seat.id)
-                || self.has_lost_its_regions(seat.id),
-            is_busy: !self.has_majority(seat.id)
-                || layout.is_reshaping(seat.id)
-                || self.is_moving(seat.id) && info.replicas.iter().all(|node| self.groups.is_up(*node)),
+            wanted: position.replicas,
+            among: position.among,
+            leader_region: self.leader_region(position.id),
+            receivers: if self.is_moving(position.id) { self.receivers(position.id) } else { Vec::new() },
+            bytes: self.bytes(position.id),
+            is_weightless: !layout.is_active(position.id),
+            is_pinned: !unpinned && layout.pinned.contains(&position.id)
+                || !layout.is_active(position.id)
+                || self.has_lost_its_regions(position.id),
+            is_busy: !self.has_majority(position.id)
+                || layout.is_reshaping(position.id)
+                || self.is_moving(position.id) && info.replicas.iter().all(|node| self.groups.is_up(*node)),
         });
         Planner::new(nodes.collect(), partitions.collect())
     }
@@ -414,8 +414,10 @@ impl<'a> Survey<'a> {
                 },
             )?;
         }
-        let is_elsewhere =
-            self.state.seat_of(id).is_some_and(|seat| !seat.among.is_empty() && !seat.among.contains(&to));
+        let is_elsewhere = self
+            .state
+            .ring_position_of(id)
+            .is_some_and(|position| !position.among.is_empty() && !position.among.contains(&to));
         refuse_if(is_elsewhere, || {
             format!("{to} is not in the group of nodes or the regions that the keyspace of {id} requires")
         })

@@ -19,11 +19,11 @@ mod memory;
 mod meters;
 mod node_requests;
 mod observed;
-mod others;
 mod primary_client;
 mod reachability;
 mod replica_health;
 mod replica_state;
+mod resolver;
 mod routes;
 mod sign_ins;
 mod sleep;
@@ -49,10 +49,10 @@ pub(crate) use load::{Load, tell_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
 pub(crate) use meters::{Meters, Whose};
 pub(crate) use observed::Observed;
-pub(crate) use others::{Gathered, Others};
 pub(crate) use primary_client::{FROM_PRIMARY, at_primary};
 pub(crate) use replica_health::ReplicaHealth;
 pub(crate) use replica_state::ReplicaState;
+pub(crate) use resolver::{Gathered, TxnResolver};
 pub(crate) use routes::{Impaired, Routes};
 pub(crate) use sign_ins::SignIns;
 pub(crate) use storage::{StorageLoad, watch_storage};
@@ -204,7 +204,7 @@ pub(crate) struct NodeContext {
     /// This node's SQL layer.
     pub sql: Arc<dyn trandb_backend::SqlService>,
     /// What partitions need of others.
-    pub(crate) others: &'static dyn Others,
+    pub(crate) others: &'static dyn TxnResolver,
     /// Why the node can go on no more, once that is so.
     pub(crate) failed: watch::Sender<Option<Fatal>>,
     pub(crate) stopping: AtomicBool,

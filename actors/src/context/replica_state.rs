@@ -1,7 +1,7 @@
 //! What a partition's actor shares with the rest of its node. It outlives the actor.
 
 use super::{Checkpointed, Load};
-use crate::mailboxes::{Asker, PartitionMessage, Seat};
+use crate::mailboxes::{InputQueue, PartitionMessage, WaitingCaller};
 use arc_swap::ArcSwapOption;
 use ractor::ActorRef;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -36,11 +36,11 @@ pub(crate) struct ReplicaState {
     pub(crate) read_index: ArcSwapOption<(tokio::time::Instant, u64)>,
     /// The group's log.
     pub(crate) journal: Journal,
-    core: RwLock<Option<Replica<Asker>>>,
+    core: RwLock<Option<Replica<WaitingCaller>>>,
     /// The calls of [`Self::core`] that have the lock or wait for it. They may take long; other holders only look up or lock some keys.
     long_uses: AtomicU32,
     /// Where its inputs wait; none while its actor is being started.
-    seat: ArcSwapOption<Seat>,
+    input_queue: ArcSwapOption<InputQueue>,
     /// The last two checkpoints, newest last. The log may go up to the first.
     durable: Mutex<[Option<MembershipAt>; 2]>,
     generation: AtomicU32,
@@ -62,7 +62,7 @@ impl ReplicaState {
             journal,
             core: RwLock::new(None),
             long_uses: AtomicU32::new(0),
-            seat: ArcSwapOption::empty(),
+            input_queue: ArcSwapOption::empty(),
             durable: Mutex::new([None, None]),
             generation: AtomicU32::new(1),
             runs: ArcSwapOption::empty(),
@@ -73,22 +73,22 @@ impl ReplicaState {
     }
 
     /// The partition's actor has this seat now, or there is none.
-    pub(crate) fn publish(&self, seat: Option<Arc<Seat>>) {
-        self.seat.store(seat);
+    pub(crate) fn publish(&self, input_queue: Option<Arc<InputQueue>>) {
+        self.input_queue.store(input_queue);
     }
 
     /// Where the partition's inputs wait, if its actor runs.
-    pub(crate) fn seat(&self) -> Option<Arc<Seat>> {
-        self.seat.load_full()
+    pub(crate) fn input_queue(&self) -> Option<Arc<InputQueue>> {
+        self.input_queue.load_full()
     }
 
     /// The partition's actor, if it runs.
     pub(crate) fn actor(&self) -> Option<ActorRef<PartitionMessage>> {
-        self.seat.load().as_ref().map(|seat| seat.actor().clone())
+        self.input_queue.load().as_ref().map(|input_queue| input_queue.actor().clone())
     }
 
     /// Replaces the replica, or takes it away. Returns the previous one.
-    pub(crate) fn set_core(&self, core: Option<Replica<Asker>>) -> Option<Replica<Asker>> {
+    pub(crate) fn set_core(&self, core: Option<Replica<WaitingCaller>>) -> Option<Replica<WaitingCaller>> {
         // An actor that panicked in the middle of a turn has left it as it was then.
         let mut place = self.core.write().unwrap_or_else(std::sync::PoisonError::into_inner);
         let before = std::mem::replace(&mut *place, core);
@@ -98,18 +98,18 @@ impl ReplicaState {
     }
 
     /// Looks at the replica, or changes it. None while its actor is being started.
-    pub(crate) fn core<T>(&self, look: impl FnOnce(&mut Replica<Asker>) -> T) -> Option<T> {
+    pub(crate) fn core<T>(&self, look: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> Option<T> {
         let _counted = LongUse::begin(&self.long_uses);
         self.core.write().ok()?.as_mut().map(look)
     }
 
     /// Looks at the replica beside others who do. None as well while a turn is under way, or somebody waits for one.
-    pub(crate) fn core_now<T>(&self, look: impl FnOnce(&Replica<Asker>) -> T) -> Option<T> {
+    pub(crate) fn core_now<T>(&self, look: impl FnOnce(&Replica<WaitingCaller>) -> T) -> Option<T> {
         self.try_briefly(|| self.core.try_read().ok())?.as_ref().map(look)
     }
 
     /// Changes the replica, unless it is in use.
-    pub(crate) fn change_now<T>(&self, change: impl FnOnce(&mut Replica<Asker>) -> T) -> Option<T> {
+    pub(crate) fn change_now<T>(&self, change: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> Option<T> {
         self.try_briefly(|| self.core.try_write().ok())?.as_mut().map(change)
     }
 

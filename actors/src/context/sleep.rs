@@ -22,8 +22,10 @@ impl NodeContext {
         for &node in routes.voters(partition).unwrap_or_default() {
             if node != self.node {
                 self.post(node, partition, &GroupMessage::wake());
-            } else if let Some(seat) = self.replica(partition).and_then(|replica| replica.seat()) {
-                self.turns.give(&seat, Input::Peer(node, GroupMessage::wake()));
+            } else if let Some(input_queue) =
+                self.replica(partition).and_then(|replica| replica.input_queue())
+            {
+                self.turns.give(&input_queue, Input::Peer(node, GroupMessage::wake()));
             }
         }
     }

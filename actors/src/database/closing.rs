@@ -122,8 +122,8 @@ impl Database {
             for replica in chunk.iter().filter_map(|id| context.replica(*id)) {
                 let is_due =
                     replica.core(|core| core.begin_closing(at, context.now(), context.granted_lease()));
-                if let Some(seat) = replica.seat().filter(|_| is_due == Some(true)) {
-                    context.turns.want(&seat);
+                if let Some(input_queue) = replica.input_queue().filter(|_| is_due == Some(true)) {
+                    context.turns.want(&input_queue);
                 }
             }
             tokio::task::yield_now().await;
@@ -141,8 +141,8 @@ impl Database {
                     continue;
                 };
                 closed.entry(at).or_default().push((id, index));
-                if let Some(seat) = replica.seat().filter(|_| is_due) {
-                    context.turns.want(&seat);
+                if let Some(input_queue) = replica.input_queue().filter(|_| is_due) {
+                    context.turns.want(&input_queue);
                 }
             }
             tokio::task::yield_now().await;

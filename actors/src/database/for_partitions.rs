@@ -1,7 +1,7 @@
 //! What partitions need of others.
 
 use super::{Database, RequestContext};
-use crate::context::{Gathered, NodeContext, Others};
+use crate::context::{Gathered, NodeContext, TxnResolver};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const PUSH_MAX: Duration = Duration::from_secs(2);
 /// See the module.
 pub(crate) struct ForPartitions;
 
-impl Others for ForPartitions {
+impl TxnResolver for ForPartitions {
     fn push(
         &self,
         context: Arc<NodeContext>,

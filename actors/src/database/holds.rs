@@ -77,19 +77,20 @@ pub(crate) fn unservable_keyspaces(context: &NodeContext, state: &SystemState) -
     let dead_after = Duration::from_millis(state.layout.settings.get(DEAD_AFTER));
     let is_decommissioned = |node: &NodeId| state.layout.leaving.get(node) == Some(&Departure::Decommission);
     let mut keyspaces = BTreeSet::new();
-    for (seat, info) in state.seats().into_iter().zip(state.partitions.values()) {
-        if !state.is_of_dropped_keyspace(seat.id) {
+    for (position, info) in state.ring_positions().into_iter().zip(state.partitions.values()) {
+        if !state.is_of_dropped_keyspace(position.id) {
             continue;
         }
-        let is_allowed = |node: &NodeId| seat.among.is_empty() || seat.among.contains(node);
+        let is_allowed = |node: &NodeId| position.among.is_empty() || position.among.contains(node);
         let staying =
             state.members().filter(|(node, _)| is_allowed(node) && !is_decommissioned(node)).count();
-        let must_move = info.replicas.iter().chain(&voters(context, state, seat.id)).any(is_decommissioned);
+        let must_move =
+            info.replicas.iter().chain(&voters(context, state, position.id)).any(is_decommissioned);
         let patience = if must_move { DROPPED_LOST_AFTER.min(dead_after) } else { dead_after };
-        if lost_for(context, state, seat.id).is_some_and(|lost| lost >= patience)
+        if lost_for(context, state, position.id).is_some_and(|lost| lost >= patience)
             || must_move && staying < info.replicas.len()
         {
-            keyspaces.extend(state.owners_of(seat.id));
+            keyspaces.extend(state.owners_of(position.id));
         }
     }
     keyspaces

@@ -5,6 +5,7 @@
 //! and the deadline allow. A write that may have been done is never tried again: its outcome is `unknown`.
 
 mod access;
+mod admission;
 mod announce;
 mod audit;
 mod backend;
@@ -18,8 +19,6 @@ mod feed;
 mod feed_reader;
 mod follower_reads;
 mod for_partitions;
-mod guarded;
-mod here;
 mod history;
 mod holds;
 mod import;
@@ -28,6 +27,7 @@ mod invitations;
 mod jobs;
 mod keyspaces;
 mod layout;
+mod local_reads;
 mod node_requests;
 mod orphans;
 mod policies;

@@ -1,6 +1,5 @@
 //! What actors are sent, and how it reaches partitions. Everybody may know this module; it knows nobody.
 
-mod asker;
 mod control;
 mod coordinators;
 mod oracle;
@@ -9,8 +8,8 @@ mod root;
 mod router;
 mod system;
 mod turns;
+mod waiting_caller;
 
-pub(crate) use asker::{Asker, Port, ends_at};
 pub(crate) use control::ControlMessage;
 pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, SessionMessage, SessionRequest};
 pub(crate) use oracle::{GrantSink, LocalOracle, OracleMessage, Waiter};
@@ -20,7 +19,8 @@ pub(crate) use router::{Lead, RouterMessage};
 pub(crate) use system::{Proposer, SystemMessage};
 pub(crate) use trandb_cluster::calls::{
     ControlAnswer, ControlCall, DeadlockCall, DigestCall, DigestReply, Execute, FragmentCall, GrantCall,
-    LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TxnAsk, TxnCall,
+    LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferAnswer, TransferCall, TxnAsk, TxnCall,
 };
 pub(crate) use trandb_replica::{Answer, LockAnswer, LockAsk};
-pub(crate) use turns::{Seat, Turns};
+pub(crate) use turns::{InputQueue, Turns};
+pub(crate) use waiting_caller::{Port, WaitingCaller, ends_at};

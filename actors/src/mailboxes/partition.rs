@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::audit::Report;
 use trandb_cluster::calls::{
-    BaseProgress, DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, PeerCall, ScanCall,
-    SuspectCall, TxnCall,
+    BaseProgress, DigestCall, DigestReply, Execute, LockCall, PeerCall, ScanCall, SuspectCall,
+    TransferAnswer, TransferCall, TxnCall,
 };
 use trandb_cluster::history::{HistoryPage, HistoryScan};
 use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState};
@@ -44,7 +44,7 @@ pub(crate) enum PartitionMessage {
     /// The leader has found this replica wrong.
     Suspect(SuspectCall, Reply<()>),
     /// Another replica fetches the state of this one.
-    Lend(LendCall, Reply<Result<LendAnswer, String>>),
+    Lend(TransferCall, Reply<Result<TransferAnswer, String>>),
     /// From this node only.
     Local(LocalPartition),
 }
@@ -59,7 +59,7 @@ trandb_runtime::wire_message! {
         call Digest(DigestCall);
         call Doubt(NodeId);
         call Suspect(SuspectCall);
-        call Lend(LendCall);
+        call Lend(TransferCall);
         call History(HistoryScan) as forwarded;
         call ReadIndex(()) as forwarded;
     }

@@ -7,12 +7,12 @@
 //! A round begins when all that was ready to run has run. So rounds grow with the load by themselves, and nobody waits on an idle
 //! node. Nor do rounds wait for the log: while it syncs, it gathers the batches of several rounds into its next one.
 
-use crate::mailboxes::{Asker, LocalPartition, PartitionMessage};
+use crate::mailboxes::{LocalPartition, PartitionMessage, WaitingCaller};
 use ractor::{ActorRef, ActorStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
-use trandb_replica::{Input, Patience};
+use trandb_replica::{BatchingPolicy, Input};
 use trandb_runtime::raft::LogSink;
 use trandb_runtime::wal::{Done, Record};
 
@@ -20,7 +20,7 @@ use trandb_runtime::wal::{Done, Record};
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// A partition's place in the rounds: what waits for its next turn.
-pub(crate) struct Seat {
+pub(crate) struct InputQueue {
     actor: ActorRef<PartitionMessage>,
     waiting: Mutex<Waiting>,
     /// It takes part in the next round.
@@ -29,13 +29,13 @@ pub(crate) struct Seat {
 
 #[derive(Default)]
 struct Waiting {
-    inputs: Vec<Input<Asker>>,
-    patience: Patience,
+    inputs: Vec<Input<WaitingCaller>>,
+    patience: BatchingPolicy,
     /// A turn is under way. Its end tells which inputs begin another.
     in_turn: bool,
 }
 
-impl Seat {
+impl InputQueue {
     pub(crate) fn new(actor: ActorRef<PartitionMessage>) -> Arc<Self> {
         Arc::new(Self { actor, waiting: Mutex::default(), is_called: AtomicBool::new(false) })
     }
@@ -56,8 +56,8 @@ impl Seat {
         let _ = self.actor.cast(PartitionMessage::Local(LocalPartition::LogFailed));
     }
 
-    /// Takes the inputs of the turn that begins, which [`Seat::end_turn`] must follow. Later ones wait for the next turn.
-    pub(crate) fn begin(&self) -> Vec<Input<Asker>> {
+    /// Takes the inputs of the turn that begins, which [`InputQueue::end_turn`] must follow. Later ones wait for the next turn.
+    pub(crate) fn begin(&self) -> Vec<Input<WaitingCaller>> {
         self.is_called.store(false, Ordering::Release);
         let mut waiting = self.waiting();
         waiting.in_turn = true;
@@ -66,14 +66,14 @@ impl Seat {
 
     /// The turn is over. Whether what came meanwhile wants another one.
     #[must_use]
-    pub(crate) fn end_turn(&self, patience: Patience) -> bool {
+    pub(crate) fn end_turn(&self, patience: BatchingPolicy) -> bool {
         let mut waiting = self.waiting();
         (waiting.in_turn, waiting.patience) = (false, patience);
         waiting.inputs.iter().any(|input| !input.may_wait(patience))
     }
 
     /// Takes something in for the next turn. Whether it wants one soon.
-    fn take(&self, input: Input<Asker>) -> bool {
+    fn take(&self, input: Input<WaitingCaller>) -> bool {
         let mut waiting = self.waiting();
         let wants_turn = !waiting.in_turn && !input.may_wait(waiting.patience);
         waiting.inputs.push(input);
@@ -98,7 +98,7 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    waiting: Vec<Arc<Seat>>,
+    waiting: Vec<Arc<InputQueue>>,
     /// Turns of this round that are not over.
     running: usize,
     writes: Vec<(Vec<Record>, Done)>,
@@ -106,7 +106,7 @@ struct State {
 
 impl State {
     /// The partitions that take part in the next round, unless one is under way.
-    fn next_round(&mut self) -> Vec<Arc<Seat>> {
+    fn next_round(&mut self) -> Vec<Arc<InputQueue>> {
         if self.running > 0 {
             return Vec::new();
         }
@@ -128,18 +128,19 @@ impl Turns {
             // All that can be read from sockets now is for this round.
             tokio::task::yield_now().await;
             let round = self.state().next_round();
-            for seat in round {
+            for input_queue in round {
                 // A partition that has ended gives its turn back by dropping it.
-                let _ = seat.actor.cast(PartitionMessage::Local(LocalPartition::Turn(Turn(self.clone()))));
+                let _ =
+                    input_queue.actor.cast(PartitionMessage::Local(LocalPartition::Turn(Turn(self.clone()))));
             }
         }
     }
 
     /// A partition wants a turn.
-    pub(crate) fn want(&self, seat: &Arc<Seat>) {
-        if !seat.is_called.swap(true, Ordering::AcqRel) {
+    pub(crate) fn want(&self, input_queue: &Arc<InputQueue>) {
+        if !input_queue.is_called.swap(true, Ordering::AcqRel) {
             let mut state = self.state();
-            state.waiting.push(seat.clone());
+            state.waiting.push(input_queue.clone());
             if state.waiting.len() == 1 && state.running == 0 {
                 self.0.news.notify_one();
             }
@@ -147,9 +148,9 @@ impl Turns {
     }
 
     /// Gives a partition something for its next turn.
-    pub(crate) fn give(&self, seat: &Arc<Seat>, input: Input<Asker>) {
-        if seat.take(input) {
-            self.want(seat);
+    pub(crate) fn give(&self, input_queue: &Arc<InputQueue>, input: Input<WaitingCaller>) {
+        if input_queue.take(input) {
+            self.want(input_queue);
         }
     }
 
@@ -255,10 +256,10 @@ mod tests {
         }
     }
 
-    async fn seat() -> (Arc<Seat>, UnboundedReceiver<Turn>) {
+    async fn input_queue() -> (Arc<InputQueue>, UnboundedReceiver<Turn>) {
         let (give, taken) = unbounded_channel();
         let (actor, _task) = Actor::spawn(None, Taker, give).await.expect("starts");
-        (Seat::new(actor), taken)
+        (InputQueue::new(actor), taken)
     }
 
     struct Log(UnboundedSender<(Vec<Record>, Done)>);
@@ -279,17 +280,18 @@ mod tests {
         let (submit, mut submitted) = unbounded_channel();
         let turns = Turns::new(Arc::new(Log(submit)));
         tokio::spawn(turns.clone().run());
-        let ((first, mut first_turns), (second, mut second_turns)) = (seat().await, seat().await);
-        let (dead, _) = seat().await;
+        let ((first, mut first_turns), (second, mut second_turns)) =
+            (input_queue().await, input_queue().await);
+        let (dead, _) = input_queue().await;
         dead.actor.stop_and_wait(None, None).await.expect("stops");
-        for seat in [&first, &dead, &second] {
-            turns.want(seat);
+        for input_queue in [&first, &dead, &second] {
+            turns.want(input_queue);
         }
         let of_first = first_turns.recv().await.expect("a turn");
         let of_second = second_turns.recv().await.expect("a turn");
-        for seat in [&first, &second] {
-            assert_eq!(seat.begin().len(), 0);
-            assert!(!seat.end_turn(Patience::default()));
+        for input_queue in [&first, &second] {
+            assert_eq!(input_queue.begin().len(), 0);
+            assert!(!input_queue.end_turn(BatchingPolicy::default()));
         }
         turns.submit(vec![record(1)], Box::new(|_| ()));
         drop(of_first);

@@ -272,12 +272,12 @@ async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed
 
 /// What a node answers while it starts; the running node takes over once there is one.
 #[derive(Default)]
-pub(super) struct Receptionist {
+pub(super) struct JoinHandler {
     /// Not held: the node's hub holds the receptionist.
     running: OnceLock<Weak<NodeContext>>,
 }
 
-impl Receptionist {
+impl JoinHandler {
     /// The node runs.
     pub(super) fn hand_over(&self, context: &Arc<NodeContext>) {
         self.running.get_or_init(|| Arc::downgrade(context));
@@ -327,13 +327,11 @@ mod tests {
     async fn a_member_that_is_starting_still_is_no_fresh_node() {
         let identity =
             |node, cluster, rejoins| Identity { node, cluster, rejoins, ..Identity::fresh(InstanceId(7)) };
-        let seen = async |identity| match Receptionist::default()
-            .answer(identity, Vec::new(), Ask::Discover)
-            .await
-        {
-            Answer::Discovered { cluster, rejoins, .. } => (cluster, rejoins),
-            other => panic!("{other:?}"),
-        };
+        let seen =
+            async |identity| match JoinHandler::default().answer(identity, Vec::new(), Ask::Discover).await {
+                Answer::Discovered { cluster, rejoins, .. } => (cluster, rejoins),
+                other => panic!("{other:?}"),
+            };
         let (node, cluster) = (Some(NodeId(1)), Some(ClusterId(5)));
         assert_eq!(seen(identity(None, None, None)).await, (None, None));
         assert_eq!(seen(identity(node, None, None)).await, (None, None), "it founds one with others");

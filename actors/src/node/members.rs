@@ -147,7 +147,7 @@ pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, Nod
 }
 
 /// Gives up once another node knows more of this one's log than there was when it started. Runs until then.
-pub(super) async fn heed_reverted(context: Arc<NodeContext>) {
+pub(super) async fn handle_rollback(context: Arc<NodeContext>) {
     let mut reverted = context.hub.reverted();
     if let Ok(why) = reverted.wait_for(Option::is_some).await
         && let Some(why) = &*why
@@ -251,7 +251,7 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
 /// Of two nodes the one with the smaller id dials. One that has moved cannot report it where nobody dials it, and one that was
 /// away while others moved dials them where they were: so who has moved says so to everybody, and who is not dialed to those
 /// that should. Whoever hears of it dials there ([`RouterMessage::Moved`]).
-pub(super) async fn knock(context: Arc<NodeContext>, addresses: NodeAddresses) {
+pub(super) async fn announce(context: Arc<NodeContext>, addresses: NodeAddresses) {
     /// Between two looks. What is wrong at both of them does not end by itself.
     const LOOK: Duration = Duration::from_secs(1);
     let mut before = BTreeSet::new();

@@ -11,7 +11,6 @@
 //! Every resource is taken before anything is promised: a port or
 //! directory in use is refused with its own exit code, and nothing is left behind.
 
-mod beginning;
 mod catching_up;
 mod error;
 mod first_admin;
@@ -33,6 +32,7 @@ mod room;
 #[cfg(test)]
 mod room_tests;
 mod root;
+mod starting;
 mod status;
 mod storage;
 mod tasks;
@@ -50,10 +50,10 @@ pub use status::NodeStatus;
 use crate::context::NodeContext;
 use crate::database::Database;
 use crate::mailboxes::RootMessage;
-use beginning::{Beginning, Serving};
-use forming::Receptionist;
+use forming::JoinHandler;
 use futures_util::future::BoxFuture;
 use parts::Parts;
+use starting::{Serving, Starting};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,7 +125,7 @@ pub struct Listeners {
 
 /// A node that holds its data directory and ports, and has not started its actors.
 pub struct OpenedNode {
-    beginning: Beginning,
+    beginning: Starting,
     parts: Parts,
 }
 
@@ -190,9 +190,9 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
     let owed_lease = Duration::from_millis(storage.promise(config.raft.election_max_ms)?);
     let identity = *storage.identity();
     let seeds = normalize(&config.node.seeds);
-    let receptionist = Arc::new(Receptionist::default());
+    let join_handler = Arc::new(JoinHandler::default());
     let hub = {
-        let (receptionist, seeds) = (receptionist.clone(), seeds.clone());
+        let (join_handler, seeds) = (join_handler.clone(), seeds.clone());
         PeerHub::start(PeerOptions {
             net: nets.peers,
             listener: peer,
@@ -213,8 +213,8 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
             bytes_in_flight: config.peer.bytes_in_flight as usize,
             transport: config.peer.transport,
             ask: Arc::new(move |ask| {
-                let (receptionist, seeds) = (receptionist.clone(), seeds.clone());
-                Box::pin(async move { receptionist.answer(identity, seeds, ask).await })
+                let (join_handler, seeds) = (join_handler.clone(), seeds.clone());
+                Box::pin(async move { join_handler.answer(identity, seeds, ask).await })
             }),
         })
         .await?
@@ -222,7 +222,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
     let parts = Parts::new(hub, storage.engine(), storage.runs());
     let startup = Startup::new("the node is starting".to_owned());
     options.status.set_starting(startup.clone());
-    let beginning = Beginning {
+    let beginning = Starting {
         started,
         started_since_boot,
         startup,
@@ -233,7 +233,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
         storage,
         seeds,
         addresses,
-        receptionist,
+        join_handler,
         clock: options.clock,
         random: options.random,
         meter: options.meter,
@@ -316,7 +316,7 @@ impl RunningNode {
         self.listeners = tasks;
         self.status.set_serving();
         let Self { context, addresses, cluster, .. } = &*self;
-        beginning::log_serving(context.node, *cluster, addresses);
+        starting::log_serving(context.node, *cluster, addresses);
 
         // Once for a cluster: to its first node, when its directory is new.
         let is_open = context.config.tls.is_on() && !context.config.auth.declares_admin();

@@ -73,15 +73,17 @@ struct Placement {
 
 /// The map, with this node in each partition that lacks a replica and may get it here.
 fn with_repairs(state: &SystemState, members: &[NodeId], me: NodeId) -> BTreeMap<PartitionId, Vec<NodeId>> {
-    let planned = state.seats().into_iter().zip(state.partitions.values()).map(|(seat, info)| {
-        let mut replicas: Vec<NodeId> =
-            info.replicas.iter().copied().filter(|node| members.contains(node)).collect();
-        let is_allowed = members.contains(&me) && (seat.among.is_empty() || seat.among.contains(&me));
-        if is_allowed && replicas.len() < seat.replicas && !replicas.contains(&me) {
-            replicas.push(me);
-        }
-        (seat.id, replicas)
-    });
+    let planned =
+        state.ring_positions().into_iter().zip(state.partitions.values()).map(|(position, info)| {
+            let mut replicas: Vec<NodeId> =
+                info.replicas.iter().copied().filter(|node| members.contains(node)).collect();
+            let is_allowed =
+                members.contains(&me) && (position.among.is_empty() || position.among.contains(&me));
+            if is_allowed && replicas.len() < position.replicas && !replicas.contains(&me) {
+                replicas.push(me);
+            }
+            (position.id, replicas)
+        });
     planned.collect()
 }
 

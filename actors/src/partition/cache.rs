@@ -76,7 +76,8 @@ impl Partition {
             self.start_paced_load(number, load, runs.clone());
         }
         for job in small.chunks(LOADS_PER_JOB).chain(large.chunks(1)).map(<[_]>::to_vec) {
-            let (runs, turns, seat) = (runs.clone(), self.context.turns.clone(), self.seat.clone());
+            let (runs, turns, input_queue) =
+                (runs.clone(), self.context.turns.clone(), self.input_queue.clone());
             let (id, node, required) = (self.id, self.context.node, required.to_vec());
             let (headroom, now) = (self.context.headroom.clone(), self.context.now());
             self.context.runs.readers.submit(move || {
@@ -90,7 +91,9 @@ impl Partition {
                         let failure =
                             Error::unavailable(format!("{id} on {node} has a storage error: {error}"));
                         // A successor of the actor finds it again.
-                        let _ = seat.actor().cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
+                        let _ = input_queue
+                            .actor()
+                            .cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
                         failure
                     })
                 };
@@ -99,11 +102,11 @@ impl Partition {
                     if let Ok(Loaded::Range(page)) = &result
                         && page.tombstones >= TOMBSTONES_REPORTED_MIN
                     {
-                        let _ = seat
+                        let _ = input_queue
                             .actor()
                             .cast(PartitionMessage::Local(LocalPartition::PassedTombstones(page.tombstones)));
                     }
-                    turns.give(&seat, Input::Loaded(number, result));
+                    turns.give(&input_queue, Input::Loaded(number, result));
                 }
             });
         }
@@ -118,7 +121,7 @@ impl Partition {
 
     /// Loads a page with low priority, and pauses before the next can start.
     fn start_paced_load(&self, number: u64, load: Arc<Load>, runs: Arc<[Arc<Run>]>) {
-        let (context, seat) = (self.context.clone(), self.seat.clone());
+        let (context, input_queue) = (self.context.clone(), self.input_queue.clone());
         tokio::spawn(async move {
             let began = Instant::now();
             let result = match context.runs.background.run(move || Ok(load.read(&runs))).await {
@@ -126,13 +129,14 @@ impl Partition {
                 Ok(Err(error)) => {
                     let failure = Error::unavailable(error.to_string());
                     // A successor of the actor finds it again.
-                    let _ = seat.actor().cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
+                    let _ =
+                        input_queue.actor().cast(PartitionMessage::Local(LocalPartition::ReadFailed(error)));
                     Err(failure)
                 }
                 Err(error) => Err(Error::unavailable(error.to_string())),
             };
             context.pause_after_page(began).await;
-            context.turns.give(&seat, Input::Loaded(number, result));
+            context.turns.give(&input_queue, Input::Loaded(number, result));
         });
     }
 

@@ -4,7 +4,7 @@ use super::Partition;
 use crate::context::find_deadlocks;
 use crate::mailboxes::ends_at;
 use crate::mailboxes::{DeadlockCall, GrantSink, Lead, OracleMessage, RouterMessage};
-use crate::mailboxes::{LocalPartition, PartitionMessage, PeerCall, Seat, Turns};
+use crate::mailboxes::{InputQueue, LocalPartition, PartitionMessage, PeerCall, Turns};
 use ractor::ActorProcessingErr;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use trandb_runtime::raft::witness;
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// A batch holds up all later ones until it has its timestamps, so it gets exactly one result: an error if the oracle dies with the request.
-struct TimestampRequest(Option<(Turns, Arc<Seat>, u64)>);
+struct TimestampRequest(Option<(Turns, Arc<InputQueue>, u64)>);
 
 impl TimestampRequest {
     fn complete(&mut self, first: Result<Timestamp, Error>) {
         // A partition that died meanwhile has dropped the batch with its callers.
-        if let Some((turns, seat, batch)) = self.0.take() {
-            turns.give(&seat, Input::Stamped(batch, first));
+        if let Some((turns, input_queue, batch)) = self.0.take() {
+            turns.give(&input_queue, Input::Stamped(batch, first));
         }
     }
 }
@@ -58,7 +58,7 @@ impl Partition {
             // The keyspace may have asked for a longer history since the last tick.
             self.update_history_ms();
         }
-        let mut inputs = self.seat.begin();
+        let mut inputs = self.input_queue.begin();
         for input in &inputs {
             if let Input::Step { step, .. } = input {
                 reach(ends_at(step).0);
@@ -99,18 +99,18 @@ impl Partition {
         self.wake_at(due, now.time);
         self.notice(lead, is_cut_off);
         self.notice_sleep(sleeps);
-        if self.seat.end_turn(patience) {
+        if self.input_queue.end_turn(patience) {
             self.request_turn();
         }
         Ok(())
     }
 
-    pub(super) fn carry_out(&mut self, effects: Effects<super::Asker>) {
+    pub(super) fn carry_out(&mut self, effects: Effects<super::WaitingCaller>) {
         if effects.more {
             self.request_turn();
         }
-        for (asker, reply) in effects.answers {
-            asker.answer(reply);
+        for (waiting_caller, reply) in effects.answers {
+            waiting_caller.answer(reply);
         }
         self.start_loads(effects.loads, &effects.apply_loads);
         if effects.missed_reads > 0 {
@@ -173,17 +173,17 @@ impl Partition {
 
     fn write(&self, records: Vec<Record>, number: Option<u64>, promises: Vec<(NodeId, GroupMessage)>) {
         let Some(number) = number else { return };
-        let (context, seat, id) = (self.context.clone(), self.seat.clone(), self.id);
+        let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         self.replica.journal.write(records, move |written| {
             match written {
                 Ok(()) => {
                     for (to, promise) in promises {
                         context.post(to, id, &promise);
                     }
-                    context.turns.give(&seat, Input::Synced(number));
+                    context.turns.give(&input_queue, Input::Synced(number));
                 }
                 // It ends the node, and until then nobody should wait.
-                Err(_) => seat.end(),
+                Err(_) => input_queue.end(),
             }
         });
     }
@@ -225,33 +225,34 @@ impl Partition {
     }
 
     fn ask_for_timestamps(&mut self, Stamps { batch, count }: Stamps) {
-        let mut request = TimestampRequest(Some((self.context.turns.clone(), self.seat.clone(), batch)));
+        let mut request =
+            TimestampRequest(Some((self.context.turns.clone(), self.input_queue.clone(), batch)));
         let sink: GrantSink = Box::new(move |first| request.complete(first));
         // If the oracle is not running, dropping the request reports that.
         let _ = self.context.oracle(OracleMessage::want(count, sink));
     }
 
     fn gather_locks(&self, term: u64) {
-        let (context, seat, id) = (self.context.clone(), self.seat.clone(), self.id);
+        let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
             if let Some((locks, spans)) = context.others.gather_locks(context.clone(), id, term).await {
-                context.turns.give(&seat, Input::LocksGathered { term, locks, spans });
+                context.turns.give(&input_queue, Input::LocksGathered { term, locks, spans });
             }
         });
     }
 
     fn check_locks(&self, check: LockCheck) {
-        let (context, seat, id) = (self.context.clone(), self.seat.clone(), self.id);
+        let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
             let checked = context.others.check_locks(context.clone(), id, check).await;
-            context.turns.give(&seat, Input::LocksChecked(checked));
+            context.turns.give(&input_queue, Input::LocksChecked(checked));
         });
     }
 
     /// Asks the anchor of a transaction what became of it.
     fn push(&self, push: Push) {
         metrics::counter!("trandb_txn_pushes_total").increment(1);
-        let (context, seat) = (self.context.clone(), self.seat.clone());
+        let (context, input_queue) = (self.context.clone(), self.input_queue.clone());
         tokio::spawn(async move {
             let answer = context.others.push(context.clone(), push).await;
             if matches!(answer, Ok(TxnApplied::Aborted(_))) {
@@ -259,16 +260,16 @@ impl Partition {
             }
             // A partition that died meanwhile has dropped who waited; they ask again.
             let Push { by, number } = push;
-            context.turns.give(&seat, Input::Pushed { txn: by.txn, number, answer });
+            context.turns.give(&input_queue, Input::Pushed { txn: by.txn, number, answer });
         });
     }
 
     /// Tells the other partitions of a commit whose coordinator is gone.
     fn finish(&self, txn: TxnId, at: Timestamp, participants: Vec<PartitionId>) {
-        let (context, seat, anchor) = (self.context.clone(), self.seat.clone(), self.id);
+        let (context, input_queue, anchor) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
             context.others.finish(context.clone(), txn, anchor, participants, at).await;
-            context.turns.give(&seat, Input::Finished(txn));
+            context.turns.give(&input_queue, Input::Finished(txn));
         });
     }
 

@@ -12,7 +12,7 @@ use super::checkpoint::write_whole;
 use super::{Partition, ReplicaState, manifest};
 use crate::context::{Checkpointed, NodeContext};
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage, Written};
-use crate::mailboxes::{LendAnswer, LendCall, Opened};
+use crate::mailboxes::{Opened, TransferAnswer, TransferCall};
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -67,7 +67,7 @@ impl Partition {
             for from in lenders.into_iter().filter(|&from| from != context.node) {
                 let turn = context.fetch_turn.acquire().await.ok();
                 let mut loan =
-                    Borrower { context: &context, id, from, turn, has_other_offer: &has_other_offer };
+                    Receiver { context: &context, id, from, turn, has_other_offer: &has_other_offer };
                 result = loan.fetch().await.map_err(|why| format!("{from}: {why}"));
                 if result.is_ok() {
                     break;
@@ -222,8 +222,9 @@ pub(super) async fn borrow_runs(
     is_usable: &(dyn Fn(&PartitionHeader) -> bool + Sync),
 ) -> Result<(Manifest, Vec<StoredRun>), String> {
     let (turn, has_other_offer) = (context.fetch_turn.acquire().await.ok(), AtomicBool::new(true));
-    let mut borrower = Borrower { context, id, from, turn, has_other_offer: &has_other_offer };
-    let LendAnswer::Runs(opened, mut manifest) = borrower.ask(LendCall::Open { by: context.node }).await?
+    let mut borrower = Receiver { context, id, from, turn, has_other_offer: &has_other_offer };
+    let TransferAnswer::Runs(opened, mut manifest) =
+        borrower.ask(TransferCall::Open { by: context.node }).await?
     else {
         return Err("unexpected response".into());
     };
@@ -231,12 +232,12 @@ pub(super) async fn borrow_runs(
         true => borrower.copy_runs(opened.loan, &mut manifest).await,
         false => Err(format!("the checkpoint of {id} on {from} lacks versions")),
     };
-    let _ = borrower.ask(LendCall::Close { loan: opened.loan }).await;
+    let _ = borrower.ask(TransferCall::Close { loan: opened.loan }).await;
     Ok((manifest, runs?))
 }
 
 /// One attempt to fetch a partition's state from another replica.
-struct Borrower<'a> {
+struct Receiver<'a> {
     context: &'a NodeContext,
     id: PartitionId,
     from: NodeId,
@@ -245,15 +246,15 @@ struct Borrower<'a> {
     has_other_offer: &'a AtomicBool,
 }
 
-impl Borrower<'_> {
+impl Receiver<'_> {
     async fn fetch(&mut self) -> Result<Fetched, String> {
-        let (loan, fetched) = match self.ask(LendCall::Open { by: self.context.node }).await? {
-            LendAnswer::Opened(opened) => (opened.loan, self.fetch_versions(*opened).await),
-            LendAnswer::Runs(opened, manifest) => (opened.loan, self.fetch_runs(*opened, manifest).await),
+        let (loan, fetched) = match self.ask(TransferCall::Open { by: self.context.node }).await? {
+            TransferAnswer::Opened(opened) => (opened.loan, self.fetch_versions(*opened).await),
+            TransferAnswer::Runs(opened, manifest) => (opened.loan, self.fetch_runs(*opened, manifest).await),
             _ => return Err("unexpected response".into()),
         };
         // A loan that is not closed ends by itself.
-        let _ = self.ask(LendCall::Close { loan }).await;
+        let _ = self.ask(TransferCall::Close { loan }).await;
         fetched
     }
 
@@ -295,8 +296,8 @@ impl Borrower<'_> {
             if let Some(full) = self.context.no_room().or_else(|| self.context.no_disk_space()) {
                 return Err(full.message);
             }
-            let answer = self.ask(LendCall::Versions { loan, run, after }).await?;
-            let LendAnswer::Versions { versions, rest_ms } = answer else {
+            let answer = self.ask(TransferCall::Versions { loan, run, after }).await?;
+            let TransferAnswer::Versions { versions, rest_ms } = answer else {
                 return Err("unexpected response".into());
             };
             let Some(last) = versions.last() else { break };
@@ -333,8 +334,8 @@ impl Borrower<'_> {
             if let Some(full) = self.context.no_room().or_else(|| self.context.no_disk_space()) {
                 return Err(full.message);
             }
-            let answer = self.ask(LendCall::Blocks { loan, run, from }).await?;
-            let LendAnswer::Blocks { blocks, rest_ms } = answer else {
+            let answer = self.ask(TransferCall::Blocks { loan, run, from }).await?;
+            let TransferAnswer::Blocks { blocks, rest_ms } = answer else {
                 return Err("unexpected response".into());
             };
             let rest = tokio::time::sleep(Duration::from_millis(rest_ms));
@@ -352,8 +353,8 @@ impl Borrower<'_> {
         let mut restore = PartitionState::restore_from_snapshot(header);
         let mut after = None;
         let received = loop {
-            match self.ask(LendCall::Chunk { loan, after: after.take() }).await {
-                Ok(LendAnswer::Chunk { mut versions, resume, rest_ms }) => {
+            match self.ask(TransferCall::Chunk { loan, after: after.take() }).await {
+                Ok(TransferAnswer::Chunk { mut versions, resume, rest_ms }) => {
                     if resume.is_none() && is_planted(Planted::SnapshotWithoutLast) {
                         versions.pop();
                     }
@@ -374,14 +375,14 @@ impl Borrower<'_> {
     }
 
     /// Asks the lender, again if the link breaks meanwhile.
-    async fn ask(&mut self, call: LendCall) -> Result<LendAnswer, String> {
+    async fn ask(&mut self, call: TransferCall) -> Result<TransferAnswer, String> {
         let began = Instant::now();
         let mut patience = LENDER_MAX;
         let mut is_resumed = false;
         loop {
             let call = call.clone();
             let make = |reply| PartitionMessage::Lend(call, reply);
-            let answer: Result<Result<LendAnswer, String>, RpcError> =
+            let answer: Result<Result<TransferAnswer, String>, RpcError> =
                 self.context.hub.call(self.from, &self.id.to_string(), patience, 256, make).await;
             let waited = began.elapsed();
             match answer {

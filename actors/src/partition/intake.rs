@@ -3,7 +3,7 @@
 
 use super::{ReplicaState, trace};
 use crate::context::{NodeContext, Rejection};
-use crate::mailboxes::{Answer, Asker, Port, ends_at};
+use crate::mailboxes::{Answer, Port, WaitingCaller, ends_at};
 use crate::mailboxes::{LockCall, PartitionMessage, PeerCall, ScanCall};
 use std::sync::Arc;
 use tracing::Span;
@@ -24,7 +24,9 @@ pub(crate) fn deliver(
     replica: &ReplicaState,
     message: PartitionMessage,
 ) -> bool {
-    let Some(seat) = replica.seat().filter(|seat| seat.is_taken()) else { return false };
+    let Some(input_queue) = replica.input_queue().filter(|input_queue| input_queue.is_taken()) else {
+        return false;
+    };
     let span = |name, trace| trace::step(name, trace, context.node, id);
     let input = match message {
         PartitionMessage::Execute(call, reply) => {
@@ -34,7 +36,7 @@ pub(crate) fn deliver(
                 false => replica.load().read(call.ops.len(), call.ops.first().map(KeyOp::key)),
             }
             let keys = call.ops.iter().map(KeyOp::key);
-            if let Some(error) = misled(context, id, replica, Some(call.epoch), keys) {
+            if let Some(error) = misrouted(context, id, replica, Some(call.epoch), keys) {
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
@@ -57,7 +59,7 @@ pub(crate) fn deliver(
                 rejection => rejection.map(|rejection| rejection.error),
             };
             let name = if is_write { "partition write" } else { "partition read" };
-            let caller = Asker::new(Port::Keys(reply), span(name, call.trace.as_ref()));
+            let caller = WaitingCaller::new(Port::Keys(reply), span(name, call.trace.as_ref()));
             Input::Keys { refused, ops: call.ops, caller }
         }
         PartitionMessage::Scan(ScanCall { scan, epoch, trace }, reply) => {
@@ -76,11 +78,11 @@ pub(crate) fn deliver(
                     return true;
                 }
             }
-            let caller = Asker::new(Port::Page(reply), span);
+            let caller = WaitingCaller::new(Port::Page(reply), span);
             Input::Scan { scan, caller }
         }
         PartitionMessage::History(scan, reply) => {
-            Input::History { scan, caller: Asker::new(Port::History(reply), Span::none()) }
+            Input::History { scan, caller: WaitingCaller::new(Port::History(reply), Span::none()) }
         }
         PartitionMessage::ReadIndex((), reply) => {
             let now = context.now();
@@ -93,12 +95,12 @@ pub(crate) fn deliver(
                 group.announce_commit(now) || slept
             });
             if is_due == Some(true) {
-                context.turns.want(&seat);
+                context.turns.want(&input_queue);
             }
             return true;
         }
         PartitionMessage::Txn(call, reply) => {
-            if let Some(error) = misled(context, id, replica, None, call.step.keys()) {
+            if let Some(error) = misrouted(context, id, replica, None, call.step.keys()) {
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
@@ -109,23 +111,23 @@ pub(crate) fn deliver(
             replica.load().wrote(call.step.writes(), call.step.keys().last());
             let span = span(trace::of_step(&call.step), call.trace.as_ref());
             let step = Arc::unwrap_or_clone(call.step);
-            Input::Step { step, caller: Asker::new(Port::Step(reply, applied), span) }
+            Input::Step { step, caller: WaitingCaller::new(Port::Step(reply, applied), span) }
         }
         PartitionMessage::Lock(LockCall { txn, ask }, reply) => {
-            Input::Lock { txn, ask, caller: Asker::new(Port::Lock(reply), Span::none()) }
+            Input::Lock { txn, ask, caller: WaitingCaller::new(Port::Lock(reply), Span::none()) }
         }
         PartitionMessage::Peer(PeerCall { from, message }, reply) => {
             reply.send(());
             Input::Peer(from, message)
         }
-        for_actor => return seat.actor().cast(for_actor).is_ok(),
+        for_actor => return input_queue.actor().cast(for_actor).is_ok(),
     };
-    context.turns.give(&seat, input);
+    context.turns.give(&input_queue, input);
     true
 }
 
 /// Why requests for these keys are not for this partition, if so: their sender goes by another map than this node.
-fn misled<'a>(
+fn misrouted<'a>(
     context: &NodeContext,
     id: PartitionId,
     replica: &ReplicaState,

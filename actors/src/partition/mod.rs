@@ -42,7 +42,9 @@ pub(crate) use slot::{checkpoint_meta, make_valid};
 pub(crate) use trace::step;
 
 use crate::context::{NodeContext, ReplicaState};
-use crate::mailboxes::{Asker, DigestReply, Lead, LocalPartition, PartitionMessage, Port, Seat};
+use crate::mailboxes::{
+    DigestReply, InputQueue, Lead, LocalPartition, PartitionMessage, Port, WaitingCaller,
+};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -88,7 +90,7 @@ pub(crate) struct Partition {
     id: PartitionId,
     replica: Arc<ReplicaState>,
     me: ActorRef<PartitionMessage>,
-    seat: Arc<Seat>,
+    input_queue: Arc<InputQueue>,
     /// When the actor is woken for what the replica has to do by itself.
     alarm_clock: AlarmClock,
     ticks: ticks::Ticks,
@@ -106,7 +108,7 @@ pub(crate) struct Partition {
     /// [`NodeContext::flush_bytes`] as of the last tick.
     flush_bytes: u64,
     audit: audit::Audit,
-    loans: send_snapshot::Loans,
+    loans: send_snapshot::Transfers,
     is_collecting: bool,
     /// For how long its past can be read at present.
     history_ms: u64,
@@ -146,15 +148,15 @@ impl Actor for PartitionActor {
         let stood_in = core.group().term();
         replica.set_core(Some(core));
         audit::loaded(&context, id);
-        let seat = Seat::new(me.clone());
-        replica.publish(Some(seat.clone()));
+        let input_queue = InputQueue::new(me.clone());
+        replica.publish(Some(input_queue.clone()));
         let flush_bytes = context.flush_bytes();
         Ok(Partition {
             context,
             id,
             replica,
             me,
-            seat,
+            input_queue,
             alarm_clock: AlarmClock::default(),
             ticks: ticks::Ticks::default(),
             lines: BTreeMap::new(),
@@ -168,7 +170,7 @@ impl Actor for PartitionActor {
             merges: merges::Merges::default(),
             flush_bytes,
             audit: audit::Audit::default(),
-            loans: send_snapshot::Loans::default(),
+            loans: send_snapshot::Transfers::default(),
             is_collecting: false,
             history_ms,
             fetching: None,
@@ -243,11 +245,11 @@ impl Partition {
             LocalPartition::Due(at) if self.alarm_clock.rings(at) => self.request_turn(),
             LocalPartition::Due(_) => {}
             LocalPartition::HandOver(to, reply) => {
-                let caller = Asker::new(Port::Group(reply), Span::none());
+                let caller = WaitingCaller::new(Port::Group(reply), Span::none());
                 self.take(Input::HandOver { to, caller });
             }
             LocalPartition::ChangeMembers(members, reply) => {
-                let caller = Asker::new(Port::Group(reply), Span::none());
+                let caller = WaitingCaller::new(Port::Group(reply), Span::none());
                 self.take(Input::ChangeMembers { members, caller });
             }
             LocalPartition::Arrived(to) => self.go_on_sending(to),
@@ -280,7 +282,7 @@ impl Partition {
     }
 
     /// Looks at the replica, or changes it.
-    fn core<T>(&self, look: impl FnOnce(&mut Replica<Asker>) -> T) -> T {
+    fn core<T>(&self, look: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> T {
         self.replica.core(look).expect("only its actor takes a replica away")
     }
 
@@ -289,13 +291,13 @@ impl Partition {
     }
 
     /// Takes something in for the next turn.
-    fn take(&mut self, input: Input<Asker>) {
-        self.context.turns.give(&self.seat, input);
+    fn take(&mut self, input: Input<WaitingCaller>) {
+        self.context.turns.give(&self.input_queue, input);
     }
 
     /// Has this partition take part in the node's next round.
     fn request_turn(&self) {
-        self.context.turns.want(&self.seat);
+        self.context.turns.want(&self.input_queue);
     }
 
     /// Forgets more of the past; further steps follow as long as they find something.

@@ -5,7 +5,7 @@
 
 use super::Partition;
 use crate::context::Checkpointed;
-use crate::mailboxes::{LendAnswer, LendCall, LocalPartition, Opened, PartitionMessage};
+use crate::mailboxes::{LocalPartition, Opened, PartitionMessage, TransferAnswer, TransferCall};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long the entries after a snapshot are kept for its receiver, which has to install it first.
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
-type LendReply = Reply<Result<LendAnswer, String>>;
+type TransferReply = Reply<Result<TransferAnswer, String>>;
 
 /// A part of a run.
 enum Part {
@@ -43,17 +43,17 @@ enum Part {
 
 /// The snapshot transfers of a replica.
 #[derive(Debug, Default)]
-pub(super) struct Loans {
-    open: BTreeMap<u64, Loan>,
+pub(super) struct Transfers {
+    open: BTreeMap<u64, Transfer>,
     /// Receivers that wait for a checkpoint which reaches that log index.
-    waiting: BTreeMap<NodeId, (u64, LendReply)>,
+    waiting: BTreeMap<NodeId, (u64, TransferReply)>,
     given: u64,
     /// The log indices of transfers that were closed, and when.
     closed: VecDeque<(Instant, u64)>,
 }
 
 #[derive(Debug)]
-struct Loan {
+struct Transfer {
     by: NodeId,
     /// The snapshot's log index.
     index: u64,
@@ -63,7 +63,7 @@ struct Loan {
     sending: Sending,
 }
 
-impl Loans {
+impl Transfers {
     /// The state was replaced, and its snapshots are gone.
     pub(super) fn forget(&mut self) {
         self.open.clear();
@@ -86,32 +86,32 @@ impl Loans {
 
 impl Partition {
     /// Answers a receiver.
-    pub(super) fn lend(&mut self, call: LendCall, reply: LendReply) {
+    pub(super) fn lend(&mut self, call: TransferCall, reply: TransferReply) {
         match call {
-            LendCall::Open { by } if self.is_sound() => {
+            TransferCall::Open { by } if self.is_sound() => {
                 let applied = self.state(|state| state.applied());
                 self.loans.waiting.insert(by, (applied, reply));
                 self.open_waiting_loans();
             }
-            LendCall::Open { by } => reply.send(self.open_loan(by)),
-            LendCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
-            LendCall::Blocks { loan, run, from } => {
+            TransferCall::Open { by } => reply.send(self.open_loan(by)),
+            TransferCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
+            TransferCall::Blocks { loan, run, from } => {
                 self.send_part(loan, run, reply, move |stored, info, bytes_max| {
                     read_blocks(stored, from..info.summary.blocks, bytes_max).map(Part::Blocks)
                 })
             }
-            LendCall::Versions { loan, run, after } => {
+            TransferCall::Versions { loan, run, after } => {
                 self.send_part(loan, run, reply, move |stored, _, bytes_max| {
                     versions_after(stored.run(), after.as_ref(), bytes_max).map(Part::Versions)
                 })
             }
-            LendCall::Close { loan } => {
+            TransferCall::Close { loan } => {
                 if let Some(loan) = self.loans.open.remove(&loan) {
                     self.release(&loan);
                     self.context.snapshot_throttle.ended(loan.sending);
                     self.loans.closed.push_back((Instant::now(), loan.index));
                 }
-                reply.send(Ok(LendAnswer::Closed));
+                reply.send(Ok(TransferAnswer::Closed));
             }
         }
     }
@@ -132,7 +132,7 @@ impl Partition {
         }
     }
 
-    fn open_loan(&mut self, by: NodeId) -> Result<LendAnswer, String> {
+    fn open_loan(&mut self, by: NodeId) -> Result<TransferAnswer, String> {
         if !self.is_sound() || self.core(|core| core.is_replaying()) {
             return Err(format!("{} on {} has itself diverged", self.id, self.context.node));
         }
@@ -155,10 +155,10 @@ impl Partition {
         let sending = if self.is_move_to(by) { sending.for_move() } else { sending };
         let opened = Box::new(Opened { loan, header, at });
         let answer = match &runs {
-            Some(last) => LendAnswer::Runs(opened, last.manifest.clone()),
-            None => LendAnswer::Opened(opened),
+            Some(last) => TransferAnswer::Runs(opened, last.manifest.clone()),
+            None => TransferAnswer::Opened(opened),
         };
-        self.loans.open.insert(loan, Loan { by, index, runs, used: Instant::now(), sending });
+        self.loans.open.insert(loan, Transfer { by, index, runs, used: Instant::now(), sending });
         Ok(answer)
     }
 
@@ -172,22 +172,22 @@ impl Partition {
             && voters.iter().all(|&voter| self.context.is_node_up(voter))
     }
 
-    fn use_loan(&mut self, loan: u64) -> Result<&Loan, String> {
+    fn use_loan(&mut self, loan: u64) -> Result<&Transfer, String> {
         let unknown = || format!("there is no snapshot transfer {loan} of {}", self.id);
         let open = self.loans.open.get_mut(&loan).ok_or_else(unknown)?;
         open.used = Instant::now();
         Ok(open)
     }
 
-    fn next_versions(&mut self, loan: u64, after: Option<&SnapshotCursor>) -> Result<LendAnswer, String> {
-        let &Loan { index, sending, runs: None, .. } = self.use_loan(loan)? else {
+    fn next_versions(&mut self, loan: u64, after: Option<&SnapshotCursor>) -> Result<TransferAnswer, String> {
+        let &Transfer { index, sending, runs: None, .. } = self.use_loan(loan)? else {
             return Err("the snapshot consists of runs".into());
         };
         let (versions, resume) = self.state(|state| state.snapshot_chunk(index, after, CHUNK_BYTES));
         let bytes: usize = versions.iter().map(StoredVersion::weight).sum();
         count_sent(self.id, bytes);
         let rest_ms = self.context.snapshot_throttle.sent(sending, bytes).as_millis() as u64;
-        Ok(LendAnswer::Chunk { versions, resume, rest_ms })
+        Ok(TransferAnswer::Chunk { versions, resume, rest_ms })
     }
 
     /// Reads a part of a run on a reader thread, and sends it. `read` gets the size of the part.
@@ -195,7 +195,7 @@ impl Partition {
         &mut self,
         loan: u64,
         run: usize,
-        reply: LendReply,
+        reply: TransferReply,
         read: impl FnOnce(&StoredRun, &RunInfo, usize) -> Result<Part, RunError> + Send + 'static,
     ) {
         let found = self.use_loan(loan).and_then(|loan| {
@@ -228,8 +228,8 @@ impl Partition {
             let cost = sending.cost_of_blocks(bytes as u64) as usize;
             let rest_ms = context.snapshot_throttle.sent(sending, cost).as_millis() as u64;
             reply.send(Ok(match part {
-                Part::Blocks(blocks) => LendAnswer::Blocks { blocks, rest_ms },
-                Part::Versions(versions) => LendAnswer::Versions { versions, rest_ms },
+                Part::Blocks(blocks) => TransferAnswer::Blocks { blocks, rest_ms },
+                Part::Versions(versions) => TransferAnswer::Versions { versions, rest_ms },
             }));
         });
     }
@@ -239,12 +239,12 @@ impl Partition {
         self.end_loans(|loan| loan.used.elapsed() >= IDLE_MAX);
     }
 
-    fn end_loans(&mut self, which: impl Fn(&Loan) -> bool) {
+    fn end_loans(&mut self, which: impl Fn(&Transfer) -> bool) {
         let ended: Vec<_> = self.loans.open.extract_if(.., |_, loan| which(loan)).collect();
         ended.iter().for_each(|(_, loan)| self.release(loan));
     }
 
-    fn release(&self, loan: &Loan) {
+    fn release(&self, loan: &Transfer) {
         if loan.runs.is_none() {
             self.state(|state| state.unpin_snapshot(loan.index));
         }

@@ -2,7 +2,7 @@
 
 use crate::database::RequestContext;
 use crate::mailboxes::PartitionMessage;
-use crate::mailboxes::{DigestCall, DigestReply, LendAnswer, LendCall, Opened};
+use crate::mailboxes::{DigestCall, DigestReply, Opened, TransferAnswer, TransferCall};
 use crate::node::RunningNode;
 use crate::testing;
 use crate::testing::write;
@@ -33,7 +33,7 @@ async fn started() -> (RunningNode, ActorRef<PartitionMessage>) {
     (node, actor)
 }
 
-async fn ask(actor: &ActorRef<PartitionMessage>, call: LendCall) -> Result<LendAnswer, String> {
+async fn ask(actor: &ActorRef<PartitionMessage>, call: TransferCall) -> Result<TransferAnswer, String> {
     let make = |port| PartitionMessage::Lend(call, Reply::Local(port));
     match actor.call(make, Some(Duration::from_secs(20))).await.unwrap() {
         CallResult::Success(answer) => answer,
@@ -42,8 +42,8 @@ async fn ask(actor: &ActorRef<PartitionMessage>, call: LendCall) -> Result<LendA
 }
 
 async fn open(actor: &ActorRef<PartitionMessage>, by: u64) -> Result<(Opened, Manifest), String> {
-    match ask(actor, LendCall::Open { by: NodeId(by) }).await? {
-        LendAnswer::Runs(opened, manifest) => Ok((*opened, manifest)),
+    match ask(actor, TransferCall::Open { by: NodeId(by) }).await? {
+        TransferAnswer::Runs(opened, manifest) => Ok((*opened, manifest)),
         other => panic!("{other:?}"),
     }
 }
@@ -61,7 +61,7 @@ async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
     let (node, actor) = started().await;
     let (dead, _) = open(&actor, 2).await.unwrap();
     let (first, _) = open(&actor, 2).await.unwrap();
-    let lost = ask(&actor, LendCall::Blocks { loan: dead.loan, run: 0, from: 0 }).await.unwrap_err();
+    let lost = ask(&actor, TransferCall::Blocks { loan: dead.loan, run: 0, from: 0 }).await.unwrap_err();
     assert!(lost.contains("there is no snapshot transfer"), "{lost}");
     let (second, manifest) = open(&actor, 3).await.unwrap();
     let refused = open(&actor, 4).await.unwrap_err();
@@ -71,8 +71,8 @@ async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
     for (run, info) in manifest.runs.iter().enumerate() {
         let mut copy = node.database().context().runs.copy(info.summary);
         while let Some(from) = copy.next_block() {
-            let answer = ask(&actor, LendCall::Blocks { loan: second.loan, run, from }).await.unwrap();
-            let LendAnswer::Blocks { blocks, .. } = answer else { panic!("{answer:?}") };
+            let answer = ask(&actor, TransferCall::Blocks { loan: second.loan, run, from }).await.unwrap();
+            let TransferAnswer::Blocks { blocks, .. } = answer else { panic!("{answer:?}") };
             blocks.iter().for_each(|block| copy.append(block).unwrap());
         }
         runs.push(copy.finish().unwrap().1.run().clone());
@@ -84,9 +84,9 @@ async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
     }
     assert_eq!(Some((state.recompute_digest(), KEYS as u64)), digest(&actor).await.digest);
 
-    ask(&actor, LendCall::Close { loan: first.loan }).await.unwrap();
-    ask(&actor, LendCall::Close { loan: first.loan }).await.unwrap();
-    let closed = ask(&actor, LendCall::Blocks { loan: first.loan, run: 0, from: 0 }).await.unwrap_err();
+    ask(&actor, TransferCall::Close { loan: first.loan }).await.unwrap();
+    ask(&actor, TransferCall::Close { loan: first.loan }).await.unwrap();
+    let closed = ask(&actor, TransferCall::Blocks { loan: first.loan, run: 0, from: 0 }).await.unwrap_err();
     assert!(closed.contains("there is no snapshot transfer"), "{closed}");
     open(&actor, 4).await.unwrap();
     node.shutdown().await;

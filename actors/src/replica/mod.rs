@@ -173,23 +173,23 @@ pub(crate) fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: Nod
         if let Some(actor) = context.system_group.actor() {
             let _ = actor.cast(SystemMessage::Peer(from, message));
         }
-    } else if let Some(seat) = context.replica(group).and_then(|replica| replica.seat()) {
-        context.turns.give(&seat, Input::Peer(from, message));
+    } else if let Some(input_queue) = context.replica(group).and_then(|replica| replica.input_queue()) {
+        context.turns.give(&input_queue, Input::Peer(from, message));
     }
 }
 
 impl Replicas {
     fn tell(
         &self,
-        partition: impl Fn() -> Input<crate::mailboxes::Asker>,
+        partition: impl Fn() -> Input<crate::mailboxes::WaitingCaller>,
         system: impl Fn() -> SystemMessage,
     ) {
         if let Some(actor) = self.context.system_group.actor() {
             let _ = actor.cast(system());
         }
         // One that died is being restarted and will find no leader by itself.
-        for seat in self.running.values().filter_map(|(replica, _)| replica.seat()) {
-            self.context.turns.give(&seat, partition());
+        for input_queue in self.running.values().filter_map(|(replica, _)| replica.input_queue()) {
+            self.context.turns.give(&input_queue, partition());
         }
     }
 

@@ -3,7 +3,7 @@
 use super::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
-use trandb_cluster::placement::{equal_seats, place};
+use trandb_cluster::placement::{equal_positions, place};
 use trandb_cluster::settings::Settings;
 use trandb_cluster::span::{Span, Territory};
 use trandb_cluster::{KeyspaceId, NodeId, PartitionId};
@@ -23,7 +23,7 @@ impl Model {
         (0..nodes).for_each(|_| model.add_node(zones));
         let ids: Vec<NodeId> = model.nodes.keys().copied().collect();
         for ((id, replicas), &bytes) in
-            place(&ids, &equal_seats(sizes.len() as u32, 3)).into_iter().zip(sizes)
+            place(&ids, &equal_positions(sizes.len() as u32, 3)).into_iter().zip(sizes)
         {
             model.partitions.push(Placed { id, replicas, wanted: 3, bytes, ..Placed::default() });
         }

@@ -90,8 +90,8 @@ impl Cluster {
     /// The nodes that may hold a keyspace; none if all may.
     fn allowed(&self, keyspace: KeyspaceId) -> Vec<u64> {
         let partition = self.0.partition_map().partitions_of(keyspace).next().unwrap();
-        let seat = self.0.seats().into_iter().find(|seat| seat.id == partition).unwrap();
-        seat.among.iter().map(|node| node.0).collect()
+        let position = self.0.ring_positions().into_iter().find(|position| position.id == partition).unwrap();
+        position.among.iter().map(|node| node.0).collect()
     }
 }
 

@@ -64,7 +64,7 @@ mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};
 pub use garbage::Garbage;
-pub use turn::{Caller, Effects, Input, LockCheck, Now, Patience, Push, Stamps};
+pub use turn::{BatchingPolicy, Caller, Effects, Input, LockCheck, Now, Push, Stamps};
 pub use writes::keyspace_dropped;
 
 use answer::Refusal;
@@ -296,12 +296,12 @@ impl<C: Caller> Replica<C> {
     }
 
     /// What need not begin a turn until there is something else to do.
-    pub fn patience(&self) -> Patience {
+    pub fn patience(&self) -> BatchingPolicy {
         let waits = !self.reads.is_empty()
             || self.locks.awaits_majority()
             || self.hand_over.is_some()
             || self.changing.is_some();
-        Patience {
+        BatchingPolicy {
             with_writes: self.writes.awaits_timestamps(),
             with_syncs: !waits && !self.group.waits_for_sync(),
             with_followers: !waits && !self.group.waits_for_followers(),

@@ -176,7 +176,7 @@ pub enum Input<C> {
 /// Inputs that change nothing by themselves just now. They may wait for another one, or for the replica's next due time, which saves
 /// half of all turns under load.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Patience {
+pub struct BatchingPolicy {
     /// Writes: timestamps for the ones before them are on their way.
     pub with_writes: bool,
     /// [`Input::Synced`].
@@ -187,7 +187,7 @@ pub struct Patience {
 
 impl<C> Input<C> {
     /// Whether it may wait.
-    pub fn may_wait(&self, patience: Patience) -> bool {
+    pub fn may_wait(&self, patience: BatchingPolicy) -> bool {
         match self {
             Self::Keys { ops, .. } => patience.with_writes && ops.iter().any(KeyOp::is_write),
             Self::Step { step, .. } => patience.with_writes && matches!(step, TxnStep::Commit { .. }),

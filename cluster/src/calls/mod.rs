@@ -19,6 +19,6 @@ pub use gossip::Gossip;
 pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
 pub use oracle::{GrantAnswer, GrantCall, GrantWithRevocations};
 pub use partition::{
-    DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall,
-    SuspectCall, TxnCall,
+    DigestCall, DigestReply, Execute, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferAnswer,
+    TransferCall, TxnCall,
 };

@@ -25,11 +25,11 @@ crate::messages!(
     DigestCall,
     NodeId,
     SuspectCall,
-    LendCall
+    TransferCall
 );
 
 // Answers.
-crate::messages!(Answer<Vec<Result<KeyResult, Error>>>, Answer<RangePage>, Answer<HistoryPage>, Answer<TxnApplied>, Answer<LockAnswer>, Option<(u64, Timestamp)>, DigestReply, Result<LendAnswer, String>);
+crate::messages!(Answer<Vec<Result<KeyResult, Error>>>, Answer<RangePage>, Answer<HistoryPage>, Answer<TxnApplied>, Answer<LockAnswer>, Option<(u64, Timestamp)>, DigestReply, Result<TransferAnswer, String>);
 
 /// A message between replicas.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ pub struct SuspectCall {
 
 /// A request from a snapshot's receiver.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum LendCall {
+pub enum TransferCall {
     /// Freeze the state as it is.
     Open {
         /// The borrower.
@@ -129,7 +129,7 @@ pub enum LendCall {
         /// Resume after this; none begins.
         after: Option<SnapshotCursor>,
     },
-    /// The next blocks of a run, after [`LendAnswer::Runs`].
+    /// The next blocks of a run, after [`TransferAnswer::Runs`].
     Blocks {
         /// The loan.
         loan: u64,
@@ -156,7 +156,7 @@ pub enum LendCall {
 
 /// A response from a snapshot's sender.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum LendAnswer {
+pub enum TransferAnswer {
     /// Frozen.
     Opened(Box<Opened>),
     /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the borrower copies.

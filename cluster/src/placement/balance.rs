@@ -29,7 +29,7 @@ struct Edge {
 }
 
 /// A partition that takes part, nodes by their place in the list of nodes.
-struct Seat {
+struct RingPosition {
     id: PartitionId,
     original: usize,
     leader: usize,
@@ -44,7 +44,7 @@ pub(super) fn balance(
 ) -> Vec<(PartitionId, NodeId)> {
     let nodes: Vec<NodeId> = up.iter().copied().collect();
     let place = |node: &NodeId| nodes.binary_search(node).ok();
-    let mut seats: Vec<Seat> = leaders
+    let mut ring_positions: Vec<RingPosition> = leaders
         .iter()
         .filter_map(|(&id, leader)| {
             let leader = place(leader)?;
@@ -54,35 +54,37 @@ pub(super) fn balance(
             if !candidates.contains(&leader) {
                 candidates.push(leader);
             }
-            Some(Seat { id, original: leader, leader, candidates })
+            Some(RingPosition { id, original: leader, leader, candidates })
         })
         .collect();
     for _ in 0..CYCLES_MAX {
-        let Some(cycle) = negative_cycle(&edges(&seats, nodes.len()), nodes.len() + 1) else { break };
+        let Some(cycle) = negative_cycle(&edges(&ring_positions, nodes.len()), nodes.len() + 1) else {
+            break;
+        };
         for edge in cycle {
-            if let Some(seat) = edge.partition {
-                seats[seat].leader = edge.to;
+            if let Some(position) = edge.partition {
+                ring_positions[position].leader = edge.to;
             }
         }
     }
-    seats
+    ring_positions
         .into_iter()
-        .filter(|seat| seat.leader != seat.original)
-        .map(|seat| (seat.id, nodes[seat.leader]))
+        .filter(|position| position.leader != position.original)
+        .map(|position| (position.id, nodes[position.leader]))
         .collect()
 }
 
 /// Every way to change the leaders by one step; of several between the same nodes the cheapest.
-fn edges(seats: &[Seat], nodes: usize) -> Vec<Edge> {
+fn edges(ring_positions: &[RingPosition], nodes: usize) -> Vec<Edge> {
     let mut loads = vec![0_i64; nodes];
     let mut moves: BTreeMap<(usize, usize), Edge> = BTreeMap::new();
-    for (partition, seat) in seats.iter().enumerate() {
-        loads[seat.leader] += 1;
-        let leaves = i64::from(seat.leader == seat.original);
-        for &to in seat.candidates.iter().filter(|&&to| to != seat.leader) {
-            let cost = leaves - i64::from(to == seat.original);
-            let edge = Edge { from: seat.leader, to, cost, partition: Some(partition) };
-            let cheapest = moves.entry((seat.leader, to)).or_insert(edge);
+    for (partition, position) in ring_positions.iter().enumerate() {
+        loads[position.leader] += 1;
+        let leaves = i64::from(position.leader == position.original);
+        for &to in position.candidates.iter().filter(|&&to| to != position.leader) {
+            let cost = leaves - i64::from(to == position.original);
+            let edge = Edge { from: position.leader, to, cost, partition: Some(partition) };
+            let cheapest = moves.entry((position.leader, to)).or_insert(edge);
             if cost < cheapest.cost {
                 *cheapest = edge;
             }

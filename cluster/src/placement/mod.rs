@@ -29,7 +29,7 @@ pub fn start_token(i: u32, count: u32) -> Token {
 
 /// A partition's place on the ring that nodes stand on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seat {
+pub struct RingPosition {
     /// The partition.
     pub id: PartitionId,
     /// The place.
@@ -40,7 +40,7 @@ pub struct Seat {
     pub among: Vec<NodeId>,
 }
 
-impl Seat {
+impl RingPosition {
     /// Of a partition that any nodes may hold.
     pub fn new(id: PartitionId, at: Token, replicas: usize) -> Self {
         Self { id, at, replicas, among: Vec::new() }
@@ -48,15 +48,17 @@ impl Seat {
 }
 
 /// The seats of so many equal partitions, with ids from 1 on: their first tokens.
-pub fn equal_seats(partitions: u32, replicas: usize) -> Vec<Seat> {
-    (0..partitions).map(|i| Seat::new(PartitionId(i + 1), start_token(i, partitions), replicas)).collect()
+pub fn equal_positions(partitions: u32, replicas: usize) -> Vec<RingPosition> {
+    (0..partitions)
+        .map(|i| RingPosition::new(PartitionId(i + 1), start_token(i, partitions), replicas))
+        .collect()
 }
 
 /// The seat of a partition that holds no interval of the ring. Those of ids in a row are far from each other, as with Fibonacci
 /// hashing.
-pub fn spread_seat(id: PartitionId, replicas: usize) -> Seat {
+pub fn spread_position(id: PartitionId, replicas: usize) -> RingPosition {
     const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
-    Seat::new(id, Token(u64::from(id.0).wrapping_mul(GOLDEN)), replicas)
+    RingPosition::new(id, Token(u64::from(id.0).wrapping_mul(GOLDEN)), replicas)
 }
 
 /// Gives each partition its replicas: the first distinct nodes on the ring clockwise from its seat, as many as it should have, or
@@ -65,13 +67,13 @@ pub fn spread_seat(id: PartitionId, replicas: usize) -> Seat {
 ///
 /// A node that joins takes about its share of replicas, each from the last of a partition's nodes; no other
 /// replica moves, though leaders may.
-pub fn place(nodes: &[NodeId], seats: &[Seat]) -> BTreeMap<PartitionId, Vec<NodeId>> {
+pub fn place(nodes: &[NodeId], ring_positions: &[RingPosition]) -> BTreeMap<PartitionId, Vec<NodeId>> {
     let mut rings: BTreeMap<&[NodeId], ring::Ring> = BTreeMap::new();
     let mut placement: BTreeMap<PartitionId, Vec<NodeId>> = BTreeMap::new();
-    for seat in seats {
-        let among = if seat.among.is_empty() { nodes } else { &seat.among };
+    for position in ring_positions {
+        let among = if position.among.is_empty() { nodes } else { &position.among };
         let ring = rings.entry(among).or_insert_with(|| ring::Ring::new(among));
-        placement.insert(seat.id, ring.walk(seat.at, seat.replicas));
+        placement.insert(position.id, ring.walk(position.at, position.replicas));
     }
     let first: BTreeMap<PartitionId, NodeId> =
         placement.iter().filter_map(|(&partition, replicas)| Some((partition, *replicas.first()?))).collect();

@@ -152,9 +152,9 @@ impl SystemState {
             return Err(format!("replication {replication}, it can be 1 to {REPLICATION_MAX}"));
         }
         let ids: Vec<NodeId> = nodes.keys().copied().collect();
-        let seats = placement::equal_seats(partitions, replication as usize);
-        let starts = seats.iter().map(|seat| seat.at);
-        self.partitions = placement::place(&ids, &seats)
+        let ring_positions = placement::equal_positions(partitions, replication as usize);
+        let starts = ring_positions.iter().map(|position| position.at);
+        self.partitions = placement::place(&ids, &ring_positions)
             .into_iter()
             .zip(starts)
             .map(|((id, replicas), start)| {

@@ -17,7 +17,7 @@ use crate::keyspace::{
 use crate::limits::{KEYSPACES_MAX, OLD_KEYSPACES_MAX, OLD_PARTITIONS_MAX};
 use crate::metadata::MetadataChange;
 use crate::partition_map::{PartitionMap, Territory};
-use crate::placement::{self, Seat};
+use crate::placement::{self, RingPosition};
 use crate::regions::Policy;
 use crate::times::Lifetime;
 use crate::version::{ClusterVersion, Feature};
@@ -47,16 +47,16 @@ impl SystemState {
     }
 
     /// Where partitions stand on the ring of nodes, and how many replicas each should have.
-    pub fn seats(&self) -> Vec<Seat> {
-        self.partitions.iter().map(|(&id, info)| self.seat(id, &info.territory)).collect()
+    pub fn ring_positions(&self) -> Vec<RingPosition> {
+        self.partitions.iter().map(|(&id, info)| self.position(id, &info.territory)).collect()
     }
 
     /// The seat of one partition.
-    pub fn seat_of(&self, id: PartitionId) -> Option<Seat> {
-        Some(self.seat(id, &self.partitions.get(&id)?.territory))
+    pub fn ring_position_of(&self, id: PartitionId) -> Option<RingPosition> {
+        Some(self.position(id, &self.partitions.get(&id)?.territory))
     }
 
-    fn seat(&self, id: PartitionId, territory: &Territory) -> Seat {
+    fn position(&self, id: PartitionId, territory: &Territory) -> RingPosition {
         let (regions, ring) = (&self.layout.regions, territory.keyspace);
         let policy = regions.effective(regions.of_ring(ring));
         let settings = ring.and_then(|keyspace| self.keyspace_settings.get(&keyspace));
@@ -68,8 +68,8 @@ impl SystemState {
             None => self.nodes_for(&policy),
         };
         match ring {
-            None => Seat { among, ..Seat::new(id, territory.start, replicas) },
-            Some(_) => Seat { among, ..placement::spread_seat(id, replicas) },
+            None => RingPosition { among, ..RingPosition::new(id, territory.start, replicas) },
+            Some(_) => RingPosition { among, ..placement::spread_position(id, replicas) },
         }
     }
 
@@ -293,14 +293,14 @@ impl SystemState {
             return;
         }
         let ids = (self.highest_partition().0 + 1..).map(PartitionId);
-        let seats: Vec<Seat> =
-            ids.zip(&territories).map(|(id, territory)| self.seat(id, territory)).collect();
+        let ring_positions: Vec<RingPosition> =
+            ids.zip(&territories).map(|(id, territory)| self.position(id, territory)).collect();
         let mut nodes: Vec<NodeId> = self.members().map(|(node, _)| node).collect();
         let stays = |node: &NodeId| !self.layout.leaving.contains_key(node);
-        if nodes.iter().filter(|node| stays(node)).count() >= seats[0].replicas {
+        if nodes.iter().filter(|node| stays(node)).count() >= ring_positions[0].replicas {
             nodes.retain(stays);
         }
-        let placed = placement::place(&nodes, &seats);
+        let placed = placement::place(&nodes, &ring_positions);
         for ((id, replicas), territory) in placed.into_iter().zip(territories) {
             self.partitions.insert(id, PartitionInfo { territory, founders: replicas.clone(), replicas });
             self.last_partition = id;

@@ -142,21 +142,25 @@ impl SystemState {
             .map(|(id, _)| id)
             .filter(|id| departure_of(id).is_none() && is_usable(*id))
             .collect();
-        let mut seats = self.seats();
+        let mut ring_positions = self.ring_positions();
         // A hold ends if its dropped keyspaces cannot stay.
-        seats.retain(|seat| self.version() < ClusterVersion::V8 || !self.is_of_dropped_keyspace(seat.id));
-        seats.sort_by_key(|seat| !self.layout.is_active(seat.id));
+        ring_positions.retain(|position| {
+            self.version() < ClusterVersion::V8 || !self.is_of_dropped_keyspace(position.id)
+        });
+        ring_positions.sort_by_key(|position| !self.layout.is_active(position.id));
 
-        for seat in seats {
-            let (id, replicas) = (seat.id, &self.partitions[&seat.id].replicas);
+        for position in ring_positions {
+            let (id, replicas) = (position.id, &self.partitions[&position.id].replicas);
             let has = |wanted| replicas.iter().any(|other| departure_of(other) == Some(wanted));
             let needed = match (has(Departure::Decommission), has(Departure::Drain)) {
                 (true, _) => replicas.len(),
                 (false, true) => replicas.len() / 2 + 1,
                 (false, false) => 0,
             };
-            let count =
-                staying.iter().filter(|other| seat.among.is_empty() || seat.among.contains(other)).count();
+            let count = staying
+                .iter()
+                .filter(|other| position.among.is_empty() || position.among.contains(other))
+                .count();
             if count < needed {
                 return Err(format!(
                     "without {node}, {id} needs {needed} nodes that are up and not leaving, and has {count}: start or add a node first"

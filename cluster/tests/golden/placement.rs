@@ -5,7 +5,7 @@ use goldenscript::{ArgumentConsumer, Command, Context};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt::Write as _;
-use trandb_cluster::placement::{equal_seats, place, rebalance_leaders};
+use trandb_cluster::placement::{equal_positions, place, rebalance_leaders};
 use trandb_cluster::{NodeId, PartitionId};
 
 #[test]
@@ -29,7 +29,7 @@ fn join(nodes: &[NodeId]) -> String {
 fn place_args(args: &mut ArgumentConsumer<'_>) -> Result<BTreeMap<PartitionId, Vec<NodeId>>, Box<dyn Error>> {
     let nodes = nodes(&next::<String>(args)?)?;
     let partitions = crate::args::named(args, "partitions")?;
-    Ok(place(&nodes, &equal_seats(partitions, crate::args::named(args, "replication")?)))
+    Ok(place(&nodes, &equal_positions(partitions, crate::args::named(args, "replication")?)))
 }
 
 impl goldenscript::Runner for Runner {

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
-use trandb_cluster::placement::{equal_seats, place, rebalance_leaders, start_token};
+use trandb_cluster::placement::{equal_positions, place, rebalance_leaders, start_token};
 use trandb_cluster::{NodeId, PartitionId};
 
 type Placement = BTreeMap<PartitionId, Vec<NodeId>>;
@@ -30,7 +30,7 @@ proptest! {
     fn every_partition_has_distinct_replicas_and_leaders_are_even(
         nodes in some_nodes(8), partitions in 1..40_u32, replication in 1..6_usize,
     ) {
-        let placement = place(&nodes, &equal_seats(partitions, replication));
+        let placement = place(&nodes, &equal_positions(partitions, replication));
         assert!(placement.keys().copied().eq((1..=partitions).map(PartitionId)));
         for replicas in placement.values() {
             let distinct: BTreeSet<_> = replicas.iter().collect();
@@ -53,8 +53,8 @@ proptest! {
         nodes in some_nodes(8), partitions in 1..40_u32, replication in 1..6_usize,
     ) {
         let (&joining, before) = nodes.split_last().expect("there is one");
-        let old = place(before, &equal_seats(partitions, replication));
-        for (partition, replicas) in place(&nodes, &equal_seats(partitions, replication)) {
+        let old = place(before, &equal_positions(partitions, replication));
+        for (partition, replicas) in place(&nodes, &equal_positions(partitions, replication)) {
             let mut kept: BTreeSet<_> = replicas.iter().copied().collect();
             kept.remove(&joining);
             let old: BTreeSet<_> = old[&partition].iter().copied().collect();
@@ -131,18 +131,18 @@ fn a_joining_node_takes_about_its_share() {
         let before: Vec<_> = (1..=nodes).map(NodeId).collect();
         let after: Vec<_> = (1..=nodes + 1).map(NodeId).collect();
         let (partitions, replication) = (1024, 3);
-        let moved = counts(place(&after, &equal_seats(partitions, replication)).into_values().flatten())
+        let moved = counts(place(&after, &equal_positions(partitions, replication)).into_values().flatten())
             [&NodeId(nodes + 1)];
         let fair = partitions * replication as u32 / after.len() as u32;
         assert!((fair * 7 / 10..=fair * 13 / 10).contains(&moved), "{moved} of {fair} with {nodes} before");
-        assert_eq!(place(&before, &equal_seats(partitions, replication)).len(), 1024);
+        assert_eq!(place(&before, &equal_positions(partitions, replication)).len(), 1024);
     }
 }
 
 #[test]
 fn a_large_cluster_is_planned_in_a_blink_and_is_even() {
     let nodes: Vec<_> = (1..=64).map(NodeId).collect();
-    let placement = place(&nodes, &equal_seats(1024, 3));
+    let placement = place(&nodes, &equal_positions(1024, 3));
     let leads = counts(first(&placement));
     assert!(leads.len() == 64 && leads.values().all(|leads| (15..=17).contains(leads)), "{leads:?}");
     let holds = counts(placement.into_values().flatten());

@@ -71,7 +71,7 @@ impl Database {
         })?
     }
 
-    /// See [`Others::gather_locks`](crate::context::Others::gather_locks).
+    /// See [`TxnResolver::gather_locks`](crate::context::TxnResolver::gather_locks).
     pub(crate) async fn gather_locks(&self, partition: PartitionId, term: u64) -> Option<Gathered> {
         if !self.context.cluster_version().has(Feature::LockRevocation) {
             return Some((gather_locks(&self.context, partition, term).await, Vec::new()));
@@ -155,7 +155,7 @@ impl Database {
         Some(ended)
     }
 
-    /// See [`Others::check_locks`](crate::context::Others::check_locks).
+    /// See [`TxnResolver::check_locks`](crate::context::TxnResolver::check_locks).
     pub(crate) async fn check_locks(&self, partition: PartitionId, check: &LockCheck) -> Vec<TxnId> {
         let (node, until) = (check.node, Instant::now() + SILENCE_MAX);
         let is_down = loop {

@@ -11,11 +11,11 @@ mod batch_ops;
 mod catalog_leases;
 mod commit;
 mod commit_locks;
+mod disconnects;
 mod forward;
 mod grants;
 #[cfg(test)]
 mod isolation_tests;
-mod left;
 mod lock_holders;
 mod lock_ops;
 mod lock_parts;

@@ -11,7 +11,7 @@ use trandb_replica::{LockCheck, Push};
 pub(crate) type Gathered = (Vec<HeldLock>, Vec<(TxnId, LockSpans)>);
 
 /// See the module.
-pub(crate) trait Others: Send + Sync {
+pub(crate) trait TxnResolver: Send + Sync {
     /// Asks the anchor of a transaction what became of it.
     fn push(&self, context: Arc<NodeContext>, push: Push) -> BoxFuture<'static, Result<TxnApplied, Error>>;
 

@@ -1,6 +1,6 @@
 //! The second half of a start: from resources that are taken to a node that serves.
 
-use super::forming::{self, Formed, Newcomer, Receptionist};
+use super::forming::{self, Formed, JoinHandler, Newcomer};
 use super::options::ProcessInfo;
 use super::parts::Parts;
 use super::root::{self, RootArguments};
@@ -48,7 +48,7 @@ use trandb_runtime::published::Published;
 use trandb_runtime::random::Random;
 
 /// A node that has taken its resources.
-pub(super) struct Beginning {
+pub(super) struct Starting {
     pub(super) started: Instant,
     pub(super) started_since_boot: Option<Duration>,
     pub(super) startup: Startup,
@@ -60,7 +60,7 @@ pub(super) struct Beginning {
     pub(super) storage: Storage,
     pub(super) seeds: Vec<String>,
     pub(super) addresses: Addresses,
-    pub(super) receptionist: Arc<Receptionist>,
+    pub(super) join_handler: Arc<JoinHandler>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) random: Random,
     pub(super) net: Arc<dyn trandb_runtime::net::Net>,
@@ -78,7 +78,7 @@ pub(super) struct Serving {
     pub(super) storage: Storage,
 }
 
-impl Beginning {
+impl Starting {
     /// Finds out which node this is and starts its actors, which are among the `parts` from then on, be it that what comes
     /// next fails.
     pub(super) async fn go_on(
@@ -200,7 +200,7 @@ impl Beginning {
             ),
             Task::new("log_space", Restart, &context, room::watch_log),
             Task::new("fitness", StopNode, &context, fitness::watch),
-            Task::new("rollback_detection", Restart, &context, members::heed_reverted),
+            Task::new("rollback_detection", Restart, &context, members::handle_rollback),
             Task::new("version_fence", Restart, &context, upgrade::follow_version),
             Task::new("clocks", Restart, &context, watch_clocks),
             Task::new("start_time", StopNode, &database, Database::record_start),
@@ -232,7 +232,7 @@ impl Beginning {
                 members::report(context, own)
             }),
             Task::new("address_announcement", Restart, with_addresses, |(context, own)| {
-                members::knock(context, own)
+                members::announce(context, own)
             }),
             Task::new(
                 "attribute_report",
@@ -266,7 +266,7 @@ impl Beginning {
         .await
         // What an actor died of says more than that it did.
         .map_err(|error| context.failed.borrow().clone().map_or(error, StartError::Failed))?;
-        self.receptionist.hand_over(&context);
+        self.join_handler.hand_over(&context);
 
         parts.root = Some(root);
         self.startup

@@ -14,7 +14,7 @@ use trandb_runtime::telemetry::child_span;
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Asker {
+pub(crate) struct WaitingCaller {
     /// None once it is answered.
     port: Option<Port>,
     /// Its request is in the log: it may be carried out even if this replica dies.
@@ -36,7 +36,7 @@ pub(crate) enum Port {
     Group(RpcReplyPort<Result<(), String>>),
 }
 
-impl Caller for Asker {
+impl Caller for WaitingCaller {
     fn proposed(&mut self) {
         self.is_proposed = true;
         if !self.span.is_none() {
@@ -45,7 +45,7 @@ impl Caller for Asker {
     }
 }
 
-impl Asker {
+impl WaitingCaller {
     pub(crate) fn new(port: Port, span: Span) -> Self {
         Self { port: Some(port), is_proposed: false, span, replicating: Span::none() }
     }
@@ -73,7 +73,7 @@ impl Asker {
 
 /// When a partition's actor dies, its callers are dropped. A caller that gets no answer sends its request again. So callers whose
 /// request is in the log are told here that its outcome is unknown.
-impl Drop for Asker {
+impl Drop for WaitingCaller {
     fn drop(&mut self) {
         let Some(port) = self.port.take().filter(|_| self.is_proposed) else { return };
         let why = Error::unknown(

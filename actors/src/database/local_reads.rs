@@ -3,7 +3,7 @@
 
 use crate::database::results::value_bytes;
 use crate::database::{Call, Database, RequestContext, restore};
-use crate::mailboxes::{Answer, Asker, PartitionMessage};
+use crate::mailboxes::{Answer, PartitionMessage, WaitingCaller};
 use crate::partition::step;
 use std::slice::from_ref;
 use trandb_cluster::partition::PartitionState;
@@ -65,7 +65,7 @@ impl Database {
         call: &Call,
         at: Timestamp,
         context: &RequestContext,
-        holds_past: impl FnOnce(&Replica<Asker>) -> bool,
+        holds_past: impl FnOnce(&Replica<WaitingCaller>) -> bool,
         make: &impl Fn(Reply<Answer<T>>) -> PartitionMessage,
     ) -> Option<T>
     where
