@@ -1,4 +1,4 @@
-//! Which user asks, and whether he may: decided here for all protocols.
+//! Authentication and authorization for all protocols.
 
 use super::{Database, RequestContext};
 use std::collections::BTreeMap;
@@ -18,38 +18,38 @@ use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId};
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
 
-/// How long a password waits to be checked, behind those of others. Then whoever shows it is told to come back.
+/// How long a password check may be queued behind others. After that, the client is asked to retry.
 const CHECK_WAIT: Duration = Duration::from_secs(2);
 
-/// A request about the cluster, as the audit log names it. Secrets in it do not show.
-pub(super) struct Asked {
+/// An administrative request as the audit log records it, without its secrets.
+pub(super) struct AuditInfo {
     pub(super) action: &'static str,
     pub(super) on: String,
     /// Whether it changes anything.
     pub(super) is_write: bool,
 }
 
-pub(super) fn wrong() -> Error {
+pub(super) fn bad_login() -> Error {
     Error::unauthenticated("invalid user name or password")
 }
 
 impl Database {
-    /// The user with these credentials; none as long as there are no users.
+    /// Authenticates a user by these credentials. Returns none while the cluster has no users.
     ///
     /// # Errors
-    /// `unauthenticated` for wrong credentials, and for none where there are users; `overloaded` when many sign in at once;
+    /// `unauthenticated` for invalid credentials, or for missing ones if users exist; `overloaded` for too many concurrent sign-ins;
     /// `unavailable` for credentials that the node may not know yet.
     pub async fn sign_in(&self, credentials: Option<Credentials>) -> Result<Option<SignedIn>, Error> {
-        let can_tell = if credentials.is_some() { self.context.check_caught_up() } else { Ok(()) };
+        let caught_up = if credentials.is_some() { self.context.check_caught_up() } else { Ok(()) };
         let rules = self.rules();
         if rules.are_open() {
-            return can_tell.map(|()| None);
+            return caught_up.map(|()| None);
         }
         let result = match credentials {
             None => rules.check(None, &Need::SignedIn).map(|()| None),
             Some(Credentials::Token(Hidden(token))) => self.check_token(&rules, token).await.map(Some),
             Some(Credentials::Password { user, password: Hidden(text) }) => {
-                // Some protocols know only passwords, so a token of the user may stand for his.
+                // Some protocols support only passwords, so a user's token is accepted in place of the password.
                 match self.check_token(&rules, text.clone()).await {
                     Ok(signed) if rules.about(signed.user).is_some_and(|(name, _)| name == user) => {
                         Ok(Some(signed))
@@ -61,12 +61,12 @@ impl Database {
         let result = result.and_then(|signed| signed.map(|signed| self.allow_login(signed)).transpose());
         if result.is_err() {
             metrics::counter!("trandb_sign_ins_refused_total").increment(1);
-            can_tell?;
+            caught_up?;
         }
         result
     }
 
-    /// Applies `NOLOGIN` and `VALID UNTIL` to a user whose credentials are right. SQL reports `NOLOGIN` itself, when the session starts.
+    /// Applies `NOLOGIN` and `VALID UNTIL` to a user with valid credentials. SQL reports `NOLOGIN` itself, when the session starts.
     pub(super) fn allow_login(&self, signed: SignedIn) -> Result<SignedIn, Error> {
         let login = self.rules().login(signed.user);
         login.check_valid(self.context.clock.now_ms())?;
@@ -107,9 +107,9 @@ impl Database {
             Error::overloaded("too many concurrent authentication attempts: try again in a moment")
         })?;
         if !password::is_right(kept, text).await {
-            return Err(wrong());
+            return Err(bad_login());
         }
-        let (Some(fingerprint), Some(signed)) = (fingerprint, signed) else { return Err(wrong()) };
+        let (Some(fingerprint), Some(signed)) = (fingerprint, signed) else { return Err(bad_login()) };
         sign_ins.remember(fingerprint);
         Ok(signed)
     }
@@ -122,12 +122,12 @@ impl Database {
         self.context.check_caught_up().map(|()| self.rules())
     }
 
-    /// The rules as far as this node knows them. They may be old just after a start.
+    /// This node's copy of the rules. It may be stale just after a start.
     pub(super) fn rules(&self) -> Arc<Rules> {
         self.context.routes.borrow().table.rules().clone()
     }
 
-    /// The user of a request; none if his password, token or certificate is not good any more.
+    /// The user of a request. None if the password, token or certificate is no longer valid.
     ///
     /// As in PostgreSQL, `NOLOGIN` and `VALID UNTIL` do not end a SQL session. Every other request counts as a sign-in.
     pub(super) fn user(&self, rules: &Rules, context: &RequestContext) -> Option<UserId> {
@@ -136,7 +136,7 @@ impl Database {
         rules.user(signed, now_ms).filter(|user| self.is_sql || may_sign_in(rules.login(*user)))
     }
 
-    /// Takes a place among a user's connections.
+    /// Counts a connection against its user's connection limit.
     pub(super) fn enter(&self, signed: SignedIn) -> Result<Place, Error> {
         let rules = self.rules();
         let Some((name, limits)) = rules.about(signed.user) else { return Ok(Box::new(())) };
@@ -150,7 +150,7 @@ impl Database {
         }
     }
 
-    /// Whether whoever asks may change keyspaces like this. Everybody may see which there are.
+    /// Authorizes a keyspace request. Any signed-in user may list keyspaces.
     pub(super) fn allow_keyspaces(
         &self,
         context: &RequestContext,
@@ -170,7 +170,7 @@ impl Database {
             _ if is_for_sql && self.is_sql => return self.allow(context, &Need::SignedIn),
             KeyspaceRequest::List => Need::SignedIn,
             KeyspaceRequest::Make(_) => Need::Cluster,
-            // Of one that is not there, only who operates the cluster is told so.
+            // Only cluster operators may learn that a keyspace does not exist.
             KeyspaceRequest::Alter { name, .. } | KeyspaceRequest::Drop { name } => {
                 self.keyspace(Some(name)).map_or(Need::Cluster, Need::Keyspace)
             }
@@ -223,13 +223,12 @@ impl Database {
         rules.check(user, if is_authorized { &Need::SignedIn } else { &Need::Users })
     }
 
-    /// Does what somebody asks about the cluster, if that is `allowed`, and tells the audit log. A question is worth a line there only if it
-    /// was refused.
-    pub(super) async fn operate<T>(
+    /// Runs an administrative request if it is `allowed`, and audits it. A read-only request is audited only if it was refused.
+    pub(super) async fn audited<T>(
         &self,
         context: &RequestContext,
         allowed: Result<(), Error>,
-        asked: Asked,
+        entry: AuditInfo,
         run: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let is_refused = allowed.is_err();
@@ -237,29 +236,29 @@ impl Database {
             Ok(()) => run.await,
             Err(error) => Err(error),
         };
-        if asked.is_write || is_refused {
-            self.note(context, asked.action, &asked.on, result.as_ref().err());
+        if entry.is_write || is_refused {
+            self.audit(context, entry.action, &entry.on, result.as_ref().err());
         }
         result
     }
 
-    /// Whether whoever asks may do something.
+    /// Checks that the caller has a privilege.
     ///
     /// # Errors
-    /// `unauthenticated` for nobody, `denied` for a user who may not.
+    /// `unauthenticated` without a valid user, `denied` if the user lacks the privilege.
     pub(super) fn allow(&self, context: &RequestContext, need: &Need<'_>) -> Result<(), Error> {
         let rules = self.current_rules()?;
         rules.check(self.user(&rules, context), need)
     }
 
-    /// The same for an operation on a key.
+    /// Authorizes an operation on a key.
     pub(super) fn allow_op(&self, rules: &Rules, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
         if self.is_sql { rules.check(user, &Need::SignedIn) } else { rules.check_op(user, op) }?;
         self.protect_rows(rules, user, op.key().keyspace())?;
         if op.is_write() { rules.check_writable() } else { Ok(()) }
     }
 
-    /// The same for a page of a range.
+    /// Authorizes a scan.
     pub(super) fn allow_scan(
         &self,
         rules: &Rules,
@@ -285,7 +284,7 @@ impl Database {
         self.protect_rows(rules, user, keyspace)
     }
 
-    /// Key-value requests know no policies, so only a superuser reads a table with row-level security or dropped columns in this way.
+    /// Key-value requests bypass policies, so only a superuser may use them to read a table with row-level security or dropped columns.
     fn protect_rows(&self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId) -> Result<(), Error> {
         let is_raw_sql = !self.is_sql && rules.protect_sql(keyspace).is_err();
         if is_raw_sql
@@ -299,7 +298,7 @@ impl Database {
         Ok(())
     }
 
-    /// The same for what is asked of a transaction.
+    /// Authorizes a transaction request.
     pub(super) fn allow_txn(
         &self,
         rules: &Rules,
@@ -319,7 +318,7 @@ impl Database {
             TxnRequest::Batch(batch) => {
                 batch.ops.iter().try_for_each(|op| self.allow_txn_op(rules, user, op))
             }
-            // Those of a transaction that is open are for its own user (`coordinators/`).
+            // An open transaction accepts requests only from its own user (`coordinators/`).
             TxnRequest::Begin { .. }
             | TxnRequest::Commit { .. }
             | TxnRequest::Abort { .. }
@@ -370,10 +369,10 @@ impl Database {
         }
     }
 
-    /// Users, roles and tokens, as whoever manages them asks.
+    /// Executes a request to manage users, roles or tokens.
     ///
     /// # Errors
-    /// `invalid` for what cannot be, `unavailable` while the system group has no leader, `unknown` where it gave no answer.
+    /// `invalid` for an invalid request, `unavailable` while the system group has no leader, `unknown` if it did not respond.
     pub async fn access(
         &self,
         request: AccessRequest,
@@ -418,7 +417,7 @@ impl Database {
         Ok(AccessResponse::Done)
     }
 
-    /// Creates an administrator in a cluster without users, be it read-only.
+    /// Creates an administrator in a cluster without users, even if the cluster is read-only.
     pub(crate) async fn create_first_admin(
         &self,
         name: &str,
@@ -468,7 +467,7 @@ impl Database {
         self.change_access(AccessCommand::ChangeAcls(changes), context).await.map(drop)
     }
 
-    /// Answers the index of the log entry.
+    /// Applies an access command, and returns the index of its log entry.
     async fn change_access(&self, command: AccessCommand, context: &RequestContext) -> Result<u64, Error> {
         self.rules().check_writable()?;
         match self.change(SystemCommand::Access(command), context).await? {

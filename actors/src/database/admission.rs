@@ -1,4 +1,4 @@
-//! Requests of clients: done if whoever asks may, within his limits, and told to the audit log where a keyspace wants that.
+//! Authorizes and rate-limits client requests, and audits those on keyspaces that have auditing enabled.
 
 use super::ingest::pause_after;
 use super::{Database, OpReply, RequestContext, refuse_all};
@@ -18,15 +18,15 @@ use trandb_cluster::txn::{LockMode, SqlOp, TxnKey, TxnOp, TxnRequest, TxnRespons
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
 
-/// An operation on keys, as limits and the audit log see it.
-struct Asked {
+/// A key operation, reduced to the fields that rate limits and the audit log need.
+struct RequestedOp {
     keyspace: KeyspaceId,
     action: &'static str,
     key: Bytes,
     bytes: usize,
 }
 
-impl Asked {
+impl RequestedOp {
     fn of(op: &KeyOp) -> Self {
         let action = match op {
             KeyOp::Get { .. } => "get",
@@ -44,7 +44,7 @@ impl Asked {
 pub(super) struct Admitted {
     rules: Arc<Rules>,
     user: Option<UserId>,
-    asked: Vec<Asked>,
+    requested: Vec<RequestedOp>,
 }
 
 /// A keyspace as a request names it, cut to the length of a valid name.
@@ -56,7 +56,7 @@ fn page_bytes(page: &Page) -> usize {
     page.entries.iter().map(|entry| entry.key.len() + entry.value.len()).sum()
 }
 
-fn answer_bytes(response: &TxnResponse) -> usize {
+fn response_bytes(response: &TxnResponse) -> usize {
     match response {
         TxnResponse::Value(Some(found)) => found.value.len(),
         TxnResponse::Page(page) => page_bytes(page),
@@ -66,7 +66,7 @@ fn answer_bytes(response: &TxnResponse) -> usize {
 }
 
 impl Database {
-    /// Does the operations that whoever asks may do, and refuses the others.
+    /// Executes the operations that the caller is authorized for, and refuses the others.
     pub(super) async fn execute_allowed(&self, ops: Vec<KeyOp>, context: &RequestContext) -> Vec<OpReply> {
         let rules = match self.current_rules() {
             Ok(rules) => rules,
@@ -76,44 +76,46 @@ impl Database {
             return self.execute(ops, context).await;
         }
         let user = self.user(&rules, context);
-        let asked: Vec<Asked> = ops.iter().map(Asked::of).collect();
+        let requested: Vec<RequestedOp> = ops.iter().map(RequestedOp::of).collect();
         let refused: Vec<Option<Error>> = ops
             .iter()
-            .zip(&asked)
-            .map(|(op, asked)| {
-                let payer = self.payer(user, asked.keyspace, context);
-                self.allow_op(&rules, user, op).and_then(|()| self.pay(&rules, payer, from_ref(asked))).err()
+            .zip(&requested)
+            .map(|(op, requested)| {
+                let payer = self.payer(user, requested.keyspace, context);
+                self.allow_op(&rules, user, op)
+                    .and_then(|()| self.charge(&rules, payer, from_ref(requested)))
+                    .err()
             })
             .collect();
         let allowed = ops.into_iter().zip(&refused).filter(|(_, refused)| refused.is_none());
         let mut replies = self.execute(allowed.map(|(op, _)| op).collect(), context).await.into_iter();
         let missing =
             || OpReply { result: Err(Error::internal("no response to an operation")), forwarded: false };
-        let mut was_noted = false;
-        asked
+        let mut was_audited = false;
+        requested
             .iter()
             .zip(refused)
-            .map(|(asked, refused)| {
+            .map(|(requested, refused)| {
                 let reply = match refused {
                     Some(error) => OpReply { result: Err(error), forwarded: false },
                     None => replies.next().unwrap_or_else(missing),
                 };
                 if let Ok(KeyResult::Value(Some(found))) = &reply.result {
-                    let payer = self.payer(user, asked.keyspace, context);
-                    self.pay_for_answer(&rules, payer, asked.keyspace, found.value.len());
+                    let payer = self.payer(user, requested.keyspace, context);
+                    self.charge_response(&rules, payer, requested.keyspace, found.value.len());
                 }
                 let error = reply.result.as_ref().err();
-                if !self.note_asked(&rules, context, asked, error) && !was_noted {
-                    // One line for all of a batch that are refused.
-                    was_noted =
-                        self.note_refusal(context, "keys", error, || self.keyspace_name(asked.keyspace));
+                if !self.audit_op(&rules, context, requested, error) && !was_audited {
+                    // One audit record covers all refused operations of a batch.
+                    was_audited =
+                        self.audit_refusal(context, "keys", error, || self.keyspace_name(requested.keyspace));
                 }
                 reply
             })
             .collect()
     }
 
-    /// [`Self::get_here`], if the caller may read the key.
+    /// [`Self::get_local`], if the caller may read the key.
     pub(super) fn get_now_allowed(
         &self,
         get: &KeyOp,
@@ -124,21 +126,21 @@ impl Database {
         let rules = routes.table.rules();
         if rules.are_silent() {
             self.allow_op(rules, None, get).ok()?;
-            return self.get_here(get, context);
+            return self.get_local(get, context);
         }
-        let (user, asked) = (self.user(rules, context), Asked::of(get));
+        let (user, requested) = (self.user(rules, context), RequestedOp::of(get));
         self.allow_op(rules, user, get).ok()?;
-        let found = self.get_here(get, context)?;
-        let payer = self.payer(user, asked.keyspace, context);
-        self.pay(rules, payer, from_ref(&asked)).ok()?;
+        let found = self.get_local(get, context)?;
+        let payer = self.payer(user, requested.keyspace, context);
+        self.charge(rules, payer, from_ref(&requested)).ok()?;
         if let Some(found) = &found {
-            self.pay_for_answer(rules, payer, asked.keyspace, found.value.len());
+            self.charge_response(rules, payer, requested.keyspace, found.value.len());
         }
-        self.note_asked(rules, context, &asked, None);
+        self.audit_op(rules, context, &requested, None);
         Some(found)
     }
 
-    /// Reads a page of a range, if whoever asks may.
+    /// Reads a page of a range, if the caller is authorized.
     pub(super) async fn scan_allowed(
         &self,
         scan: ScanRequest,
@@ -149,22 +151,22 @@ impl Database {
             return self.scan(scan, context).await;
         }
         let user = self.user(&rules, context);
-        let allowed = self.allow_scan(&rules, user, &scan).and_then(|()| self.asked_scan(&scan));
+        let allowed = self.allow_scan(&rules, user, &scan).and_then(|()| self.requested_scan(&scan));
         // A user without rights must not learn which keyspaces exist.
-        let asked = allowed.inspect_err(|error| {
-            self.note_refusal(context, "scan", Some(error), || keyspace_named(scan.keyspace.as_deref()));
+        let requested = allowed.inspect_err(|error| {
+            self.audit_refusal(context, "scan", Some(error), || keyspace_named(scan.keyspace.as_deref()));
         })?;
-        self.pay(&rules, user, from_ref(&asked))?;
+        self.charge(&rules, user, from_ref(&requested))?;
         let result = self.scan(scan, context).await;
         if let Ok(page) = &result {
-            self.pay_for_answer(&rules, user, asked.keyspace, page_bytes(page));
+            self.charge_response(&rules, user, requested.keyspace, page_bytes(page));
         }
-        self.note_asked(&rules, context, &asked, result.as_ref().err());
+        self.audit_op(&rules, context, &requested, result.as_ref().err());
         result
     }
 
     /// Charges a page of a change feed to the limits of its user and keyspace, and audits it.
-    pub(super) fn pay_for_changes(
+    pub(super) fn charge_changes(
         &self,
         (keyspace, prefix): (KeyspaceId, &Bytes),
         changes: &[FeedChange],
@@ -175,12 +177,12 @@ impl Database {
             return Ok(());
         }
         let user = self.user(&rules, context);
-        let asked = Asked { keyspace, action: "watch", key: prefix.clone(), bytes: 0 };
-        self.pay(&rules, user, from_ref(&asked))?;
+        let requested = RequestedOp { keyspace, action: "watch", key: prefix.clone(), bytes: 0 };
+        self.charge(&rules, user, from_ref(&requested))?;
         let bytes =
             changes.iter().map(|change| change.key.len() + change.value.as_ref().map_or(0, Bytes::len));
-        self.pay_for_answer(&rules, user, keyspace, bytes.sum());
-        self.note_asked(&rules, context, &asked, None);
+        self.charge_response(&rules, user, keyspace, bytes.sum());
+        self.audit_op(&rules, context, &requested, None);
         Ok(())
     }
 
@@ -195,15 +197,15 @@ impl Database {
             return self.scan_packed(scan, context);
         }
         let user = self.user(&rules, context);
-        let asked = self.allow_scan(&rules, user, scan).and_then(|()| self.asked_scan(scan)).ok()?;
+        let requested = self.allow_scan(&rules, user, scan).and_then(|()| self.requested_scan(scan)).ok()?;
         let page = self.scan_packed(scan, context)?;
-        self.pay(&rules, user, from_ref(&asked)).ok()?;
-        self.pay_for_answer(&rules, user, asked.keyspace, page.bytes.len());
-        self.note_asked(&rules, context, &asked, None);
+        self.charge(&rules, user, from_ref(&requested)).ok()?;
+        self.charge_response(&rules, user, requested.keyspace, page.bytes.len());
+        self.audit_op(&rules, context, &requested, None);
         Some(page)
     }
 
-    /// Does what is asked of a transaction, if whoever asks may.
+    /// Executes a transaction request, if the caller is authorized.
     pub(super) async fn txn_allowed(
         &self,
         request: TxnRequest,
@@ -223,28 +225,28 @@ impl Database {
         let user = self.user(&rules, context);
         let allowed = self
             .allow_txn(&rules, user, &request)
-            .and_then(|()| ops.iter().map(|op| self.asked_in_txn(op)).collect::<Result<Vec<_>, _>>())
-            .map(|asked| asked.into_iter().flatten().collect::<Vec<_>>());
-        let asked = allowed.inspect_err(|error| {
-            self.note_refusal(context, "transaction", Some(error), || {
+            .and_then(|()| ops.iter().map(|op| self.requested_in_txn(op)).collect::<Result<Vec<_>, _>>())
+            .map(|requested| requested.into_iter().flatten().collect::<Vec<_>>());
+        let requested = allowed.inspect_err(|error| {
+            self.audit_refusal(context, "transaction", Some(error), || {
                 let refused = ops.iter().find(|op| self.allow_txn_op(&rules, user, op).is_err());
-                let asked = refused.and_then(|op| self.asked_in_txn(op).ok()).unwrap_or_default();
-                let keyspaces: BTreeSet<KeyspaceId> = asked.iter().map(|one| one.keyspace).collect();
+                let requested = refused.and_then(|op| self.requested_in_txn(op).ok()).unwrap_or_default();
+                let keyspaces: BTreeSet<KeyspaceId> = requested.iter().map(|one| one.keyspace).collect();
                 keyspaces.into_iter().map(|id| self.keyspace_name(id)).collect::<Vec<_>>().join(",")
             });
         })?;
-        self.pay(&rules, user, &asked)?;
+        self.charge(&rules, user, &requested)?;
         let result = self.txn(request, context).await;
         let answers = match &result {
             Ok(TxnResponse::Batch { results, .. }) => &results[..],
             Ok(answer) => from_ref(answer),
             Err(_) => &[],
         };
-        for (asked, answer) in asked.iter().zip(answers) {
-            self.pay_for_answer(&rules, user, asked.keyspace, answer_bytes(answer));
+        for (requested, answer) in requested.iter().zip(answers) {
+            self.charge_response(&rules, user, requested.keyspace, response_bytes(answer));
         }
-        for asked in &asked {
-            self.note_asked(&rules, context, asked, result.as_ref().err());
+        for requested in &requested {
+            self.audit_op(&rules, context, requested, result.as_ref().err());
         }
         result
     }
@@ -256,7 +258,7 @@ impl Database {
         }
         let rules = self.current_rules()?;
         let allowed = rules.check(self.user(&rules, context), &Need::SignedIn);
-        allowed.inspect_err(|error| _ = self.note_refusal(context, "transaction", Some(error), String::new))
+        allowed.inspect_err(|error| _ = self.audit_refusal(context, "transaction", Some(error), String::new))
     }
 
     /// Applies sorted batches for SQL. Each counts as one request, and waits for the rate limits.
@@ -268,19 +270,19 @@ impl Database {
         self.allow_session(context)?;
         let rules = self.rules();
         rules.check_writable()?;
-        let asked = |batch: &SortedBatch| Asked {
+        let requested = |batch: &SortedBatch| RequestedOp {
             keyspace: batch.keyspace(),
             action: "ingest",
             key: batch.bounds()[0].user_key(),
             bytes: batch.weight(),
         };
-        let asked: Vec<Asked> = batches.iter().map(asked).collect();
-        while let Err(error) = self.pay(&rules, self.user(&rules, context), &asked) {
+        let requested: Vec<RequestedOp> = batches.iter().map(requested).collect();
+        while let Err(error) = self.charge(&rules, self.user(&rules, context), &requested) {
             pause_after(error, context).await?;
         }
         let result = self.ingest_batches(batches, context).await;
-        for asked in &asked {
-            self.note_asked(&rules, context, asked, result.as_ref().err());
+        for requested in &requested {
+            self.audit_op(&rules, context, requested, result.as_ref().err());
         }
         result
     }
@@ -296,19 +298,19 @@ impl Database {
         let user = self.user(&rules, context);
         for write in &writes {
             self.allow_op(&rules, user, write).inspect_err(|error| {
-                self.note_refusal(context, "keys", Some(error), || {
+                self.audit_refusal(context, "keys", Some(error), || {
                     self.keyspace_name(write.key().keyspace())
                 });
             })?;
         }
-        let asked: Vec<Asked> =
-            if rules.are_silent() { Vec::new() } else { writes.iter().map(Asked::of).collect() };
+        let requested: Vec<RequestedOp> =
+            if rules.are_silent() { Vec::new() } else { writes.iter().map(RequestedOp::of).collect() };
         drop(writes);
 
-        self.pay(&rules, user, &asked)?;
+        self.charge(&rules, user, &requested)?;
         let result = apply.await;
-        for asked in &asked {
-            self.note_asked(&rules, context, asked, result.as_ref().err());
+        for requested in &requested {
+            self.audit_op(&rules, context, requested, result.as_ref().err());
         }
         result
     }
@@ -333,51 +335,51 @@ impl Database {
             .check(user, &Need::SignedIn)
             .and_then(|()| if only_reads { Ok(()) } else { rules.check_writable() });
         allowed
-            .inspect_err(|error| _ = self.note_refusal(context, "transaction", Some(error), String::new))?;
-        let asked = self.asked_by_session(op)?;
-        self.pay(&rules, user, &asked)?;
-        Ok(Some(Admitted { rules, user, asked }))
+            .inspect_err(|error| _ = self.audit_refusal(context, "transaction", Some(error), String::new))?;
+        let requested = self.requested_by_session(op)?;
+        self.charge(&rules, user, &requested)?;
+        Ok(Some(Admitted { rules, user, requested }))
     }
 
-    /// Charges the result of such an operation, and audits it.
-    pub(super) fn note_session_op(
+    /// Charges the result of an admitted session operation to the rate limits, and audits it.
+    pub(super) fn finish_session_op(
         &self,
-        Admitted { rules, user, asked }: &Admitted,
+        Admitted { rules, user, requested }: &Admitted,
         result: &Result<SessionReply, Error>,
         context: &RequestContext,
     ) {
         let bytes = match result {
             Ok(SessionReply::Values(values)) => values.iter().flatten().map(Bytes::len).sum(),
-            Ok(SessionReply::Other(answer)) => answer_bytes(answer),
+            Ok(SessionReply::Other(answer)) => response_bytes(answer),
             _ => 0,
         };
-        if let Some(first) = asked.first() {
-            self.pay_for_answer(rules, *user, first.keyspace, bytes);
+        if let Some(first) = requested.first() {
+            self.charge_response(rules, *user, first.keyspace, bytes);
         }
-        for asked in asked {
-            self.note_asked(rules, context, asked, result.as_ref().err());
+        for requested in requested {
+            self.audit_op(rules, context, requested, result.as_ref().err());
         }
     }
 
-    /// Locks that are taken ahead count when the statement asks for them.
-    fn asked_by_session(&self, op: &SessionOp<'_>) -> Result<Vec<Asked>, Error> {
+    /// Locks that are acquired in advance are counted only when the statement requests them.
+    fn requested_by_session(&self, op: &SessionOp<'_>) -> Result<Vec<RequestedOp>, Error> {
         let one = |keyspace: &str, key: &Bytes, action, bytes| {
-            Ok(Asked {
+            Ok(RequestedOp {
                 keyspace: self.keyspace(Some(keyspace))?,
                 action,
                 key: key.clone(),
                 bytes: key.len() + bytes,
             })
         };
-        let locked = |all: &[KeyLocks<'_>]| -> Result<Vec<Asked>, Error> {
-            let mut asked = Vec::new();
+        let locked = |all: &[KeyLocks<'_>]| -> Result<Vec<RequestedOp>, Error> {
+            let mut requested = Vec::new();
             for &KeyLocks { keyspace, keys, mode, .. } in all {
                 let action = if mode > LockMode::KeyShare { "get for update" } else { "get" };
                 for key in keys {
-                    asked.push(one(keyspace, key, action, 0)?);
+                    requested.push(one(keyspace, key, action, 0)?);
                 }
             }
-            Ok(asked)
+            Ok(requested)
         };
         match *op {
             SessionOp::Get { keyspace, keys, .. } | SessionOp::ForbidReferences { keyspace, keys } => {
@@ -388,14 +390,14 @@ impl Database {
             }
             SessionOp::LockInOrder { locks, .. } => locked(locks),
             SessionOp::Write(writes) => {
-                let asked =
+                let requested =
                     writes.iter().filter(|write| write.record.is_none()).map(|write| match &write.value {
                         Some(value) => one(&write.keyspace, &write.key, "put", value.len()),
                         None => one(&write.keyspace, &write.key, "delete", 0),
                     });
-                asked.collect()
+                requested.collect()
             }
-            SessionOp::Other(op) => self.asked_in_txn(op),
+            SessionOp::Other(op) => self.requested_in_txn(op),
             SessionOp::LockTogether(_)
             | SessionOp::LockFirstFree(..)
             | SessionOp::LockRows { .. }
@@ -404,15 +406,15 @@ impl Database {
         }
     }
 
-    fn asked_scan(&self, scan: &ScanRequest) -> Result<Asked, Error> {
+    fn requested_scan(&self, scan: &ScanRequest) -> Result<RequestedOp, Error> {
         let keyspace = self.keyspace(scan.keyspace.as_deref())?;
-        Ok(Asked { keyspace, action: "scan", key: scan.prefix.clone(), bytes: 0 })
+        Ok(RequestedOp { keyspace, action: "scan", key: scan.prefix.clone(), bytes: 0 })
     }
 
-    fn asked_in_txn(&self, op: &TxnOp) -> Result<Vec<Asked>, Error> {
+    fn requested_in_txn(&self, op: &TxnOp) -> Result<Vec<RequestedOp>, Error> {
         let key = |key: &TxnKey, action, bytes| {
             let keyspace = self.keyspace(key.keyspace.as_deref())?;
-            Ok(Asked { keyspace, action, key: key.key.clone(), bytes: key.key.len() + bytes })
+            Ok(RequestedOp { keyspace, action, key: key.key.clone(), bytes: key.key.len() + bytes })
         };
         let write = |write: &TxnWrite| match &write.value {
             Some(value) => key(&write.key, "put", value.len()),
@@ -426,19 +428,19 @@ impl Database {
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => return writes.iter().map(write).collect(),
             TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
-                self.asked_scan(scan)
+                self.requested_scan(scan)
             }
             TxnOp::Sql(op) => {
                 let action = if op.blocks_updates() { "get for update" } else { "get" };
                 return op.keys().iter().map(|read| key(read, action, 0)).collect();
             }
-            TxnOp::Checked(op) => return self.asked_in_txn(op),
-            // These ask for no keys.
+            TxnOp::Checked(op) => return self.requested_in_txn(op),
+            // These operations name no keys.
             TxnOp::Statement => {
                 let (keyspace, key) = (KeyspaceId::INTERNAL, Bytes::new());
-                Ok(Asked { keyspace, action: "statement", key, bytes: 0 })
+                Ok(RequestedOp { keyspace, action: "statement", key, bytes: 0 })
             }
-            TxnOp::Close(name) => self.keyspace(Some(name)).map(|keyspace| Asked {
+            TxnOp::Close(name) => self.keyspace(Some(name)).map(|keyspace| RequestedOp {
                 keyspace,
                 action: "close",
                 key: Bytes::new(),
@@ -455,8 +457,8 @@ impl Database {
         user.filter(|_| !is_exempt)
     }
 
-    /// Counts operations that are done together against what their keyspaces and their user may ask for in a second.
-    fn pay(&self, rules: &Rules, user: Option<UserId>, asked: &[Asked]) -> Result<(), Error> {
+    /// Charges a group of operations to the rate limits of their keyspaces and their user.
+    fn charge(&self, rules: &Rules, user: Option<UserId>, requested: &[RequestedOp]) -> Result<(), Error> {
         let now = self.context.now();
         let limited = |what: String, wait: std::time::Duration| {
             let wait_ms = wait.as_millis().max(1);
@@ -466,7 +468,7 @@ impl Database {
             ))
         };
         let mut of_keyspaces: BTreeMap<KeyspaceId, (u64, u64)> = BTreeMap::new();
-        for one in asked.iter().filter(|one| rules.keyspace(one.keyspace).is_some()) {
+        for one in requested.iter().filter(|one| rules.keyspace(one.keyspace).is_some()) {
             let (requests, bytes) = of_keyspaces.entry(one.keyspace).or_default();
             (*requests, *bytes) = (*requests + 1, *bytes + one.bytes as u64);
         }
@@ -476,14 +478,14 @@ impl Database {
             taken.map_err(|wait| limited(format!("the keyspace {}", keyspace.name), wait))?;
         }
         if let Some((id, (name, limits))) = user.and_then(|user| Some((user, rules.about(user)?))) {
-            let cost = (asked.len() as u64, asked.iter().map(|one| one.bytes as u64).sum());
+            let cost = (requested.len() as u64, requested.iter().map(|one| one.bytes as u64).sum());
             let taken = self.context.meters.take(Whose::User(id), limits.rate(), now, cost);
             taken.map_err(|wait| limited(format!("the user {name}"), wait))?;
         }
         Ok(())
     }
 
-    fn pay_for_answer(&self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId, bytes: usize) {
+    fn charge_response(&self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId, bytes: usize) {
         let (now, bytes) = (self.context.now(), bytes as u64);
         if let Some(rules) = rules.keyspace(keyspace) {
             self.context.meters.charge(Whose::Keyspace(keyspace), rules.rate, now, bytes);
@@ -493,24 +495,24 @@ impl Database {
         }
     }
 
-    /// Tells the audit log of an operation, if its keyspace wants that.
-    fn note_asked(
+    /// Audits an operation if its keyspace has auditing enabled, and returns whether it has.
+    fn audit_op(
         &self,
         rules: &Rules,
         context: &RequestContext,
-        asked: &Asked,
+        requested: &RequestedOp,
         error: Option<&Error>,
     ) -> bool {
-        let Some(keyspace) = rules.keyspace(asked.keyspace).filter(|keyspace| keyspace.is_audited) else {
+        let Some(keyspace) = rules.keyspace(requested.keyspace).filter(|keyspace| keyspace.is_audited) else {
             return false;
         };
-        let on = format!("{}/{}", keyspace.name, asked.key.escape_ascii());
-        self.note(context, asked.action, &on, error);
+        let on = format!("{}/{}", keyspace.name, requested.key.escape_ascii());
+        self.audit(context, requested.action, &on, error);
         true
     }
 
     /// Logs a request that was refused for lack of rights, with the keyspaces that `on` names.
-    pub(super) fn note_refusal(
+    pub(super) fn audit_refusal(
         &self,
         context: &RequestContext,
         action: &str,
@@ -520,7 +522,7 @@ impl Database {
         use trandb_cluster::ErrorCode::{Denied, Unauthenticated};
         let refused = error.filter(|error| matches!(error.code, Denied | Unauthenticated));
         if refused.is_some() && self.context.audit.is_some() {
-            self.note(context, action, &on(), refused);
+            self.audit(context, action, &on(), refused);
         }
         refused.is_some()
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use trandb_cluster::NodeId;
 use trandb_cluster::wire::Announcement;
 
-/// A node keeps so many notifications for busy clients. A client that falls further behind loses some, and is told how many.
+/// The number of notifications that a node buffers for slow clients. A client that falls further behind loses some, and learns how many.
 pub(crate) const ANNOUNCEMENTS_MAX: usize = 4096;
 
 /// A node that has not answered after this time may have missed the notifications.
@@ -19,16 +19,16 @@ const PEER_MAX: Duration = Duration::from_secs(1);
 /// Notifications in one message to another node.
 const AT_ONCE: usize = 256;
 
-/// Tells the clients of this node.
+/// Delivers notifications to the clients of this node.
 pub(crate) fn tell_clients(context: &NodeContext, announcements: &[Announcement]) {
     for announcement in announcements {
-        // Sending fails where no client listens, which is no fault.
+        // Sending fails if no client is listening, which is not an error.
         let _ = context.announcements.send(Arc::new(announcement.clone()));
     }
 }
 
 impl Database {
-    /// Tells the clients of all nodes, those of this one first.
+    /// Delivers notifications to the clients of all nodes, starting with this one.
     pub(crate) async fn announce(&self, announcements: &[Announcement], context: &RequestContext) {
         tell_clients(&self.context, announcements);
         let others = self.context.hub.peers().into_keys().filter(|node| *node != self.context.node);

@@ -1,4 +1,4 @@
-//! Writes the audit log: who changed the cluster, and who was refused.
+//! Writes the audit log, which records changes to the cluster and refused requests.
 
 use super::{Database, RequestContext};
 use std::net::IpAddr;
@@ -10,14 +10,14 @@ use trandb_runtime::audit::Event;
 
 impl Database {
     /// Logs an action of the request's user, with its error if it failed.
-    pub(super) fn note(&self, context: &RequestContext, action: &str, on: &str, error: Option<&Error>) {
+    pub(super) fn audit(&self, context: &RequestContext, action: &str, on: &str, error: Option<&Error>) {
         let rules = self.rules();
         let user = context.user.and_then(|signed| rules.about(signed.user));
         self.write_event(user.map(|(name, _)| name), context.from, action, on, error);
     }
 
     /// Logs a refused sign-in, with the user name that was tried.
-    pub(super) fn note_refused_sign_in(&self, user: Option<&str>, from: Option<IpAddr>, error: &Error) {
+    pub(super) fn audit_refused_sign_in(&self, user: Option<&str>, from: Option<IpAddr>, error: &Error) {
         let user = user.map(|name| &name[..name.floor_char_boundary(USER_NAME_BYTES_MAX)]);
         self.write_event(user, from, "sign in", "", Some(error));
     }

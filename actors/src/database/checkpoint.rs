@@ -9,12 +9,12 @@ use trandb_cluster::version::Feature;
 use trandb_cluster::wire::CheckpointReport;
 use trandb_cluster::{Error, NodeId, PartitionId};
 
-/// Bytes that a question takes, for the budget of calls to a peer.
+/// The size of a call, for the budget of calls to a peer.
 const CALL_BYTES: usize = 64;
 
 impl Database {
-    /// Has every replica of every partition write a checkpoint that holds all it has applied by now. A node writes one
-    /// at a time, so this takes as long as all of them.
+    /// Makes every replica of every partition write a checkpoint of all entries that it has applied so far. A node writes its checkpoints
+    /// one at a time, so their durations add up.
     ///
     /// # Errors
     /// `unavailable` while the partition map is not known.

@@ -12,7 +12,7 @@ use trandb_cluster::calls::ClosedPartitions;
 use trandb_cluster::settings::FOLLOWER_READS;
 use trandb_cluster::{NodeId, PartitionId, Timestamp};
 
-/// Between two rounds: at least, and for each partition that this node leads.
+/// The minimum interval between two rounds, and the interval for each partition that this node leads.
 const ROUND: Duration = Duration::from_millis(500);
 const ROUND_PER_PARTITION: Duration = Duration::from_millis(1);
 
@@ -31,7 +31,7 @@ const ATTEMPTS_MAX: usize = 64;
 /// Replicas that are visited before the task yields.
 const REPLICAS_PER_YIELD: usize = 64;
 
-/// Takes in what a leader has published. That may be this node.
+/// Records the closed timestamps that a leader has published. The leader may be this node.
 pub(crate) async fn receive_closed(context: &NodeContext, from: NodeId, published: Vec<ClosedPartitions>) {
     let delay_ms = context.hub.round_trip_to(from).map_or(0, |time| time.as_millis() as u64);
     let sent_ms = context.uptime_ms().saturating_sub(delay_ms);
@@ -57,7 +57,7 @@ pub(crate) async fn receive_closed(context: &NodeContext, from: NodeId, publishe
 }
 
 /// A message that is lost is replaced by that of the next round.
-fn tell_others(context: &Arc<NodeContext>, call: &ControlCall, weight: usize) {
+fn send_to_peers(context: &Arc<NodeContext>, call: &ControlCall, weight: usize) {
     let system = context.system();
     for (node, _) in system.members().filter(|(node, _)| *node != context.node && context.is_node_up(*node)) {
         let (context, call) = (context.clone(), call.clone());
@@ -87,7 +87,7 @@ impl Database {
             }
             if is_wanted_here && !has_regions && asked_at.is_none_or(|at| at.elapsed() >= ASK_AGAIN) {
                 asked_at = Some(began);
-                tell_others(context, &ControlCall::WantClosed, 64);
+                send_to_peers(context, &ControlCall::WantClosed, 64);
             }
             let histories = system.keyspace_settings.values().filter_map(|settings| settings.history_ms);
             let history_ms = histories.fold(context.live.get().storage.history_ms, u64::min);
@@ -152,7 +152,7 @@ impl Database {
         };
         let published: Vec<ClosedPartitions> = closed.into_iter().filter_map(with_age).collect();
         if !published.is_empty() {
-            tell_others(context, &ControlCall::Closed(context.node, published.clone()), 16 * led.len());
+            send_to_peers(context, &ControlCall::Closed(context.node, published.clone()), 16 * led.len());
             let context = context.clone();
             tokio::spawn(async move { receive_closed(&context, context.node, published).await });
         }

@@ -1,6 +1,6 @@
 //! The placement of SQL databases: its report, and requests to gather one in a single partition.
 
-use super::access::Asked;
+use super::access::AuditInfo;
 use super::{Database, RequestContext};
 use crate::survey::Survey;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use trandb_cluster::regions::Policy;
 use trandb_cluster::settings::{SPLIT, SPLIT_BYTES};
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 
-/// How long a request to gather waits for the sizes of new partitions, and how often it looks.
+/// How long a request to gather waits for the sizes of new partitions, and how often it polls them.
 const SIZE_WAIT: Duration = Duration::from_secs(5);
 const SIZE_POLL: Duration = Duration::from_millis(50);
 
@@ -64,15 +64,15 @@ impl Database {
         request: DatabaseRequest,
         context: &RequestContext,
     ) -> Result<Vec<DatabasePlacement>, Error> {
-        let asked = match &request {
+        let entry = match &request {
             DatabaseRequest::List => {
-                Asked { action: "placement", on: "databases".to_owned(), is_write: false }
+                AuditInfo { action: "placement", on: "databases".to_owned(), is_write: false }
             }
             DatabaseRequest::Gather(name) => {
-                Asked { action: "placement", on: format!("gather {name:.64}"), is_write: true }
+                AuditInfo { action: "placement", on: format!("gather {name:.64}"), is_write: true }
             }
         };
-        self.operate(context, self.allow(context, &Need::Cluster), asked, self.databases(request, context))
+        self.audited(context, self.allow(context, &Need::Cluster), entry, self.databases(request, context))
             .await
     }
 

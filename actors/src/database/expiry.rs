@@ -1,8 +1,8 @@
-//! Reads of the latest values that end by themselves.
+//! Key expiry (TTL) for reads of the latest value.
 //!
-//! A partition knows what its values are, not what time it is: that is for the oracle to say. So the time is asked for after a read that
-//! found a value with an end. If the end is not there yet, the value was read in time. Else the read is done again at that time, as
-//! a read of the past: meanwhile the key may have got another value.
+//! A partition has no clock; only the oracle knows the time. So a timestamp is requested after a read has found a value with an expiry
+//! time. If that time has not been reached, the result is valid. Otherwise the read is repeated at that timestamp, because the key may have
+//! received another value in the meantime.
 
 use super::{Database, Group, RequestContext};
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use trandb_runtime::fault::{Planted, is_planted};
 
 type Found = Result<KeyResult, Error>;
 
-/// When a value ends that somebody found who wants the latest.
-fn end_of(op: &KeyOp, found: &Found) -> Option<Timestamp> {
+/// The expiry time of the value that a read of the latest version has found.
+fn expiry_of(op: &KeyOp, found: &Found) -> Option<Timestamp> {
     match (op, found) {
         (KeyOp::Get { at: None, .. } | KeyOp::Exists { .. }, Ok(KeyResult::Value(Some(value)))) => value.ends,
         _ => None,
@@ -21,14 +21,14 @@ fn end_of(op: &KeyOp, found: &Found) -> Option<Timestamp> {
 }
 
 impl Database {
-    /// Answers of a partition with none in them that had ended when it gave them.
-    pub(super) async fn without_ended(
+    /// Replaces the results of a partition whose values had expired when it returned them.
+    pub(super) async fn without_expired(
         &self,
         group: &Group,
         mut found: Vec<Found>,
         context: &RequestContext,
     ) -> Vec<Found> {
-        let ends = group.ops.iter().zip(&found).map(|(op, found)| end_of(op, found)).enumerate();
+        let ends = group.ops.iter().zip(&found).map(|(op, found)| expiry_of(op, found)).enumerate();
         let ends: Vec<_> = ends.filter_map(|(place, end)| Some((place, end?))).collect();
         if ends.is_empty() || is_planted(Planted::EndUnseen) {
             return found;

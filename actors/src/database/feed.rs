@@ -53,7 +53,7 @@ pub(super) struct Step {
     pub(super) prefixes: Vec<EncodedKey>,
 }
 
-/// Adds the way out to an error after which a feed cannot continue.
+/// Appends recovery advice to an error after which a feed cannot continue.
 pub(super) fn start_over(mut error: Error) -> Error {
     error.message = format!("{}; {START_OVER}", error.message);
     error
@@ -74,7 +74,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<WatchPage, Error> {
         let page = self.poll_feed(&request, context).await;
-        self.note_refusal(context, "watch", page.as_ref().err(), String::new);
+        self.audit_refusal(context, "watch", page.as_ref().err(), String::new);
         page.map_err(|error| match error.code {
             ErrorCode::Conflict => {
                 start_over(Error::invalid(format!("the cursor has expired: {}", error.message)))
@@ -199,8 +199,8 @@ impl Database {
             Wait::Behind => false,
             Wait::Ready => true,
             Wait::Round(mut ended) => {
-                let patience = ROUND_MAX.min(context.deadline.saturating_duration_since(now) / 2);
-                timeout(patience, ended.changed()).await.is_ok()
+                let wait_max = ROUND_MAX.min(context.deadline.saturating_duration_since(now) / 2);
+                timeout(wait_max, ended.changed()).await.is_ok()
             }
             Wait::Change(mut receivers) => {
                 let changed = select_all(receivers.iter_mut().map(|receiver| Box::pin(receiver.changed())));
@@ -257,7 +257,7 @@ impl Database {
         let change =
             |version: &KeyVersion| FeedChange::new(version, version.key.user_key(), version.value.clone());
         let changes: Vec<FeedChange> = versions.iter().map(change).collect();
-        self.pay_for_changes((keyspace, prefix), &changes, context)?;
+        self.charge_changes((keyspace, prefix), &changes, context)?;
         Ok(Step { changes, schema: None, position, prefixes: vec![range.start] })
     }
 

@@ -37,12 +37,12 @@ struct Reader {
     spans: Mutex<Spans>,
     /// The partition map for which the spans were planned.
     epoch: Option<Epoch>,
-    /// It has told the subscriptions that it has stopped, so another reader may be running.
+    /// The reader has marked the subscriptions as stopped, so another reader may be running.
     has_stopped: bool,
 }
 
 impl Database {
-    /// Has the shared reader follow the prefixes of a feed that has read up to `now`.
+    /// Subscribes the shared reader to the prefixes of a feed that has read up to `now`.
     pub(super) fn subscribe_feed(&self, prefixes: &[EncodedKey], now: Timestamp) {
         let is_first = self.context.feeds.subscriptions().subscribe(prefixes, now);
         if is_first {

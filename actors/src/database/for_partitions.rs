@@ -1,4 +1,4 @@
-//! What partitions need of others.
+//! The transaction resolver, through which partitions reach other partitions and nodes.
 
 use super::{Database, RequestContext};
 use crate::context::{Gathered, NodeContext, TxnResolver};

@@ -47,7 +47,7 @@ pub(super) fn lost_for(
     downtimes.get(voters.len().saturating_sub(1) / 2).copied()
 }
 
-/// Whether an operator has given up a group that lacks a majority, by removing or decommissioning its nodes. `removing` is about to go too.
+/// Whether an operator has given up a group without a majority, by removing or decommissioning its nodes. `removing` counts as leaving.
 pub(super) fn is_given_up(
     context: &NodeContext,
     state: &SystemState,
@@ -86,8 +86,8 @@ pub(crate) fn unservable_keyspaces(context: &NodeContext, state: &SystemState) -
             state.members().filter(|(node, _)| is_allowed(node) && !is_decommissioned(node)).count();
         let must_move =
             info.replicas.iter().chain(&voters(context, state, position.id)).any(is_decommissioned);
-        let patience = if must_move { DROPPED_LOST_AFTER.min(dead_after) } else { dead_after };
-        if lost_for(context, state, position.id).is_some_and(|lost| lost >= patience)
+        let wait_max = if must_move { DROPPED_LOST_AFTER.min(dead_after) } else { dead_after };
+        if lost_for(context, state, position.id).is_some_and(|lost| lost >= wait_max)
             || must_move && staying < info.replicas.len()
         {
             keyspaces.extend(state.owners_of(position.id));

@@ -112,7 +112,7 @@ impl Database {
         }
     }
 
-    /// Splits the remaining batches by the current map, and waits until their partitions have room for them.
+    /// Splits the remaining batches by the current map, and waits until their partitions have capacity for them.
     pub(crate) async fn route_ingest(
         &self,
         ingestion: &mut Ingestion,
@@ -138,7 +138,7 @@ impl Database {
     /// Sends the routed batches once, to be applied below the timestamp `before`.
     ///
     /// # Errors
-    /// One that [`may_repeat_ingest`] rejects if there is any, otherwise `unknown` if any batch may still be applied.
+    /// An error that [`may_repeat_ingest`] rejects if there is any, otherwise `unknown` if any batch may still be applied.
     pub(crate) async fn send_ingest(
         &self,
         ingestion: &mut Ingestion,
@@ -161,8 +161,8 @@ impl Database {
                 }
             }
         }
-        let gravity = |error: &Error| (!may_repeat_ingest(error), error.code == ErrorCode::Unknown);
-        errors.into_iter().max_by_key(gravity).map_or(Ok(()), Err)
+        let severity = |error: &Error| (!may_repeat_ingest(error), error.code == ErrorCode::Unknown);
+        errors.into_iter().max_by_key(severity).map_or(Ok(()), Err)
     }
 
     async fn ingest_at(

@@ -1,4 +1,4 @@
-//! Invitations of new nodes, as operators ask for them.
+//! Operator requests to manage the invitations of new nodes.
 
 use super::{Database, RequestContext};
 use std::net::IpAddr;
@@ -12,15 +12,15 @@ use trandb_runtime::peer::Token;
 /// The first port of the first node on a machine.
 const FIRST_PORT: u16 = 7400;
 
-/// How far apart the first ports of two nodes on a machine are.
+/// The distance between the first ports of two nodes on one machine.
 const PORTS_APART: u16 = 10;
 
 impl Database {
-    /// Makes, lists and revokes invitations.
+    /// Creates, lists and revokes invitations.
     ///
     /// # Errors
-    /// `not_found` for one that is not there, `overloaded` if too many are open, `unavailable` while the system group has no leader,
-    /// `unknown` where it gave no answer.
+    /// `not_found` if the invitation does not exist, `overloaded` if too many are open, `unavailable` while the system group has no leader,
+    /// `unknown` if it did not respond.
     pub async fn invitations(
         &self,
         request: InvitationRequest,
@@ -89,8 +89,8 @@ fn view(id: u64, invitation: &Invitation, now_ms: u64) -> InvitationView {
     }
 }
 
-/// How to start a node that joins by this token, with the node `at` as its seed. Where that one can only be reached on its own
-/// machine, the new one needs other ports than the nodes that are there.
+/// The command that starts a node which joins with this token, with the node `at` as its seed. If the seed has a loopback address, the new
+/// node needs ports that the other nodes on that machine do not use.
 fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token) -> String {
     let peer = &config.peer;
     let seed = system.nodes.get(&at).map_or("", |info| &info.addresses.peer);

@@ -5,7 +5,7 @@ use trandb_runtime::config::{PeerConfig, Secret};
 
 fn system(nodes: &[(&str, u16)]) -> SystemState {
     let info = |&(host, port): &(&str, u16)| {
-        let at = |door| format!("{host}:{}", port + door);
+        let at = |offset| format!("{host}:{}", port + offset);
         let addresses = NodeAddresses { native: at(0), peer: at(1), http: at(2), ..NodeAddresses::default() };
         NodeInfo { instance: InstanceId(u64::from(port)), addresses, removed: false }
     };
@@ -14,7 +14,7 @@ fn system(nodes: &[(&str, u16)]) -> SystemState {
 }
 
 #[test]
-fn what_is_to_be_typed_on_the_same_machine_names_free_ports() {
+fn join_command_for_the_same_machine_uses_free_ports() {
     let command = |nodes: &[(&str, u16)]| {
         join_command(&system(nodes), NodeId(1), &Config::default(), &Token::new("t0ken"))
     };
@@ -27,7 +27,7 @@ fn what_is_to_be_typed_on_the_same_machine_names_free_ports() {
 }
 
 #[test]
-fn what_is_to_be_typed_on_another_machine_says_where_that_is() {
+fn join_command_for_another_machine_advertises_its_hostname() {
     let command = |peer| {
         let config = Config { peer, ..Config::default() };
         join_command(&system(&[("a", 7400)]), NodeId(1), &config, &Token::new("t0ken"))

@@ -1,6 +1,6 @@
 //! The requests of administrators about jobs. A job is validated here, so that most mistakes are reported before it exists.
 
-use super::access::Asked;
+use super::access::AuditInfo;
 use super::{Database, RequestContext};
 use futures_util::future::try_join_all;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Database {
             JobRequest::List | JobRequest::Backups(_) | JobRequest::Standby => ("list".to_owned(), false),
         };
         let allowed = self.allow(context, &Need::Administrator);
-        self.operate(context, allowed, Asked { action: "jobs", on, is_write }, self.job(request, context))
+        self.audited(context, allowed, AuditInfo { action: "jobs", on, is_write }, self.job(request, context))
             .await
     }
 
@@ -132,7 +132,7 @@ impl Database {
                 let applied = self.standby_position(context).await?.map(|position| position.applied);
                 Ok(JobResponse::Standby { job: job.view(id), applied, now: self.timestamp(context).await? })
             }
-            JobRequest::Promote => Box::pin(self.promote_for_good(false, context)).await,
+            JobRequest::Promote => Box::pin(self.promote_irreversibly(false, context)).await,
             JobRequest::Promotion(request) => Box::pin(self.promotion(request, context)).await,
         }
     }
@@ -253,7 +253,7 @@ impl Database {
         Ok(())
     }
 
-    /// The same for a standby. Nodes know their cached catalog by its version, which the primary's catalog could repeat.
+    /// The same for a standby. Nodes identify their cached catalog by its version, which the primary's catalog could repeat.
     pub(crate) async fn check_new(&self, context: &RequestContext) -> Result<(), Error> {
         self.check_empty(context).await?;
         match self.value_at((SQL_CATALOG, CATALOG_VERSION), None, context).await? {

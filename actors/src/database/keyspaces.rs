@@ -1,4 +1,4 @@
-//! Keyspaces, as operators ask for them.
+//! Operator requests to manage keyspaces.
 
 use super::holds::{is_given_up, lost_for};
 use super::{Database, RequestContext};
@@ -17,11 +17,11 @@ use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::{Epoch, Error, KeyspaceId, NodeId, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
 
-/// Rest after each step of a removal, in which other requests have the partitions for themselves.
-const REST: Duration = Duration::from_millis(2);
+/// The pause after each step of a removal, which leaves the partitions to other requests.
+const STEP_PAUSE: Duration = Duration::from_millis(2);
 
-/// How long the other nodes are waited for after a change: then they know it, or cannot be reached.
-const HEARD_MAX: Duration = Duration::from_secs(1);
+/// How long to wait for a change to reach the other nodes. A node that has not seen it by then counts as unreachable.
+const PROPAGATION_MAX: Duration = Duration::from_secs(1);
 
 /// The work that remains after one step in the removal of a dropped keyspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,11 +34,11 @@ enum Remaining {
 }
 
 impl Database {
-    /// Makes, alters, lists and drops keyspaces.
+    /// Creates, alters, lists and drops keyspaces.
     ///
     /// # Errors
-    /// `not_found` for one that is not there, `invalid` for one that cannot be, `unavailable` while the system group has no leader,
-    /// `unknown` where it gave no answer.
+    /// `not_found` if the keyspace does not exist, `invalid` for an invalid definition, `unavailable` while the system group has no leader,
+    /// `unknown` if it did not respond.
     pub async fn keyspaces(
         &self,
         request: KeyspaceRequest,
@@ -58,9 +58,9 @@ impl Database {
             KeyspaceRequest::Alter { name, settings } => {
                 self.can_audit(&settings)?;
                 self.known_keyspace(&name)?;
-                let is_so = |system: &SystemState, id| system.settings_of(id) == settings;
+                let predicate = |system: &SystemState, id| system.settings_of(id) == settings;
                 let command = SystemCommand::AlterKeyspace { name: name.clone(), settings: settings.clone() };
-                let id = self.change_keyspace(command, is_so, context).await?;
+                let id = self.change_keyspace(command, predicate, context).await?;
                 Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
             }
             KeyspaceRequest::Drop { name } => {
@@ -68,7 +68,7 @@ impl Database {
                 let is_gone = |system: &SystemState, id| !system.keyspaces.contains_value(id);
                 let command = SystemCommand::DropKeyspace { name };
                 let id = self.change_keyspace(command, is_gone, context).await?;
-                // From then on nobody can write to it, whatever map he has.
+                // After this step the keyspace accepts no writes, even from a node with an old partition map.
                 self.drop_keys(id, None, context).await.map_err(|error| {
                     Error::unknown(format!("the keyspace is being dropped, but {}", error.message))
                 })?;
@@ -77,7 +77,7 @@ impl Database {
         }
     }
 
-    /// Creates a keyspace. That of an SQL table or index has a `home`.
+    /// Creates a keyspace. The keyspace of an SQL table or index has a `home`.
     pub(super) async fn make_keyspace(
         &self,
         new: NewKeyspace,
@@ -102,12 +102,12 @@ impl Database {
         };
         let is_there = |system: &SystemState, id| system.keyspaces.contains_value(id);
         let id = self.change_keyspace(command, is_there, context).await?;
-        self.until_led(id, context).await?;
+        self.wait_for_leaders(id, context).await?;
         self.until_readable(id, context).await?;
         Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
     }
 
-    /// Before a name is reused. A node with an old map must not commit a write for the new keyspace in the dropped one.
+    /// Runs before a name is reused. A node with an old map must not commit a write for the new keyspace in the dropped one.
     async fn close_predecessors(&self, name: &str, context: &RequestContext) -> Result<(), Error> {
         let system = self.context.system();
         if system.keyspaces.contains_key(name) || system.dropped_names.used_before(name).is_none() {
@@ -138,12 +138,12 @@ impl Database {
         self.keyspace(Some(name)).map(drop)
     }
 
-    /// Has the system group change a keyspace, and waits until all nodes that can be reached know of it: whoever asks one of them next
-    /// is told the same.
+    /// Changes a keyspace through the system group, and waits until all reachable nodes have seen the change, so that the next request
+    /// observes it on any of them.
     async fn change_keyspace(
         &self,
         command: SystemCommand,
-        is_so: impl Fn(&SystemState, KeyspaceId) -> bool,
+        predicate: impl Fn(&SystemState, KeyspaceId) -> bool,
         context: &RequestContext,
     ) -> Result<KeyspaceId, Error> {
         let id = match self.change(command, context).await? {
@@ -153,14 +153,14 @@ impl Database {
                 return Err(Error::internal(format!("unexpected response from the system group: {other:?}")));
             }
         };
-        self.until(context, |system| is_so(system, id)).await;
+        self.until(context, |system| predicate(system, id)).await;
         self.until_heard(self.context.system().epoch, context).await;
         Ok(id)
     }
 
-    /// Waits until this node and all that can be reached go by this map, or for a while.
+    /// Waits until this node and all reachable nodes use the partition map of this epoch, or until a timeout.
     pub(crate) async fn until_heard(&self, epoch: Epoch, context: &RequestContext) {
-        let heard_by = context.deadline.min(Instant::now() + HEARD_MAX);
+        let wait_until = context.deadline.min(Instant::now() + PROPAGATION_MAX);
         let mut routes = self.context.routes.subscribe();
         let knows = |(node, known): (&NodeId, &Epoch)| *known >= epoch || !self.context.is_node_up(*node);
         let all_know = routes.wait_for(|routes| {
@@ -169,11 +169,11 @@ impl Database {
                 && routes.epochs.iter().all(|peer| knows(peer) || is_stalled(*peer.0))
         });
         // A node that cannot be reached learns of it later.
-        let _ = tokio::time::timeout_at(heard_by, all_know).await;
+        let _ = tokio::time::timeout_at(wait_until, all_know).await;
     }
 
-    /// Waits until the partitions that a new keyspace has for itself can be used.
-    async fn until_led(&self, id: KeyspaceId, context: &RequestContext) -> Result<(), Error> {
+    /// Waits until the dedicated partitions of a new keyspace have leaders.
+    async fn wait_for_leaders(&self, id: KeyspaceId, context: &RequestContext) -> Result<(), Error> {
         let own = self.partitions_of(id);
         let mut routes = self.context.routes.subscribe();
         let led = routes.wait_for(|routes| own.iter().all(|partition| routes.leader(*partition).is_some()));
@@ -207,7 +207,7 @@ impl Database {
         self.context.routes.borrow().table.map().partitions_of(id).collect()
     }
 
-    /// Takes a step of a dropped keyspace's removal in all partitions.
+    /// Executes one step of a dropped keyspace's removal in all partitions.
     ///
     /// Partitions of its own are removed as a whole, once the commits that they decided are resolved. One without a majority is not
     /// waited for, since it accepts no writes. It stays until it is [given up](is_given_up): other partitions may need its decisions.
@@ -259,7 +259,7 @@ impl Database {
                         self.map_without(partition, context).await.and(Err(moved()))
                     }
                     Ok(other) => Err(Error::internal(format!("{partition} answered {other:?}"))),
-                    // The controller was faster.
+                    // The controller has already removed the partition.
                     Err(_) if self.context.system().is_dropped(partition) => Ok(false),
                     Err(error) => Err(error),
                 };
@@ -269,12 +269,12 @@ impl Database {
         Ok(try_join_all(steps).await?.into_iter().max().unwrap_or(Remaining::Nothing))
     }
 
-    /// Removes all keys of a dropped keyspace, a few at a time, and then the last that was known of it.
+    /// Removes all keys of a dropped keyspace in small steps, and then its remaining metadata.
     ///
     /// # Errors
-    /// When a partition cannot be reached for long. To begin again goes on where it ended.
+    /// Fails if a partition stays unreachable. A retry resumes the removal.
     pub(crate) async fn empty_keyspace(&self, id: KeyspaceId, removing: Option<NodeId>) -> Result<(), Error> {
-        /// For one step.
+        /// The timeout of one step.
         const WITHIN: Duration = Duration::from_secs(5);
         let context = || RequestContext::until(Instant::now() + WITHIN);
         let system = self.context.system();
@@ -288,7 +288,7 @@ impl Database {
                     "the partitions of a dropped keyspace may have decided commits that are not resolved yet",
                 ));
             }
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(STEP_PAUSE).await;
         }
         self.change(SystemCommand::ForgetKeyspace { keyspace: id }, &context()).await.map(drop)
     }

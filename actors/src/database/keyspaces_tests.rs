@@ -73,12 +73,12 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
     assert_eq!(step(commit(begin().await)).await, dropped);
     assert_eq!(step(commit(first)).await, committed, "a repeated commit keeps its outcome");
 
-    // The map now sends the key to a shared partition, which has never heard of the keyspace.
+    // The map now routes the key to a shared partition, which does not know the keyspace.
     let (at, error) = (begin().await.begin, trandb_replica::keyspace_dropped());
     let other = EncodedKey::from_parts(database.context.system().keyspaces["sql-2.1"], b"k");
     for at in [None, Some(at)] {
         let gets = Vec::from([&key, &other].map(|key| KeyOp::Get { key: key.clone(), at }));
-        assert!(database.get_here(&gets[0], &request()).is_none());
+        assert!(database.get_local(&gets[0], &request()).is_none());
         let replies = database.execute(gets, &request()).await;
         assert_eq!(replies[0].result.as_ref().err(), Some(&error));
         assert!(replies[1].result.is_ok());

@@ -1,6 +1,6 @@
 //! The requests of operators about placement and settings. They are checked here against the nodes that are up.
 
-use super::access::Asked;
+use super::access::AuditInfo;
 use super::{Database, RequestContext};
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use crate::survey::Survey;
@@ -38,8 +38,8 @@ impl Database {
         context: &RequestContext,
     ) -> Result<LayoutReport, Error> {
         let action = if matches!(request, LayoutRequest::Set(..)) { "settings" } else { "placement" };
-        let asked = Asked { action, on: describe(&request), is_write: request != LayoutRequest::Report };
-        self.operate(context, self.allow(context, &Need::Cluster), asked, self.layout(request, context)).await
+        let entry = AuditInfo { action, on: describe(&request), is_write: request != LayoutRequest::Report };
+        self.audited(context, self.allow(context, &Need::Cluster), entry, self.layout(request, context)).await
     }
 
     async fn layout(&self, request: LayoutRequest, context: &RequestContext) -> Result<LayoutReport, Error> {
@@ -91,9 +91,9 @@ impl Database {
     /// Waits for elections and leadership transfers, during which a healthy partition seems to have no majority.
     pub(super) async fn survey_with_leaders(&self, context: &RequestContext) -> Survey<'_> {
         let config = self.context.live.get().clone();
-        let patience = Duration::from_millis(config.limits.leader_wait_ms + 2 * config.raft.election_max_ms);
+        let wait_max = Duration::from_millis(config.limits.leader_wait_ms + 2 * config.raft.election_max_ms);
         let until =
-            Instant::now() + patience.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
+            Instant::now() + wait_max.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
         loop {
             let survey = Survey::now(&self.context);
             if Instant::now() >= until

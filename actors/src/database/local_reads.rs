@@ -1,5 +1,5 @@
-//! Reads by this node's own replica, without a message to anybody: of the past by any replica that has it, and of any time
-//! by a leader that holds a lease.
+//! Reads from this node's own replica, without any message. Any replica serves a past timestamp that it has the data for, and a leader that
+//! holds a lease serves any timestamp.
 
 use crate::database::results::value_bytes;
 use crate::database::{Call, Database, RequestContext, restore};
@@ -14,15 +14,15 @@ use trandb_runtime::rpc::Reply;
 
 impl Database {
     /// The result of one get, if this node can answer it at once and without the oracle.
-    pub(super) fn get_here(&self, get: &KeyOp, context: &RequestContext) -> Option<Option<Versioned>> {
+    pub(super) fn get_local(&self, get: &KeyOp, context: &RequestContext) -> Option<Option<Versioned>> {
         let KeyOp::Get { key, at } = get else { return None };
         if let Some(at) = *at {
             self.check_readable(key.keyspace(), at).ok().filter(|()| self.is_known_past(at))?;
         }
         let mut result =
-            self.keys_here(self.partition_of(key)?, from_ref(get), context.trace.as_ref())?.pop()?;
+            self.read_local(self.partition_of(key)?, from_ref(get), context.trace.as_ref())?.pop()?;
         restore(key.keyspace(), &mut result);
-        self.check_room(value_bytes(&result)).ok()?;
+        self.check_headroom(value_bytes(&result)).ok()?;
         match result {
             // Only the oracle knows whether the latest value has expired.
             Ok(KeyResult::Value(found))
@@ -35,7 +35,7 @@ impl Database {
     }
 
     /// Results of reads that this node can answer at once.
-    pub(crate) fn keys_here(
+    pub(crate) fn read_local(
         &self,
         partition: PartitionId,
         ops: &[KeyOp],
@@ -101,7 +101,7 @@ impl Database {
     }
 
     /// A page of a range at a snapshot, if this node can read it at once.
-    pub(crate) fn scan_here<T>(
+    pub(crate) fn scan_local<T>(
         &self,
         partition: PartitionId,
         scan: &RangeScan,

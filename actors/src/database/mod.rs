@@ -1,8 +1,8 @@
-//! The database as the doors see it: any operation, from any node, done wherever its key lives.
+//! The database as the protocol listeners use it: accepts any operation on any node, and routes it to the partition of its key.
 //!
-//! Operations are grouped by partition and sent to the partition's leader, here or on another node. What was
-//! surely not done is tried again, while a new leader is awaited, for as long as `limits.leader_wait_ms`
-//! and the deadline allow. A write that may have been done is never tried again: its outcome is `unknown`.
+//! Operations are grouped by partition and sent to the partition's leader, local or remote. An operation that certainly had no effect is
+//! retried while a new leader is awaited, within `limits.leader_wait_ms` and the deadline. A write that may have been applied is never
+//! retried: its outcome is `unknown`.
 
 mod access;
 mod admission;
@@ -96,13 +96,13 @@ use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::{Reply, RpcError};
 use trandb_runtime::telemetry::RoundTrips;
 
-/// How long to wait before a misdirected operation is tried again when nothing new is heard meanwhile.
+/// The delay before a misrouted operation is retried, unless the routes change earlier.
 const RETRY: Duration = Duration::from_millis(15);
 
 /// A put stops waiting for memory this long before its deadline, so that it has the time to commit.
 const MEMORY_MARGIN: Duration = Duration::from_millis(500);
 
-/// The time that a large read or write is left after its waits, unless that is over half of its time.
+/// The time reserved for a large read or write after its waits, capped at half of its remaining time.
 const LARGE_MARGIN: Duration = Duration::from_secs(2);
 
 /// When a large read or write stops waiting for its turn or for memory. If it began later, its response might miss the deadline.
@@ -110,19 +110,19 @@ fn last_start(deadline: Instant) -> Instant {
     deadline - LARGE_MARGIN.min(deadline.saturating_duration_since(Instant::now()) / 2)
 }
 
-/// Operations of one call to a partition: bounds the size of its messages.
+/// The maximum number of operations in one call to a partition. It bounds the size of the messages.
 const OPS_PER_CALL_MAX: usize = 256;
 
-/// Bytes of one call to a partition, though it always holds one operation.
+/// The maximum size of one call to a partition. A call always holds at least one operation.
 const BYTES_PER_CALL_MAX: usize = 1 << 20;
 
-/// The database. Clones share it.
+/// A handle to the database. Clones share the same state.
 #[derive(Clone)]
 pub struct Database {
     context: Arc<NodeContext>,
     /// Requests come from SQL, which has checked the user's privileges. Only code of the node can set this.
     is_sql: bool,
-    /// It coordinates an SQL transaction, whose anchor may depend on the current leaders.
+    /// This handle coordinates an SQL transaction, whose anchor may depend on the current leaders.
     coordinates_sql: bool,
     /// Requests come from a job. It needs no rights, sees hidden keyspaces, and can write to a read-only cluster.
     is_job: bool,
@@ -142,7 +142,7 @@ fn restore_value(keyspace: KeyspaceId, found: &mut Versioned) -> Result<(), Erro
     Ok(())
 }
 
-/// The same for the result of an operation.
+/// Decompresses the value in the result of an operation.
 fn restore(keyspace: KeyspaceId, answer: &mut Result<KeyResult, Error>) {
     if let Ok(KeyResult::Value(Some(found))) = answer
         && let Err(error) = restore_value(keyspace, found)
@@ -151,10 +151,10 @@ fn restore(keyspace: KeyspaceId, answer: &mut Result<KeyResult, Error>) {
     }
 }
 
-/// Operations for one partition on their way, and which results they are.
+/// The operations of one call to a partition, and their positions in the request.
 struct Group {
     partition: PartitionId,
-    /// That of the map which says so.
+    /// The epoch of the partition map that routed the operations.
     epoch: Epoch,
     ops: Arc<Vec<KeyOp>>,
     places: Vec<usize>,
@@ -177,15 +177,15 @@ impl Database {
         self.context.node
     }
 
-    /// Its cluster; none while it is forming.
+    /// The ID of this node's cluster. None while the cluster is bootstrapping.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.context.system().cluster_id
     }
 
-    /// The keyspace of that name; none is `default`.
+    /// Resolves a keyspace name. `None` stands for `default`.
     ///
     /// # Errors
-    /// `not_found` for one that does not exist, `unavailable` while the node does not know its cluster.
+    /// `not_found` if the keyspace does not exist, `unavailable` while the node does not know its cluster.
     pub fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         match name.filter(|name| is_hidden(name) && !self.is_job) {
             Some(name) => Err(Error::not_found(format!("there is no keyspace called {name:.64}"))),
@@ -193,7 +193,7 @@ impl Database {
         }
     }
 
-    /// How long a value of the key stays whose writer has said nothing of it; none: for ever.
+    /// The default TTL of the key's keyspace. None if values do not expire by default.
     pub(crate) fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {
         self.context.routes.borrow().table.lifetime(key.keyspace())
     }
@@ -206,11 +206,11 @@ impl Database {
         self.context.routes.borrow().table.keyspace_name(id).map_or_else(|| id.to_string(), str::to_owned)
     }
 
-    /// Whether a value of so many bytes may be put: by this node, which holds it until it is committed, and where it is
-    /// kept. The commit of a spilled transaction has much to lose, so it waits for memory even if none is being freed.
+    /// Checks that there is capacity for a put of this size, both on this node, which buffers it until the commit, and at its partition.
+    /// The commit of a spilled transaction is expensive to repeat, so it waits for memory even if none is being freed.
     ///
     /// # Errors
-    /// `overloaded` for lack of memory at either; `unavailable` for lack of disk space.
+    /// `overloaded` if either lacks memory; `unavailable` for lack of disk space.
     pub(crate) async fn admit(
         &self,
         key: &EncodedKey,
@@ -219,7 +219,7 @@ impl Database {
         request: &RequestContext,
     ) -> Result<(), Error> {
         let partition = self.partition_of(key);
-        // Without a map nothing is committed, either; whoever commits is told so.
+        // Without a partition map nothing can commit, and the commit reports that error.
         let Some(partition) = partition else { return Ok(()) };
         let may_wait = || Instant::now() + MEMORY_MARGIN < request.deadline;
         loop {
@@ -235,8 +235,8 @@ impl Database {
         }
     }
 
-    /// Changes one byte of a key's value in the memory of this node's replica, and its digest or not. For tests: only debug builds have a
-    /// door to it.
+    /// Corrupts one byte of a key's value in the memory of the local replica, optionally with its digest. Only debug builds expose this,
+    /// for tests.
     ///
     /// # Errors
     /// `not_found` when there is no replica here, or no value to change.
@@ -254,7 +254,7 @@ impl Database {
         }
     }
 
-    /// Does operations on keys; results come in the same order. They may be done in any order.
+    /// Executes key operations in any order, and returns their results in the order of the request.
     pub async fn execute(&self, ops: Vec<KeyOp>, context: &RequestContext) -> Vec<OpReply> {
         if let Err(error) = self.check_past(&ops, context).await {
             return refuse_all(&ops, &error);
@@ -269,13 +269,13 @@ impl Database {
             .collect()
     }
 
-    /// Does reads, none of which reads the future.
+    /// Executes reads whose timestamps are known not to be in the future.
     pub(crate) async fn execute_settled(&self, ops: Vec<KeyOp>, context: &RequestContext) -> Vec<OpReply> {
         let replies = vec![None; ops.len()];
         self.execute_unanswered(ops, replies, context).await
     }
 
-    /// Does the operations that have no reply yet.
+    /// Executes the operations that have no reply yet.
     async fn execute_unanswered(
         &self,
         ops: Vec<KeyOp>,
@@ -315,10 +315,10 @@ impl Database {
             .collect()
     }
 
-    /// Parts operations by partition, and reads from writes: the two are answered at different times. Skips those that have a
-    /// reply, and answers those of forgotten keyspaces.
+    /// Groups operations by partition, and separates reads from writes, which complete at different times. Skips operations that already
+    /// have a reply, and fails those on forgotten keyspaces.
     fn group(&self, ops: Vec<KeyOp>, replies: &mut [Option<OpReply>]) -> Result<Vec<Group>, (usize, Error)> {
-        /// Operations, which results they are, and their bytes.
+        /// Operations, their positions in the request, and their total size.
         type Part = (Vec<KeyOp>, Vec<usize>, usize);
         let routes = self.context.routes.borrow().clone();
         let (total, epoch) = (ops.len(), routes.table.epoch());
@@ -374,11 +374,11 @@ impl Database {
     ) -> Result<(Vec<Result<KeyResult, Error>>, bool), Error> {
         let attempt = || async move {
             let (results, forwarded) = self.ask(group, context).await?;
-            let mut results = self.without_ended(group, results, context).await;
+            let mut results = self.without_expired(group, results, context).await;
             for (op, result) in group.ops.iter().zip(&mut results) {
                 restore(op.key().keyspace(), result);
             }
-            self.check_room(results.iter().map(results::value_bytes).sum())?;
+            self.check_headroom(results.iter().map(results::value_bytes).sum())?;
             Ok((results, forwarded))
         };
         self.read_within_memory(!group.writes, context, attempt).await
@@ -411,7 +411,7 @@ impl Database {
             return Ok((results, false));
         }
         if !group.writes
-            && let Some(results) = self.keys_here(group.partition, &group.ops, context.trace.as_ref())
+            && let Some(results) = self.read_local(group.partition, &group.ops, context.trace.as_ref())
         {
             return Ok((results, false));
         }
@@ -440,7 +440,7 @@ impl Database {
         Ok(answer)
     }
 
-    /// Sends a message to a partition's leader, wherever it is, again if it was surely not done.
+    /// Sends a message to a partition's leader, local or remote, and retries if it certainly had no effect.
     async fn at_leader<T>(
         &self,
         call: &Call,
@@ -474,16 +474,16 @@ impl Database {
                         hint = other.filter(|&other| other != leader);
                         Error::unavailable(format!("{leader} does not lead {partition}"))
                     }
-                    // This node has lost touch with the others, so it will not hear of another leader either.
+                    // This node is cut off from its peers, so it will not learn of another leader either.
                     Ok(Answer::CutOff(error)) if leader == self.context.node => return Err(error),
                     Ok(Answer::CutOff(error)) => error,
-                    // The reader first frees what it has read elsewhere.
+                    // The caller must first free the results that it has read from other partitions.
                     Ok(Answer::Failed(error)) if error.out_of_memory && !call.writes => return Err(error),
                     Ok(Answer::Failed(error)) if error.is_retryable() => error,
                     Ok(Answer::Failed(error) | Answer::Elsewhere(error)) => return Err(error),
                     Err(error) => {
                         self.context.wake_replicas(partition, &mut woke_at);
-                        self.judge(error, leader, call)?
+                        self.classify_rpc_error(error, leader, call)?
                     }
                 },
             };
@@ -499,14 +499,14 @@ impl Database {
             if Instant::now() + RETRY >= until {
                 return Err(why);
             }
-            // Wakes for news of any leader, which costs a look; else tries again after a while.
+            // A change of any leader ends the wait, at the cost of one lookup. Otherwise the call is retried after the delay.
             let mut routes = self.context.routes.subscribe();
             let _ = tokio::time::timeout(RETRY, routes.wait_for(|routes| routes.changes != known)).await;
         }
     }
 
-    /// Whether a failed call may be tried again (the reason, should that fail, too) or is over.
-    fn judge(&self, error: RpcError, leader: NodeId, call: &Call) -> Result<Error, Error> {
+    /// Classifies a failed call. `Ok` allows a retry, and holds the error to report if that fails too. `Err` is final.
+    fn classify_rpc_error(&self, error: RpcError, leader: NodeId, call: &Call) -> Result<Error, Error> {
         let partition = call.partition;
         match error {
             RpcError::Unreachable => {
@@ -551,14 +551,14 @@ impl Database {
         }
         match tokio::time::timeout(timeout, answer).await {
             Ok(Ok(answer)) => Ok(answer),
-            // A partition that dies drops only what it has not proposed; a proposal answers for itself.
+            // A dying partition drops only requests that it has not proposed; a proposal sends its own reply.
             Ok(Err(_)) => Err(RpcError::Unreachable),
             Err(_) => Err(RpcError::Timeout),
         }
     }
 }
 
-/// What is known of a call without looking into it.
+/// The properties of a call that are needed to route and retry it.
 struct Call {
     partition: PartitionId,
     writes: bool,

@@ -1,6 +1,6 @@
 //! Requests to the process of any node: its configuration, logs, profiles and metric history.
 
-use super::access::Asked;
+use super::access::AuditInfo;
 use super::{Database, RequestContext};
 use crate::context::NodeContext;
 use bytes::Bytes;
@@ -75,9 +75,9 @@ impl Database {
             }
             NodeRequest::Monitoring(_) => ("read measurements", Need::SignedIn, false),
         };
-        let asked = Asked { action, on: node.to_string(), is_write: is_audited };
+        let entry = AuditInfo { action, on: node.to_string(), is_write: is_audited };
         let allowed = self.allow(context, &need);
-        let response = self.operate(context, allowed, asked, self.ask_node(node, request, context)).await?;
+        let response = self.audited(context, allowed, entry, self.ask_node(node, request, context)).await?;
         if names_keys { self.hide_unreadable_keys(&response, context) } else { Ok(response) }
     }
 

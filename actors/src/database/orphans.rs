@@ -15,7 +15,7 @@ use trandb_runtime::fault::{Planted, is_planted};
 /// How long an orphan is pursued. Its lease ends it after that.
 const PURSUE_MAX: Duration = Duration::from_millis(TXN_LEASE_MS);
 
-/// Between two questions to a node that is still starting.
+/// The pause between two requests to a node that is still starting.
 const RETRY: Duration = Duration::from_millis(20);
 
 impl Database {

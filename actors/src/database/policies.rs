@@ -1,6 +1,6 @@
 //! Placement policies: the requests of operators, and the report of how far each policy is met.
 
-use super::access::Asked;
+use super::access::AuditInfo;
 use super::{Database, RequestContext};
 use crate::survey::Survey;
 use std::collections::BTreeSet;
@@ -25,8 +25,8 @@ impl Database {
             PolicyRequest::Set(None, _) => "policy of the cluster".to_owned(),
             PolicyRequest::Set(Some(keyspace), _) => format!("policy of {keyspace:.64}"),
         };
-        let asked = Asked { action: "placement", on, is_write: request != PolicyRequest::List };
-        self.operate(context, self.allow(context, &Need::Cluster), asked, self.policies(request, context))
+        let entry = AuditInfo { action: "placement", on, is_write: request != PolicyRequest::List };
+        self.audited(context, self.allow(context, &Need::Cluster), entry, self.policies(request, context))
             .await
     }
 
@@ -63,7 +63,7 @@ impl Database {
         Ok(report(&Survey::now(&self.context), scopes))
     }
 
-    /// The policies that all key-value keyspaces, databases and tables want.
+    /// The requested policies of all key-value keyspaces, databases and tables.
     pub(crate) async fn policy_scopes(&self) -> Result<Vec<Scope>, Error> {
         let backend = Arc::new(Self { is_sql: true, ..Self::new(self.context.clone()) });
         let of_sql = self.context.sql.placement_policies(backend).await?;

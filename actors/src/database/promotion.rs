@@ -148,7 +148,7 @@ impl Database {
     }
 
     /// The promotion that earlier clients request. It cannot fail once it has begun, so the primary is checked first.
-    pub(super) async fn promote_for_good(
+    pub(super) async fn promote_irreversibly(
         &self,
         accepts_loss: bool,
         context: &RequestContext,

@@ -1,4 +1,4 @@
-//! Removing a member that is gone for good: decided by the system group's leader, asked for at any node.
+//! Removes a member that is permanently lost. Any node accepts the request, and the system group's leader decides.
 
 use super::{Database, RequestContext};
 use crate::context::{NodeContext, propose};
@@ -12,7 +12,7 @@ use trandb_cluster::{Error, NodeId, PartitionId};
 use trandb_controller::removal::{Group, check};
 
 impl Database {
-    /// Removes a member that is down. Asked for twice, it is done once.
+    /// Removes a member that is down. The request is idempotent.
     ///
     /// # Errors
     /// Those of [`check`]; `unavailable` while the system group has no leader that answers.
@@ -61,7 +61,7 @@ pub(crate) async fn remove(context: &Arc<NodeContext>, node: NodeId, within: Dur
         Ok(Ok(other)) => {
             Err(Error::internal(format!("unexpected response from the system group: {other:?}")))
         }
-        // It was checked a moment ago, so a refusal may pass as well.
+        // The removal passed its check a moment ago, so a refusal may be transient.
         Ok(Err(why)) => Err(Error::unavailable(why)),
         Err(_) => Err(Error::unavailable("timed out waiting for the system group")),
     }

@@ -1,6 +1,6 @@
 //! The primary's side of a standby, and the position that a standby stores. `jobs/standby/` has the other side.
 
-use super::access::Asked;
+use super::access::AuditInfo;
 use super::feed::POLL;
 use super::{Database, RequestContext, partitions_since};
 use serde::{Deserialize, Serialize};
@@ -26,12 +26,12 @@ pub(crate) const STANDBY_POSITION: &[u8] = b"position";
 /// A standby writes this in each transaction that applies changes.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StandbyPosition {
-    /// It has the primary's transactions up to this timestamp.
+    /// The standby has applied the primary's transactions up to this timestamp.
     pub(crate) applied: Timestamp,
     /// The origin of that timestamp, if the primary has timelines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) origin: Option<Origin>,
-    /// It applies no more.
+    /// The standby has been promoted, and applies no more changes.
     pub(crate) is_promoted: bool,
 }
 
@@ -63,9 +63,9 @@ impl Database {
             ReplicationRequest::Switchover(request) => request.call.change().map(str::to_owned),
             _ => None,
         };
-        let asked =
-            Asked { action: "replicate", is_write: standby.is_some(), on: standby.unwrap_or_default() };
-        self.operate(context, allowed, asked, self.replication(request, context)).await
+        let event =
+            AuditInfo { action: "replicate", is_write: standby.is_some(), on: standby.unwrap_or_default() };
+        self.audited(context, allowed, event, self.replication(request, context)).await
     }
 
     async fn replication(

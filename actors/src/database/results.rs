@@ -1,7 +1,7 @@
 //! Keeps the results of reads within the memory limit.
 //!
-//! The size of a result is known only once it has been read. A large one is kept if memory has room for encoding it. Otherwise it is
-//! discarded, and the read is repeated with a reservation, until its deadline or until nothing is left that could free memory.
+//! The size of a result is known only once it has been read. A large one is kept if there is enough free memory to encode it. Otherwise it
+//! is discarded, and the read is repeated with a reservation, until its deadline or until nothing is left that could free memory.
 
 use super::{Database, MEMORY_MARGIN, RETRY, RequestContext, last_start};
 use std::time::Duration;
@@ -33,19 +33,19 @@ pub(super) fn value_bytes(result: &Result<KeyResult, Error>) -> usize {
 }
 
 impl Database {
-    /// Whether there is room to encode a result of this size. The values of a larger one than any response are encoded one at a time.
+    /// Checks for enough free memory to encode a result of this size. A result larger than any response is encoded one value at a time.
     #[inline]
-    pub(super) fn check_room(&self, bytes: usize) -> Result<(), Error> {
+    pub(super) fn check_headroom(&self, bytes: usize) -> Result<(), Error> {
         if bytes <= UNCHECKED_BYTES {
             return Ok(());
         }
         self.context.headroom.take(bytes.min(VALUE_BYTES_MAX) as u64 * ENCODED_COPIES, self.context.now())
     }
 
-    /// The same for the page of a partition.
-    pub(super) fn with_room(&self, page: RangePage) -> Result<RangePage, Error> {
+    /// Applies that check to the page of a partition.
+    pub(super) fn with_headroom(&self, page: RangePage) -> Result<RangePage, Error> {
         let bytes = page.entries.iter().map(|(key, found)| key.as_bytes().len() + found.value.len()).sum();
-        self.check_room(bytes).map(|()| page)
+        self.check_headroom(bytes).map(|()| page)
     }
 
     /// Runs an attempt. If `may_repeat`, runs it again while it fails for lack of memory, here or at a partition's leader.
@@ -71,7 +71,7 @@ impl Database {
         }
     }
 
-    /// `since` is when the read first found no room, and `until` when it gives up.
+    /// `since` is when the read first ran out of memory, and `until` when it gives up.
     async fn reserve_for_retry(
         &self,
         bytes: u64,
@@ -94,20 +94,21 @@ impl Database {
         }
     }
 
-    /// Runs a client's request of a transaction once there is room for its operations, and returns once there is room for its response.
+    /// Runs a client's transaction request. Waits for free memory for its operations beforehand, and for its response afterwards.
     pub(super) async fn txn_within_memory(
         &self,
         request: TxnRequest,
         context: &RequestContext,
     ) -> Result<TxnResponse, Error> {
-        let wait_for_room =
-            |bytes: usize| wait_for_memory(context.deadline - MEMORY_MARGIN, move || self.check_room(bytes));
+        let wait_for_headroom = |bytes: usize| {
+            wait_for_memory(context.deadline - MEMORY_MARGIN, move || self.check_headroom(bytes))
+        };
         if let TxnRequest::Batch(batch) = &request {
-            wait_for_room(batch.ops.len() * OP_BYTES).await?;
+            wait_for_headroom(batch.ops.len() * OP_BYTES).await?;
         }
         let is_write = txn_is_write(&request);
         let response = self.txn_allowed(request, context).await?;
-        match wait_for_room(response.weight()).await {
+        match wait_for_headroom(response.weight()).await {
             // The response to a write is the only evidence of its outcome.
             Err(error) if !is_write => Err(error),
             _ => Ok(response),

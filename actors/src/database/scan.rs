@@ -1,8 +1,8 @@
 //! Scans: one snapshot, read from the partitions that can have keys of the range, merged in key order.
 //!
-//! Where keys are placed by hash, mostly all partitions have a part of a range. They are asked at once, and each answers its share of
-//! the page; the merged page ends where the first partition that has more to say ended. Where keys are in order, one partition is
-//! asked after the other until the page is full.
+//! With hash placement, a range usually spans all partitions. They are queried in parallel, each for its share of the page, and the merged
+//! page ends at the earliest last key among the partitions that have more entries. With ordered placement, partitions are queried one after
+//! the other until the page is full.
 
 use super::{Call, Database, RequestContext};
 use crate::mailboxes::{PartitionMessage, ScanCall};
@@ -19,15 +19,15 @@ use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan,
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 use trandb_replica::keyspace_dropped;
 
-/// Entries that each partition is asked for besides its share of a page and what chance adds to that, so that small pages are full, too.
+/// Extra entries requested from each partition, beyond its share and the statistical margin, so that small pages are full too.
 const SHARE_SPARE: usize = 32;
 
 impl Database {
     /// One page of a scan.
     ///
     /// # Errors
-    /// `invalid` for bounds that cannot be, a foreign cursor, or a snapshot that is in the future or too long
-    /// ago; `unavailable` when a partition has no leader.
+    /// `invalid` for invalid bounds, a foreign cursor, or a snapshot that is in the future or too old; `unavailable` if a partition has no
+    /// leader.
     pub async fn scan(&self, scan: ScanRequest, context: &RequestContext) -> Result<Page, Error> {
         let keyspace = self.keyspace(scan.keyspace.as_deref())?;
         let range = Range::of(&scan, keyspace)?;
@@ -76,7 +76,7 @@ impl Database {
             keys_only: false,
             is_reverse: false,
         };
-        let page = self.scan_here(partition, &part, context.trace.as_ref(), PartitionState::scan_packed)?;
+        let page = self.scan_local(partition, &part, context.trace.as_ref(), PartitionState::scan_packed)?;
         self.context.gauges.scanned(1);
         Some(page)
     }
@@ -89,7 +89,7 @@ impl Database {
     /// The partitions that can have keys of a range, and the node that serves each: its leader, or for a closed snapshot the nearest replica.
     ///
     /// # Errors
-    /// As of [`Self::scan`].
+    /// See [`Self::scan`].
     pub(super) fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         let range = Range::of(scan, self.keyspace(scan.keyspace.as_deref())?)?;
         let routes = self.context.routes.borrow().clone();
@@ -100,7 +100,7 @@ impl Database {
         Ok(range.partitions(&routes.table).into_iter().map(|id| (id, reader(id))).collect())
     }
 
-    /// The first page of a range that lies in one partition which this node leads, if nothing has to be waited for.
+    /// The first page of a range within a single locally led partition, if it can be read without waiting.
     ///
     /// Callers read other partitions at the page's timestamp. So it must be a new one, even if this partition has not changed.
     fn scan_now(
@@ -123,7 +123,7 @@ impl Database {
         };
         self.context.granted.note_past(scan.at);
         let (page, at) = self.scan_led(partition, &scan, context.trace.as_ref())?;
-        let page = self.with_room(page).ok()?;
+        let page = self.with_headroom(page).ok()?;
         self.context.gauges.scanned(1);
         merge(vec![page], limit, at, range.is_reverse).ok()
     }
@@ -196,8 +196,8 @@ impl Database {
         part: &RangeScan,
         context: &RequestContext,
     ) -> Result<RangePage, Error> {
-        if let Some(page) = self.scan_here(partition, part, context.trace.as_ref(), PartitionState::scan) {
-            return self.with_room(page);
+        if let Some(page) = self.scan_local(partition, part, context.trace.as_ref(), PartitionState::scan) {
+            return self.with_headroom(page);
         }
         let call = Call { partition, writes: false, weight: 256 };
         let scan = || ScanCall { scan: part.clone(), epoch, trace: context.trace };
@@ -206,16 +206,16 @@ impl Database {
             .past_at_follower(&call, part.at, context, |core| core.past_state_for_scan(part).is_some(), &make)
             .await
         {
-            return self.with_room(page);
+            return self.with_headroom(page);
         }
         match self.at_leader(&call, context, make).await {
             Err(error) if is_moved(&error) => self.reroute_scan(partition, part, context).await,
-            answered => self.with_room(answered?.0),
+            answered => self.with_headroom(answered?.0),
         }
     }
 
-    /// Refuses gets of the future: what they read could still change. A get of the past needs no more, since the
-    /// leader waits for what is in flight.
+    /// Rejects gets at a future timestamp, whose results could still change. A get at a past timestamp needs no further check, because the
+    /// leader waits for writes in flight.
     pub(super) async fn check_past(&self, ops: &[KeyOp], context: &RequestContext) -> Result<(), Error> {
         let latest = ops.iter().filter_map(|op| match op {
             KeyOp::Get { at, .. } => *at,
@@ -238,14 +238,14 @@ impl Database {
     }
 }
 
-/// What a scan is about.
+/// The key range of a scan.
 #[derive(Clone)]
 pub(crate) struct Range {
-    /// Keys at or after this.
+    /// The inclusive lower bound.
     pub(crate) start: EncodedKey,
-    /// Keys before this.
+    /// The exclusive upper bound.
     pub(crate) end: EncodedKey,
-    /// The snapshot of the pages before.
+    /// The snapshot of the previous pages.
     pub(crate) at: Option<Timestamp>,
     /// Only keys of this partition.
     pub(crate) partition: Option<PartitionId>,
@@ -301,7 +301,7 @@ impl Range {
             if is_reverse {
                 before = Some(cursor.key.to_vec());
             } else {
-                // The next key after a key is that key and a zero byte.
+                // The successor of a key is that key followed by a zero byte.
                 start = start.max([&cursor.key[..], &[0]].concat());
             }
         }
@@ -325,7 +325,7 @@ impl Range {
         if table.is_forgotten(self.start.keyspace()) {
             return Vec::new();
         }
-        // The caller chose that partition by another map.
+        // The caller chose that partition from a different partition map.
         if let Some(only) = self.partition.filter(|only| !table.map().contains(*only)) {
             return vec![only];
         }
@@ -335,8 +335,8 @@ impl Range {
     }
 }
 
-/// Entries to ask each partition for. Keys are spread by chance, so four standard deviations above the share of each are nearly always
-/// enough; where they are not, the page is shorter. All of them from each would be read again with every page.
+/// The number of entries to request from each partition. Keys are distributed randomly, so four standard deviations above an even share
+/// nearly always suffice; otherwise the page is shorter. A full page from each partition would be read again for every page.
 fn share(limit: usize, partitions: usize) -> usize {
     let even = limit / partitions.max(1);
     limit.min(even + 4 * even.isqrt() + SHARE_SPARE)
@@ -347,11 +347,11 @@ fn cursor(keyspace: KeyspaceId, at: Timestamp, last: &Bytes, is_reverse: bool) -
 }
 
 /// # Errors
-/// `internal` for a value that cannot be restored.
+/// `internal` for a value that cannot be decompressed.
 fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp, is_reverse: bool) -> Result<Page, Error> {
     let order =
         |left: &EncodedKey, right: &EncodedKey| if is_reverse { right.cmp(left) } else { left.cmp(right) };
-    // Nothing is known of a partition beyond its last entry if it has more.
+    // If a partition has more entries, its keys beyond the last returned one are unknown.
     let known_upto = pages
         .iter()
         .filter(|page| page.more)
@@ -413,8 +413,8 @@ mod tests {
     }
 
     #[test]
-    fn a_page_ends_where_the_first_partition_that_has_more_ended() {
-        let merge = |pages, limit| merge(pages, limit, Timestamp(5), false).expect("they are whole");
+    fn merged_page_ends_at_the_earliest_truncated_partition() {
+        let merge = |pages, limit| merge(pages, limit, Timestamp(5), false).expect("the values are valid");
         let merged = merge(vec![page(&["a", "d"], true), page(&["b", "e", "f"], false)], 10);
         assert_eq!(keys(&merged), ["a", "b", "d"]);
         assert!(merged.cursor.is_some());
@@ -454,7 +454,7 @@ mod tests {
     }
 
     proptest! {
-        /// Against a dumb twin: whatever the partitions hold, paging through yields every key once, in order.
+        /// Compares with a simple model: for any partition contents, paging yields every key once, in order.
         #[test]
         fn pages_cover_everything_once(
             parts in prop::collection::vec(prop::collection::btree_set("[a-f]{1,3}", 0..12), 1..4),
@@ -490,11 +490,11 @@ mod tests {
                         page(&rest[..rest.len().min(limit)], rest.len() > limit)
                     })
                     .collect();
-                let merged = merge(pages, limit, Timestamp(9), is_reverse).expect("they are whole");
+                let merged = merge(pages, limit, Timestamp(9), is_reverse).expect("the values are valid");
                 found.extend(keys(&merged).into_iter().map(str::to_owned));
                 let Some(cursor) = merged.cursor else { break };
                 let cursor = Cursor::of(&ScanRequest { cursor: Some(cursor), ..ScanRequest::default() });
-                let last = cursor.expect("ours").position.expect("follows a page").key;
+                let last = cursor.expect("a valid cursor").position.expect("follows a page").key;
                 after = Some(String::from_utf8(last.to_vec()).expect("text"));
             }
             prop_assert_eq!(found, all);

@@ -1,7 +1,7 @@
 //! The node's part of a SCRAM sign-in: choosing the method for a user, and checking the proof against the verifier.
 
 use super::Database;
-use super::access::wrong;
+use super::access::bad_login;
 use std::net::IpAddr;
 use trandb_backend::SignInMethod;
 use trandb_cluster::Error;
@@ -54,12 +54,12 @@ impl Database {
         }
         // The node may not know the newest password yet.
         self.context.check_caught_up()?;
-        Err(wrong())
+        Err(bad_login())
     }
 
     /// Counts a refused sign-in and writes it to the audit log.
     pub(super) fn report_refused_sign_in(&self, name: &str, from: IpAddr, error: &Error) {
         metrics::counter!("trandb_sign_ins_refused_total").increment(1);
-        self.note_refused_sign_in(Some(name), Some(from), error);
+        self.audit_refused_sign_in(Some(name), Some(from), error);
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use trandb_backend::{Activity, SessionRequest};
 use trandb_cluster::{Error, NodeId};
 
-/// What a request counts against a link's budget, in bytes.
+/// The weight of a request in a link's budget, in bytes.
 const REQUEST_WEIGHT: usize = 64;
 
 /// Answers a request about this node's sessions, and adds the transactions that they wait for.

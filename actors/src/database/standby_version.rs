@@ -1,4 +1,4 @@
-//! Withholds from a standby what its cluster version cannot hold, so that it waits for its own upgrade instead of misreading data.
+//! Withholds data that a standby's cluster version does not support, so that it waits for its own upgrade instead of misreading the data.
 //!
 //! A standby of the previous version lacks some stored SQL definitions. An older one receives nothing.
 

@@ -1,4 +1,4 @@
-//! Changes of the system group's state, asked for at any node.
+//! Changes the system group's state from any node.
 
 use super::{Database, RequestContext};
 use crate::context::propose_anywhere;
@@ -12,10 +12,10 @@ use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::{Error, PartitionId};
 
 impl Database {
-    /// Has the system group apply a command.
+    /// Proposes a command to the system group, and returns the result of applying it.
     ///
     /// # Errors
-    /// `unavailable` while it has no leader, `unknown` where it gave no answer.
+    /// `unavailable` while the system group has no leader, `unknown` if it did not respond.
     pub(super) async fn change(
         &self,
         command: SystemCommand,
@@ -97,22 +97,22 @@ impl Database {
     async fn state_with(
         &self,
         context: &RequestContext,
-        is_so: impl Fn(&SystemState) -> bool,
+        predicate: impl Fn(&SystemState) -> bool,
     ) -> Result<Arc<SystemState>, Error> {
         let mut states = self.context.system.subscribe();
-        match tokio::time::timeout_at(context.deadline, states.wait_for(|state| is_so(state))).await {
+        match tokio::time::timeout_at(context.deadline, states.wait_for(|state| predicate(state))).await {
             Ok(Ok(state)) => Ok(state.clone()),
             _ => Err(Error::unavailable(format!("{} is behind the system group", self.node()))),
         }
     }
 
-    /// Waits until this node has seen that it is so, so that whoever asks next is told the same.
-    pub(super) async fn until(&self, context: &RequestContext, is_so: impl Fn(&SystemState) -> bool) {
-        /// Between two looks. A change of the map ends the wait early.
-        const LOOK: Duration = Duration::from_millis(5);
+    /// Waits until this node's system state satisfies a condition, so that the next request observes the change.
+    pub(super) async fn until(&self, context: &RequestContext, predicate: impl Fn(&SystemState) -> bool) {
+        /// The polling interval. A change of the map ends the wait early.
+        const POLL: Duration = Duration::from_millis(5);
         let mut states = self.context.system.subscribe();
-        while !is_so(&self.context.system()) && Instant::now() < context.deadline {
-            let _ = tokio::time::timeout(LOOK, states.changed()).await;
+        while !predicate(&self.context.system()) && Instant::now() < context.deadline {
+            let _ = tokio::time::timeout(POLL, states.changed()).await;
         }
     }
 }

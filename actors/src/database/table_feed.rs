@@ -102,7 +102,7 @@ impl Database {
                 position.at = last.version;
             }
         }
-        self.pay_for_changes((keyspace, &Bytes::new()), &changes, context)?;
+        self.charge_changes((keyspace, &Bytes::new()), &changes, context)?;
 
         let catalog_version = EncodedKey::from_parts(self.keyspace(Some(SQL_CATALOG))?, CATALOG_VERSION);
         let prefixes = vec![catalog_version, EncodedKey::from_parts(keyspace, b"")];

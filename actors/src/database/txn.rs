@@ -1,5 +1,4 @@
-//! Transactions, from any node: requests are led to the node where the transaction began, and answered without it when
-//! it is gone.
+//! Routes a transaction's requests from any node to the node where it began. If that node is gone, the partitions supply the outcome.
 
 use super::{Call, Database, RequestContext};
 use crate::context::{Known, NodeContext};
@@ -22,15 +21,15 @@ use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
 use trandb_runtime::telemetry::{RoundTrips, WaitMeter};
 
-/// The least idle timeout of a job's transaction. A standby waits for its primary inside one.
+/// The minimum idle timeout of a job's transaction. A standby waits for its primary inside one.
 const JOB_IDLE_MS_MIN: u64 = 120_000;
 
 impl Database {
-    /// Does what is asked of transactions.
+    /// Executes a transaction request.
     ///
     /// # Errors
-    /// `conflict` for one that lost against another or has ended without effect, `unknown` for a commit that was not
-    /// answered, and those of single operations.
+    /// `conflict` if the transaction lost a conflict or was aborted, `unknown` if a commit got no response, and the errors of single
+    /// operations.
     pub async fn txn(&self, request: TxnRequest, context: &RequestContext) -> Result<TxnResponse, Error> {
         let Some(txn) = named(&request) else { return self.txn_here(&request, context).await };
         if txn.node == self.context.node {
@@ -67,7 +66,7 @@ impl Database {
         }
     }
 
-    /// Does what is asked of a transaction that began on this node, or begins one.
+    /// Begins a transaction, or executes a request of one that began on this node.
     pub(crate) async fn txn_here(
         &self,
         request: &TxnRequest,
@@ -92,7 +91,7 @@ impl Database {
                 count_run("batch", batch.run);
                 return Box::pin(self.batch(batch.clone(), context)).await;
             }
-            TxnRequest::Names { count } => return self.batch_names(*count, context).await,
+            TxnRequest::Names { count } => return self.batch_ids(*count, context).await,
             TxnRequest::Op { txn, .. }
             | TxnRequest::Commit { txn }
             | TxnRequest::Abort { txn }
@@ -148,7 +147,7 @@ impl Database {
                     Error::unavailable(message)
                 })
             }
-            // It has ended meanwhile.
+            // The transaction has ended in the meantime.
             _ => match self.context.transactions.find(txn) {
                 Known::Ended(outcome) => ended(request, txn, outcome),
                 _ => Box::pin(self.without_coordinator(request, txn, &context)).await,
@@ -156,7 +155,7 @@ impl Database {
         }
     }
 
-    /// The idle timeout of a transaction whose client asks for this one. Zero: the default.
+    /// The effective idle timeout for the value that a client requests. Zero selects the default.
     pub(super) fn idle_timeout(&self, asked_ms: u32) -> Duration {
         let most = self.context.live.get().txn.idle_timeout_ms;
         Duration::from_millis(match u64::from(asked_ms) {
@@ -166,7 +165,7 @@ impl Database {
         })
     }
 
-    /// Answers for a transaction whose coordinator is gone: the partitions know how it ended, or end it.
+    /// Handles a request for a transaction whose coordinator is gone. The partitions report its outcome, or abort it.
     async fn without_coordinator(
         &self,
         request: &TxnRequest,
@@ -255,7 +254,7 @@ impl Database {
         !self.context.routes.borrow().table.replicas(partition).is_empty()
     }
 
-    /// Asks about key locks at the leader of a partition.
+    /// Sends a lock request to the leader of a partition.
     pub(crate) async fn lock_call(
         &self,
         partition: PartitionId,
@@ -278,7 +277,7 @@ impl Database {
         self.at_leader(&call, context, make).await.map(|(answer, _)| answer)
     }
 
-    /// Where a key lives; none before the partition map is known, and in a forgotten keyspace.
+    /// The partition of a key. None before the partition map is loaded, and in a forgotten keyspace.
     pub(crate) fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
         self.context.routes.borrow().table.partition_of(key)
     }
@@ -287,7 +286,7 @@ impl Database {
         &self.context
     }
 
-    /// Takes a step at the leader of a partition.
+    /// Executes a transaction step at the leader of a partition.
     pub(crate) async fn txn_step_once(
         &self,
         partition: PartitionId,
@@ -300,7 +299,7 @@ impl Database {
         } else {
             None
         };
-        // To take a step twice is the same as once, so that it may be sent again.
+        // Steps are idempotent, so they can be retried like reads.
         let call = Call { partition, writes: false, weight };
         let make = |reply| PartitionMessage::Txn(TxnCall { step: step.clone(), trace: context.trace }, reply);
         let measured = RoundTrips::begin();
@@ -314,7 +313,7 @@ impl Database {
     }
 }
 
-/// Counts what is run again.
+/// Counts the retries of transactions and batches.
 fn count_run(kind: &'static str, run: u32) {
     if run > 0 {
         metrics::counter!("trandb_txn_retries_total", "kind" => kind).increment(1);
@@ -350,7 +349,7 @@ fn weight(request: &TxnRequest) -> usize {
     }
 }
 
-/// What is answered to a request about a transaction that has ended.
+/// The response to a request for a transaction that has ended.
 pub(crate) fn ended(request: &TxnRequest, txn: TxnId, outcome: TxnOutcome) -> Result<TxnResponse, Error> {
     match (request, outcome) {
         (TxnRequest::Abort { .. } | TxnRequest::Outcome { .. }, outcome) => Ok(TxnResponse::Outcome(outcome)),

@@ -33,8 +33,8 @@ impl Database {
         let mut status = self.upgrade_step(request, context).await?;
 
         // The status must be available without a majority too.
-        let patience = WARNING_WAIT.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
-        let warning = tokio::time::timeout(patience, self.login_warning(context)).await;
+        let wait_max = WARNING_WAIT.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
+        let warning = tokio::time::timeout(wait_max, self.login_warning(context)).await;
         status.warnings.extend(warning.ok().and_then(Result::ok).flatten());
         Ok(status)
     }

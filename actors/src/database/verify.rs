@@ -1,4 +1,4 @@
-//! Verification: every replica's digest of every partition, compared at one log index.
+//! Verifies replicas: compares the digests of each partition's replicas at one log index.
 
 use super::{Database, RequestContext};
 use crate::partition::{REPLICA_DEADLINE, digest, digest_at};
@@ -38,7 +38,7 @@ impl Database {
         let applied = first.iter().flatten().map(|reply| reply.applied).max().unwrap_or(0);
         let compared = join_all(replicas.iter().map(async |&node| {
             let reply = digest_at(&self.context, node, id, applied, deadline).await?;
-            // Its digest may be what was written, and say that all is well.
+            // A corrupt replica's digest may still match the data that was written, and so hide the damage.
             if reply.sound {
                 reply.digest.ok_or_else(String::new)
             } else {

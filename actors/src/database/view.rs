@@ -1,4 +1,4 @@
-//! The cluster as people and clients see it, from what this node knows.
+//! Views of the cluster for operators and clients, built from this node's state.
 
 use super::Database;
 use crate::group_health::GroupHealth;
@@ -13,7 +13,7 @@ use trandb_cluster::wire::{ClusterView, NodeView, PartitionView, Topology};
 use trandb_cluster::{NodeId, PartitionId};
 
 impl Database {
-    /// The partition map, for clients that go to leaders directly.
+    /// The partition map, for clients that connect to leaders directly.
     pub fn topology(&self) -> Topology {
         let routes = self.context.routes.borrow().clone();
         let state = self.context.system();
@@ -155,7 +155,7 @@ impl Database {
             reasons.push("the node does not know its cluster yet".to_owned());
         }
         let leaders = GroupHealth::now(&self.context);
-        // Who leads what may be heard before.
+        // Leaders may be known before the partition map is.
         if leaders.routes.table.partitions().len() == 0 {
             reasons.push("the partition map is not loaded yet".to_owned());
         }
@@ -173,11 +173,11 @@ impl Database {
         reasons.extend(lacking);
         let is_behind = self.context.check_caught_up().err().map(|why| why.message);
         reasons.extend(is_behind.or_else(|| self.context.replica_health.catching_up()));
-        // Others serve in place of wrong replicas.
+        // Alarms do not affect readiness, because other replicas serve in place of diverged ones.
         let mut details = self.context.alarms.texts();
         let verdict = |(node, _)| unfit_at(node).map(|reason: Unfit| format!("{node}{IS_UNFIT}{reason}"));
         details.extend(state.members().filter_map(verdict).chain(excused));
-        // Reads and deletes go on, and no other node would take the values.
+        // Reads and deletes still work, and no other node would accept the puts.
         details.extend(
             [self.context.no_memory(), self.context.no_disk_space()]
                 .into_iter()

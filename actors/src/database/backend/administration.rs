@@ -1,7 +1,7 @@
 //! Operations on the cluster and its keyspaces.
 
 use crate::database::Database;
-use crate::database::access::Asked;
+use crate::database::access::AuditInfo;
 use crate::database::audit::{describe_invitations, describe_keyspaces};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -22,9 +22,9 @@ impl Administration for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::Cluster);
-            let asked = Asked { action: "verify", on: String::new(), is_write: false };
+            let entry = AuditInfo { action: "verify", on: String::new(), is_write: false };
             let run = Database::verify(&database, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -32,9 +32,9 @@ impl Administration for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::Cluster);
-            let asked = Asked { action: "checkpoint", on: String::new(), is_write: true };
+            let entry = AuditInfo { action: "checkpoint", on: String::new(), is_write: true };
             let run = Database::checkpoint(&database, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -46,13 +46,13 @@ impl Administration for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::Cluster);
-            let asked = Asked {
+            let entry = AuditInfo {
                 action: "invitations",
                 on: describe_invitations(&request),
                 is_write: request.is_write(),
             };
             let run = Database::invitations(&database, request, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -64,10 +64,13 @@ impl Administration for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow_keyspaces(&context, &request);
-            let asked =
-                Asked { action: "keyspaces", on: describe_keyspaces(&request), is_write: request.is_write() };
+            let entry = AuditInfo {
+                action: "keyspaces",
+                on: describe_keyspaces(&request),
+                is_write: request.is_write(),
+            };
             let run = Database::keyspaces(&database, request, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -81,9 +84,9 @@ impl Administration for Database {
         Box::pin(async move {
             let request = KeyspaceRequest::Make(new.clone());
             let allowed = database.allow_keyspaces(&context, &request);
-            let asked = Asked { action: "keyspaces", on: describe_keyspaces(&request), is_write: true };
+            let entry = AuditInfo { action: "keyspaces", on: describe_keyspaces(&request), is_write: true };
             let run = database.make_keyspace(new, Some(home), &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -91,9 +94,9 @@ impl Administration for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::Cluster);
-            let asked = Asked { action: "remove node", on: node.to_string(), is_write: true };
+            let entry = AuditInfo { action: "remove node", on: node.to_string(), is_write: true };
             let run = Database::remove_node(&database, node, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -109,9 +112,9 @@ impl Administration for Database {
                 true => database.allow(&context, &Need::Cluster),
                 false => database.allow(&context, &Need::SignedIn),
             };
-            let asked = Asked { action: "upgrade", on: format!("{request:?}"), is_write };
+            let entry = AuditInfo { action: "upgrade", on: format!("{request:?}"), is_write };
             let run = Database::upgrade(&database, request, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 

@@ -13,6 +13,6 @@ impl Audit for Database {
 
     /// Needs no right: it only logs.
     fn audit_statement(&self, statement: &str, refusal: Option<&Error>, context: RequestContext) {
-        self.note(&context, "sql", statement, refusal);
+        self.audit(&context, "sql", statement, refusal);
     }
 }

@@ -22,7 +22,7 @@ impl Authentication for Database {
             };
             let result = Database::sign_in(&database, credentials).await;
             if let Err(error) = &result {
-                database.note_refused_sign_in(user.as_deref(), from, error);
+                database.audit_refused_sign_in(user.as_deref(), from, error);
             }
             result
         })

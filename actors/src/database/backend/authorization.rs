@@ -1,7 +1,7 @@
 //! Checks and changes privileges.
 
 use crate::database::Database;
-use crate::database::access::Asked;
+use crate::database::access::AuditInfo;
 use crate::database::audit::{describe_access, describe_acls, describe_login};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -27,10 +27,10 @@ impl Authorization for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow_access(&context, &request);
-            let asked =
-                Asked { action: "users", on: describe_access(&request), is_write: request.is_write() };
+            let entry =
+                AuditInfo { action: "users", on: describe_access(&request), is_write: request.is_write() };
             let run = Database::access(&database, request, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -43,9 +43,9 @@ impl Authorization for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::SignedIn);
-            let asked = Asked { action: "users", on: describe_login(&name, login), is_write: true };
+            let entry = AuditInfo { action: "users", on: describe_login(&name, login), is_write: true };
             let run = Database::set_login(&database, name, login, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
@@ -58,13 +58,13 @@ impl Authorization for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::SignedIn);
-            let asked = Asked { action: "users", on: format!("rename {name} to {to}"), is_write: true };
+            let entry = AuditInfo { action: "users", on: format!("rename {name} to {to}"), is_write: true };
             let run = Database::rename_role(&database, name, to, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 
-    /// Needs no right: SQL decides what it shows of them.
+    /// Needs no right: SQL decides which rules it shows.
     fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
         let rules = self.rules();
         let user = user.and_then(|signed| rules.user(signed, self.context.clock.now_ms()));
@@ -91,9 +91,9 @@ impl Authorization for Database {
         Box::pin(async move {
             let allowed =
                 database.allow(&context, if database.is_sql { &Need::SignedIn } else { &Need::Users });
-            let asked = Asked { action: "users", on: describe_acls(&changes), is_write: true };
+            let entry = AuditInfo { action: "users", on: describe_acls(&changes), is_write: true };
             let run = Database::change_acls(&database, changes, &context);
-            database.operate(&context, allowed, asked, run).await
+            database.audited(&context, allowed, entry, run).await
         })
     }
 }

@@ -76,7 +76,7 @@ impl RemoteSql for Database {
         })
     }
 
-    /// Needs no right: SQL decides what it shows of it.
+    /// Needs no right: SQL decides which statements it shows.
     fn ask_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
         Box::pin(Database::ask_workload(self, node, within))
     }

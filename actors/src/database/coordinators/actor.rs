@@ -47,7 +47,7 @@ impl Actor for CoordinatorActor {
         // Without a reply, the sender looks up how its transaction has ended.
         let Some(session) = slot.as_mut().filter(|session| session.txn() == txn) else { return Ok(()) };
         match request {
-            // Its caller has given up and may have repeated it, so it must not run.
+            // The caller has given up and may have retried the operation, so it must not run.
             SessionRequest::Op(.., reply) if reply.is_closed() => {}
             SessionRequest::Op(op, request, reply) => {
                 let result = Box::pin(session.run(*op, &request)).await;
@@ -94,10 +94,10 @@ pub(crate) struct Begun {
     pub(super) slot: Arc<Slot>,
 }
 
-/// Gives back the room for a transaction whose begin fails or is cancelled.
-struct Room<'a>(&'a NodeContext, Option<(TxnId, Handle)>);
+/// Releases a transaction's reservation against `txn.open_max` if its begin fails or is cancelled.
+struct Reservation<'a>(&'a NodeContext, Option<(TxnId, Handle)>);
 
-impl Drop for Room<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         self.0.transactions.begun(self.1.take());
     }
@@ -118,7 +118,7 @@ pub(crate) async fn begin(
     // A job has one transaction at a time, which clients must not crowd out.
     let open_max = if database.is_job { usize::MAX } else { context.live.get().txn.open_max as usize };
     context.transactions.reserve(open_max)?;
-    let mut room = Room(context, None);
+    let mut reservation = Reservation(context, None);
 
     let (span, inner) = phase("txn begin", context.node, None, request);
     let id = id.filter(|_| !read_only);
@@ -159,7 +159,7 @@ pub(crate) async fn begin(
         account.unwrap_or_else(|| context.account_of(owner)).charge(trandb_memory::Kind::Transaction)
     });
     *slot.lock().await = Some(Session::new(own, core, spiller, coordinator, idle, memory, snapshot));
-    room.1 = Some((txn, handle.clone()));
+    reservation.1 = Some((txn, handle.clone()));
     Ok(Begun { txn, read_at, handle, slot })
 }
 

@@ -1,11 +1,11 @@
-//! Batches: a transaction in one request.
+//! Batches: transactions that consist of a single request.
 //!
-//! One that was named beforehand is on the node's list while it runs, and its end is remembered like any transaction's.
-//! So whoever lost its answer may ask for its outcome, here or, should this node be gone, at the partitions: the name is
-//! the transaction's id. It may be sent again, too: it is done once.
+//! A batch with a preallocated ID is registered on the node while it runs, and its outcome is retained like that of any transaction. The
+//! batch ID is the transaction ID, so a client that lost the response can query the outcome, on this node or, if it is gone, at the
+//! partitions. The client can also resend the batch, which takes effect only once.
 //!
-//! A name is good for less time than outcomes are kept at the least. Were it not, one that is sent again could meet no
-//! trace of its first run, and be done twice.
+//! An ID is valid for less than the minimum retention of outcomes. Otherwise a resent batch could find no record of its first run, and take
+//! effect twice.
 
 use super::forward::only_writes;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
@@ -25,10 +25,10 @@ use trandb_cluster::txn::{
 };
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId, wire};
 
-/// How long names ahead of need are waited for; meanwhile who needs one asks for it.
-const NAMES_WAIT: Duration = Duration::from_secs(1);
+/// The timeout for prefetching a block of IDs. Meanwhile, a caller that needs an ID requests its own.
+const ID_BLOCK_WAIT: Duration = Duration::from_secs(1);
 
-/// A named batch that runs: it is on the node's list for as long as this lives.
+/// Keeps a running batch with an ID registered on the node until it is dropped.
 struct Running {
     context: Arc<NodeContext>,
     txn: TxnId,
@@ -45,26 +45,22 @@ impl Database {
     pub(crate) async fn record_start(self) {
         self.context().caught_up.wait().await;
         loop {
-            match self.timestamp(&RequestContext::until(Instant::now() + NAMES_WAIT)).await {
+            match self.timestamp(&RequestContext::until(Instant::now() + ID_BLOCK_WAIT)).await {
                 Ok(now) => return self.context().transactions.set_started(now),
-                Err(_) => tokio::time::sleep(NAMES_WAIT).await,
+                Err(_) => tokio::time::sleep(ID_BLOCK_WAIT).await,
             }
         }
     }
 
-    /// Names for batches.
-    pub(crate) async fn batch_names(
-        &self,
-        count: u32,
-        request: &RequestContext,
-    ) -> Result<TxnResponse, Error> {
+    /// Allocates IDs for batches.
+    pub(crate) async fn batch_ids(&self, count: u32, request: &RequestContext) -> Result<TxnResponse, Error> {
         let count = count.clamp(1, TXN_NAMES_MAX);
         let begin = self.timestamps(u64::from(count), request).await?;
         Ok(TxnResponse::Names { first: TxnId { begin, node: self.node() }, count })
     }
 
-    /// Begins, does, and commits, whether its caller waits to the end or not: half a commit would stand in others' way
-    /// until its lease is over.
+    /// Begins, executes and commits a batch. It runs to completion even if the caller stops waiting, because a partial commit would block
+    /// other transactions until its lease expires.
     pub(crate) async fn batch(
         &self,
         batch: TxnBatch,
@@ -89,52 +85,52 @@ impl Database {
         task.await.unwrap_or_else(|_| Err(Error::internal("the batch's coordinator died")))
     }
 
-    /// A timestamp that nobody else has, from not long ago.
-    async fn name(&self, request: &RequestContext) -> Result<Timestamp, Error> {
-        match self.ask_names(Names::take) {
-            Some(name) => Ok(name),
+    /// A unique, recent timestamp for a transaction ID.
+    async fn next_id(&self, request: &RequestContext) -> Result<Timestamp, Error> {
+        match self.with_id_block(Names::take) {
+            Some(id) => Ok(id),
             None => self.timestamp(request).await,
         }
     }
 
     /// The same without waiting, for the ID of a transaction that takes its snapshot later.
     pub(crate) fn spare_timestamp(&self) -> Option<Timestamp> {
-        self.ask_names(|names, now_ms| {
+        self.with_id_block(|names, now_ms| {
             names.keep_fresh(now_ms);
             names.take(now_ms)
         })
     }
 
-    /// Renews these before they expire, so that a transaction after a pause need not wait for the oracle.
+    /// Renews the spare timestamps before they expire, so that a transaction after a pause need not wait for the oracle.
     pub(super) fn keep_spare_timestamps(&self) {
         let now_ms = self.context().uptime_ms();
         if self.context().transactions.names().wants_renewal(now_ms) {
             let database = self.clone();
-            tokio::spawn(async move { database.get_names(now_ms).await });
+            tokio::spawn(async move { database.refill_id_block(now_ms).await });
         }
     }
 
-    /// About what the oracle would say, where nothing is read at it: not below what it does say.
-    async fn about_now(&self, at_least: Timestamp, request: &RequestContext) -> Result<Timestamp, Error> {
-        match self.ask_names(|names, now_ms| names.now(now_ms)).filter(|&now| now >= at_least) {
+    /// An estimate of the oracle's current timestamp that is never below the actual one. It must not be used as a read timestamp.
+    async fn estimate_now(&self, at_least: Timestamp, request: &RequestContext) -> Result<Timestamp, Error> {
+        match self.with_id_block(|names, now_ms| names.now(now_ms)).filter(|&now| now >= at_least) {
             Some(now) => Ok(now),
             None => self.timestamp(request).await,
         }
     }
 
-    /// Asks the names that this node keeps, and sees to it that it keeps some.
-    fn ask_names<T>(&self, ask: impl FnOnce(&mut Names, u64) -> T) -> T {
+    /// Calls a function on this node's block of IDs, and starts a refill if the block is running low.
+    fn with_id_block<T>(&self, ask: impl FnOnce(&mut Names, u64) -> T) -> T {
         let (context, now_ms) = (self.context(), self.context().uptime_ms());
         let mut names = context.transactions.names();
         if names.wants_more(now_ms) {
             let database = self.clone();
-            tokio::spawn(async move { database.get_names(now_ms).await });
+            tokio::spawn(async move { database.refill_id_block(now_ms).await });
         }
         ask(&mut names, now_ms)
     }
 
-    async fn get_names(&self, now_ms: u64) {
-        let request = RequestContext::until(Instant::now() + NAMES_WAIT);
+    async fn refill_id_block(&self, now_ms: u64) {
+        let request = RequestContext::until(Instant::now() + ID_BLOCK_WAIT);
         let granted = self.timestamps(NAMES_PER_GRANT, &request).await;
         let mut names = self.context().transactions.names();
         match granted {
@@ -161,27 +157,27 @@ impl Database {
         request: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let (span, inner) = phase("txn begin", self.node(), batch.id, request);
-        // One that reads nothing is as of when it commits.
+        // A batch without reads needs no snapshot: it is serialized at its commit.
         let blind = batch.reads_nothing();
         let forwarded = origin.and_then(Origin::txn);
         let now = match (blind, batch.id) {
             (true, None) if let Some(txn) = forwarded => txn.begin,
-            (true, None) => self.name(&inner).await?,
-            (true, Some(txn)) => self.about_now(txn.begin, &inner).await?,
+            (true, None) => self.next_id(&inner).await?,
+            (true, Some(txn)) => self.estimate_now(txn.begin, &inner).await?,
             (false, _) => self.timestamp(&inner).await?,
         };
         let txn = batch.id.or(forwarded).unwrap_or(TxnId { begin: now, node: self.node() });
         span.record("txn", tracing::field::display(txn));
         drop(span);
-        match check_name(txn, now) {
+        match check_batch_id(txn, now) {
             // The advice to take another id is safe only if this one has not committed, and now cannot.
             Err(error) if error.code == ErrorCode::Conflict => {
                 return self.earlier_run(txn, error, request).await;
             }
             checked => checked?,
         }
-        let doubt = batch.id.is_some() && self.context().transactions.may_have_run(txn, now);
-        if doubt && self.may_have_other_anchor(txn) {
+        let may_have_run = batch.id.is_some() && self.context().transactions.may_have_run(txn, now);
+        if may_have_run && self.may_have_other_anchor(txn) {
             let error = Error::conflict(format!(
                 "a partition was split or merged since the batch id {txn} was issued: request a new one"
             ));
@@ -190,12 +186,12 @@ impl Database {
         let read_at = if blind { Timestamp::MAX } else { now };
         let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context().clone(), now.min(txn.begin)));
         let mut core = Coordinator::new(txn, batch.isolation, false, read_at);
-        let done = self.do_batch(&mut core, batch, running.as_ref(), origin, doubt, request).await;
+        let done = self.do_batch(&mut core, batch, running.as_ref(), origin, may_have_run, request).await;
         self.release_locks(txn).wait().await;
         match done {
-            // It may be its own earlier run that makes it fail; what memory is used up by may be it, too.
+            // The batch's own earlier run may have caused the failure, including a lack of memory.
             Err(error)
-                if doubt
+                if may_have_run
                     && error.code != ErrorCode::Unknown
                     && (!error.is_retryable() || error.out_of_memory) =>
             {
@@ -258,7 +254,7 @@ impl Database {
             running.context.transactions.end(txn, outcome);
         }
         match result {
-            // The partitions knew it already, from a run that this node has forgotten: what was read now came after it.
+            // An earlier run that this node has forgotten had already committed, so this run's reads came after that commit.
             Ok(at) if wrote && at <= began && began != Timestamp::MAX => {
                 Ok(TxnResponse::Outcome(TxnOutcome::Committed(at)))
             }
@@ -272,8 +268,8 @@ impl Database {
     }
 }
 
-/// Refuses a name that is good no more, or was never given out.
-fn check_name(txn: TxnId, now: Timestamp) -> Result<(), Error> {
+/// Rejects a batch ID that has expired or was never issued.
+fn check_batch_id(txn: TxnId, now: Timestamp) -> Result<(), Error> {
     if txn.begin > now {
         return Err(Error::invalid(format!(
             "{txn} was not issued as a batch id: the current timestamp is {now}"
@@ -294,9 +290,9 @@ mod tests {
     use trandb_cluster::NodeId;
 
     #[test]
-    fn a_name_is_good_to_its_last_millisecond_and_not_before_it_was_given_out() {
+    fn batch_id_is_valid_from_issue_until_expiry() {
         let begin = Timestamp::ZERO.plus_millis(5_000);
-        let check = |now| check_name(TxnId { begin, node: NodeId(1) }, now).map_err(|error| error.code);
+        let check = |now| check_batch_id(TxnId { begin, node: NodeId(1) }, now).map_err(|error| error.code);
         assert_eq!(check(begin), Ok(()));
         assert_eq!(check(begin.plus_millis(TXN_NAME_MS_MAX)), Ok(()));
         assert_eq!(check(begin.plus_millis(TXN_NAME_MS_MAX + 1)), Err(ErrorCode::Conflict));

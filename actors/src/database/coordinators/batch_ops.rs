@@ -14,7 +14,7 @@ const GROUP_MAX: usize = 32;
 /// Returns one result for each operation, the same as if they ran one by one.
 ///
 /// # Errors
-/// That of the first operation that fails, with its position.
+/// The error of the first operation that fails, with its position.
 pub(super) async fn run_all(
     storage: &mut impl Storage,
     core: &mut Coordinator,

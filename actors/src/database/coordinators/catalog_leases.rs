@@ -21,10 +21,10 @@ use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
 /// After this time every copy of the catalog has expired, also on a node whose clock runs slower.
 const COPY_WAIT: Duration = Duration::from_millis(COPY_AGE_MS_MAX + COPY_AGE_MS_MAX / 5);
 
-/// Between two questions to a node or to the oracle.
+/// The pause between two requests to a node or to the oracle.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// How long either may take to answer one.
+/// The timeout of such a request.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 impl Database {

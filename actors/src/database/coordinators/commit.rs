@@ -1,5 +1,5 @@
-//! Carries out commits: sends the steps that the pure machine [`trandb_cluster::txn::Commit`] asks for, brings it the answers,
-//! and goes on in the background once the client has its own.
+//! Drives commits: sends the steps that the state machine [`trandb_cluster::txn::Commit`] requests, passes the responses back to it, and
+//! continues in the background once the client has its result.
 
 use super::commit_locks::CommitLocks;
 use super::staging::Rounds;
@@ -22,18 +22,18 @@ use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, dies, is_planted, reach};
 
-/// How long after a failed attempt a partition is asked again.
+/// The delay before a failed request to a partition is retried.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// See [`Planted::ResolveWrongTimestamp`].
 const WRONG_MS: u64 = 50;
 
-/// A commit that was not done, or not surely.
+/// A commit that has failed, or whose outcome is unknown.
 #[derive(Debug)]
 pub(super) struct Failed {
-    /// What the client is told.
+    /// The error for the client.
     pub(super) error: Error,
-    /// Why it is surely aborted; none where that is not known.
+    /// The reason, if the transaction is certainly aborted. None if the outcome is unknown.
     pub(super) aborted: Option<String>,
 }
 
@@ -94,11 +94,11 @@ pub(super) enum Origin {
     Batch { again: bool },
     /// An open transaction that is in memory.
     Session,
-    /// One whose keys are in files.
+    /// A transaction whose keys have spilled to files.
     Spilled { spill_bytes: usize },
 }
 
-/// Commits; answers when. A request's deadline does not end it: what was begun is pursued to a definite end.
+/// Commits a transaction and returns its commit timestamp. Once begun, a commit runs to a definite outcome despite the request's deadline.
 ///
 /// `logged` is the result of forwarded work, which the anchor retains with the outcome. The commit relies on the locks of the `siblings` too.
 pub(super) async fn commit(
@@ -222,7 +222,7 @@ fn skip_validation(plan: &mut Plan) {
     }
 }
 
-/// Nothing more is heard of a coordinator that has died.
+/// The failure for a coordinator that has died and sends no further messages.
 fn dead() -> Failed {
     Failed::unknown(Error::unknown("its coordinator died"))
 }
@@ -246,7 +246,7 @@ fn at_removed_partition(step: &TxnStep) -> TxnApplied {
 /// The number of a call, its partition, and its result.
 type Answered = (u32, PartitionId, Result<TxnApplied, Error>);
 
-/// A commit under way.
+/// A commit in progress.
 struct Run {
     database: Database,
     txn: TxnId,
@@ -257,10 +257,10 @@ struct Run {
     /// The partitions that have prepared a part, and whether one has refused a part because of a split or merge.
     prepared: Vec<PartitionId>,
     has_met_reshape: bool,
-    /// The phase that is being traced and timed, and since when.
+    /// The phase that is being traced and timed, and its start time.
     phase: Option<(Phase, Instant)>,
     span: Span,
-    /// The request as part of that span.
+    /// The request context within that span.
     request: RequestContext,
 }
 
@@ -282,12 +282,12 @@ impl Run {
         }
     }
 
-    /// Runs until the client can be answered; what remains goes on by itself. `rounds` are the parts of a spilled transaction.
+    /// Runs until the client's result is known, and continues in the background. `rounds` are the parts of a spilled transaction.
     async fn answer(mut self, mut rounds: Option<Rounds<'_>>) -> Result<Timestamp, Failed> {
         let (node, mut unread) = (self.database.node(), None);
         let has_phases = self.commit.has_phases();
         let mut effects = self.commit.begin();
-        // Chosen once: a coordinator that is to die and does not must have everything prepared.
+        // Evaluated once: the prepares are truncated only if the coordinator then really dies.
         let dies_preparing = has_phases && dies(node, "preparing");
         if dies_preparing {
             effects.truncate(1);
@@ -296,7 +296,7 @@ impl Run {
             let (answer, calls) = self.split(effects);
             if let Some(result) = answer {
                 let is_certain = !matches!(result, Err(Failure::Unknown(_)));
-                if has_phases && is_certain && self.dies_telling(&calls).await {
+                if has_phases && is_certain && self.dies_after_decision(&calls).await {
                     return Err(dead());
                 }
                 calls.into_iter().for_each(|call| self.send(call));
@@ -322,8 +322,8 @@ impl Run {
         }
     }
 
-    /// Whether the coordinator dies once it is decided: before anybody is told, or when one partition knows.
-    async fn dies_telling(&mut self, calls: &[Call]) -> bool {
+    /// Whether an injected fault kills the coordinator after the decision: before any partition is notified, or after the first one.
+    async fn dies_after_decision(&mut self, calls: &[Call]) -> bool {
         let node = self.database.node();
         if dies(node, "decided") {
             return true;
@@ -337,7 +337,7 @@ impl Run {
         dies
     }
 
-    /// Runs until no partition has to be told anything more.
+    /// Runs until all partitions have been notified.
     async fn finish(mut self) {
         while !self.commit.is_over() {
             let effects = self.next().await;
@@ -346,7 +346,7 @@ impl Run {
         }
     }
 
-    /// What the client is told, if it is now, and what is to be sent, as part of the phase that this begins.
+    /// Enters the commit's current phase, and splits the effects into the client's result, if any, and that phase's calls.
     fn split(&mut self, effects: Vec<Effect>) -> (Option<Result<Timestamp, Failure>>, Vec<Call>) {
         self.enter(self.commit.phase());
         let (mut answer, mut calls) = (None, Vec::new());
@@ -359,7 +359,7 @@ impl Run {
         (answer, calls)
     }
 
-    /// The next answer, or the passing of time, and what follows from it.
+    /// Waits for the next response or timer, and returns the resulting effects.
     async fn next(&mut self) -> Vec<Effect> {
         let wake = self.commit.wake().map(|at| self.began + at);
         tokio::select! {
@@ -383,7 +383,7 @@ impl Run {
         }
     }
 
-    /// As [`Self::next`], unless the next parts are read first. `unread` gets the reason why they cannot be.
+    /// Like [`Self::next`], but stages the next parts if they are read first. `unread` receives the error if they cannot be read.
     async fn next_round(&mut self, rounds: &mut Rounds<'_>, unread: &mut Option<Error>) -> Vec<Effect> {
         let round = tokio::select! {
             biased;
@@ -454,11 +454,10 @@ impl Run {
 }
 
 impl Database {
-    /// Takes a step of a transaction at the leader of a partition, again and again until it is answered: to take one
-    /// twice is the same as once.
+    /// Executes a transaction step at the leader of a partition, and retries until it gets a response. Steps are idempotent.
     ///
     /// # Errors
-    /// When the deadline has passed; it may have been taken all the same.
+    /// Fails when the deadline has passed. The step may still have been applied.
     pub(crate) async fn txn_step(
         &self,
         partition: PartitionId,
@@ -486,7 +485,7 @@ impl Database {
         }
     }
 
-    /// Tells the other partitions of a commit whose coordinator is gone, and the anchor when all know it.
+    /// Finishes a commit whose coordinator is gone: notifies the other partitions, and then the anchor once all of them have resolved it.
     pub(crate) async fn finish_commit(
         &self,
         txn: TxnId,

@@ -1,4 +1,4 @@
-//! Clients that are gone: whoever holds their transactions is told.
+//! Notifies the coordinators of a disconnected client's transactions.
 
 use crate::database::Database;
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
@@ -8,11 +8,11 @@ use trandb_cluster::access::SignedIn;
 use trandb_cluster::{NodeId, TxnId};
 use trandb_runtime::rpc::Reply;
 
-/// How long another node may take to hear of it.
-const TELL_MAX: Duration = Duration::from_secs(1);
+/// The timeout for notifying another node.
+const NOTIFY_MAX: Duration = Duration::from_secs(1);
 
 impl Database {
-    /// The connection from which more was asked of these transactions has ended.
+    /// Reports that the connection which was using these transactions has closed.
     pub(crate) fn leave(&self, txns: Vec<TxnId>, user: Option<SignedIn>) {
         let user = user.map(|signed| signed.user);
         let context = self.context();
@@ -29,8 +29,8 @@ impl Database {
             let context = context.clone();
             runtime.spawn(async move {
                 let make = |reply: Reply<()>| CoordinatorsMessage::Left((txns.clone(), user), reply);
-                // Where it cannot be told, the idle timeout tells.
-                let _ = context.hub.call(node, COORDINATORS, TELL_MAX, 64 * txns.len(), make).await;
+                // If the node cannot be reached, the idle timeout ends the transactions.
+                let _ = context.hub.call(node, COORDINATORS, NOTIFY_MAX, 64 * txns.len(), make).await;
             });
         }
     }

@@ -74,7 +74,7 @@ impl Database {
             }
         }
 
-        // Only a snapshot tells whether the statement has to wait, and afterwards what became of its row.
+        // Only a snapshot shows whether the statement has to wait, and afterwards how its row has changed.
         tracing::debug!(txn = %request.txn, "a lock request filters its rows on a snapshot");
         let at = match snapshot {
             Some(at) => *at,
@@ -285,7 +285,7 @@ impl Database {
         }
     }
 
-    /// Reads the keys that were locked without a value, and gives back the locks that turn out to be unwanted.
+    /// Reads the keys that were locked without a value, and releases the locks that turn out to be unwanted.
     async fn read_granted(
         &self,
         txn: TxnId,
@@ -321,7 +321,7 @@ impl Database {
             }
         }
         for (partition, keys) in unwanted {
-            // If the leader does not hear of it, the locks stay until the transaction ends.
+            // If the request does not reach the leader, the locks stay until the transaction ends.
             let _ = self.lock_call(partition, txn, &LockAsk::Lower(keys), context).await;
         }
         Ok(())

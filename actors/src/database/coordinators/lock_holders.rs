@@ -1,4 +1,4 @@
-//! A leader's questions to the nodes of lock holders, and their answers: which locks they have, and which holders have ended.
+//! A leader's queries to the nodes of lock holders, and their responses: which locks they hold, and which holders have ended.
 //!
 //! A node that does not answer loses all of its locks, in every partition.
 
@@ -24,7 +24,7 @@ const LINK_MAX: Duration = Duration::from_millis(100);
 /// Between two attempts to reach a node or the system group.
 const RETRY: Duration = Duration::from_millis(25);
 
-/// If a timeout ends this much too late, this process was frozen, and the silence may be its own.
+/// If a timeout fires this late, this process was frozen, and the other node may not be at fault.
 const LATE_MAX: Duration = Duration::from_millis(500);
 
 /// How long a request that must not wait for locks asks whether their holders have ended, besides the round trips.
@@ -45,7 +45,7 @@ impl Database {
         self.context.granted.first()
     }
 
-    /// Answers a new leader.
+    /// Returns a page of this node's lock claims to a new leader.
     pub(super) async fn own_claim_page(&self, call: &ClaimsCall) -> ClaimsAnswer {
         let started = self.started().await?;
         follow_map(&self.context, call.partition).await.then(|| {
@@ -55,7 +55,7 @@ impl Database {
         })
     }
 
-    /// Answers a leader's check.
+    /// Responds to a leader's check with the transactions that no longer hold locks.
     pub(super) async fn own_ended_holders(&self, txns: &[TxnId]) -> HoldersAnswer {
         let started = self.started().await?;
         let locking = self.context.transactions.locking();
@@ -113,7 +113,7 @@ impl Database {
         None
     }
 
-    /// All pages of a node as one.
+    /// Fetches all pages of a node's claims, and concatenates them.
     async fn claims_of(&self, node: NodeId, partition: PartitionId, term: u64) -> ClaimsAnswer {
         let (mut claims, mut from) = (Vec::new(), None);
         loop {

@@ -15,7 +15,7 @@ fn part_of(request: &LockRequest, positions: &[usize], when_busy: WhenBusy) -> L
 }
 
 impl Database {
-    /// Tries all keys in parallel. After a conflict it gives back the later ones and waits for one after the other, in the order of their
+    /// Tries all keys in parallel. After a conflict it releases the later locks and waits for them one at a time, in the order of their
     /// partitions, so that two statements on the same keys do not deadlock.
     pub(super) async fn lock_in_parts(
         &self,

@@ -22,7 +22,7 @@ use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
 
-/// How long a message about locks may take. If a release is lost, the leader's next check makes up for it.
+/// The timeout of a lock message. If a release is lost, the leader's next check frees the locks.
 const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 
 /// How long an interrupted request may still be on its way to a leader. If it takes longer, the leader's next check releases its lock.
@@ -37,13 +37,13 @@ const LOWERED_MAX: usize = 1024;
 /// How long a request waits for a lock although its statement was cancelled before. Such a statement may be cleaning up.
 const CLEANUP_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Between two attempts to end a cancelled wait, and between two looks at a pinned transaction.
+/// The pause between two attempts to end a cancelled wait, and between two checks of a pinned transaction.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Follows the partition map, and renews what the transactions of this node hold.
+/// Follows the partition map, and renews the locks of this node's transactions.
 pub(super) fn keep_locks(context: &Arc<NodeContext>) {
     for (txn, partition, ask) in renewals(context) {
-        tell(context, partition, txn, ask);
+        send(context, partition, txn, ask);
     }
 }
 
@@ -58,7 +58,7 @@ fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockAsk)> {
         .collect()
 }
 
-fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: LockAsk) -> JoinHandle<()> {
+fn send(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: LockAsk) -> JoinHandle<()> {
     let database = Database::new(context.clone());
     tokio::spawn(async move {
         let request = RequestContext::until(Instant::now() + MESSAGE_MAX);
@@ -66,7 +66,7 @@ fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: Loc
     })
 }
 
-/// Releases that are on their way to leaders. They go on if this is dropped.
+/// Lock releases in flight to leaders. They continue if this is dropped.
 #[derive(Default)]
 pub(super) struct Releases(Vec<JoinHandle<()>>);
 
@@ -298,7 +298,7 @@ impl Database {
         self.forget_blockers(request.txn);
         let keys = request.keys.iter().map(|lock| (lock.key.clone(), Some(LockMode::Exclusive)));
         for (partition, keys) in self.by_partition(keys) {
-            tell(self.context(), partition, request.txn, LockAsk::Lower(keys));
+            send(self.context(), partition, request.txn, LockAsk::Lower(keys));
         }
     }
 
@@ -336,7 +336,7 @@ impl Database {
         self.context().transactions.locking().waits.forget_blockers(txn);
     }
 
-    /// Weakens locks, and releases those without a mode. If a leader does not hear of it, its locks stay until the transaction ends.
+    /// Weakens locks, and releases those without a mode. If the request does not reach a leader, its locks stay until the transaction ends.
     pub(super) async fn lower_locks(
         &self,
         txn: TxnId,
@@ -361,7 +361,7 @@ impl Database {
         }
     }
 
-    /// Replaces a transaction's escalated locks. A leader that does not hear of it learns with the next renewal.
+    /// Replaces a transaction's escalated locks. A leader that misses the message receives them with the next renewal.
     pub(super) async fn set_lock_spans(&self, txn: TxnId, spans: LockSpans, request: &RequestContext) {
         self.context().transactions.locking().held.set_spans(txn, spans);
         let mut own = renewals(self.context());
@@ -376,22 +376,22 @@ impl Database {
         let (partitions, mut releases) = (self.forget_holder(txn), Releases::default());
         for (partition, _) in partitions {
             let context = self.context().clone();
-            releases.0.push(tell(&context, partition, txn, LockAsk::Release));
+            releases.0.push(send(&context, partition, txn, LockAsk::Release));
             tokio::spawn(async move {
                 sleep(IN_FLIGHT_MAX).await;
-                tell(&context, partition, txn, LockAsk::Release);
+                send(&context, partition, txn, LockAsk::Release);
             });
         }
         releases
     }
 
-    /// Gives back all locks of a transaction.
+    /// Releases all locks of a transaction.
     pub(super) fn release_locks(&self, txn: TxnId) -> Releases {
         let (context, mut releases) = (self.context(), Releases::default());
         for (partition, has_locks) in self.forget_holder(txn) {
             let here = context.replica(partition);
             if here.and_then(|here| here.change_now(|core| core.unlock_at_once(txn))) != Some(true) {
-                let release = tell(context, partition, txn, LockAsk::Release);
+                let release = send(context, partition, txn, LockAsk::Release);
                 releases.0.extend(has_locks.then_some(release));
             }
         }

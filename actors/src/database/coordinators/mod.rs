@@ -1,9 +1,9 @@
 //! Coordinators: an actor for each open transaction, on the node where it began, and the supervisor that other nodes reach
 //! them through.
 //!
-//! A coordinator is not replicated. What it holds are reads and buffered writes, which die with it; what counts once the
-//! commit has begun lies in the partitions' logs, where anyone can finish or abort it. A transaction that has ended is
-//! remembered for a while, so that its end can be asked for again; later the partitions know.
+//! A coordinator is not replicated. Its read set and buffered writes are lost with it. Once the commit has begun, its state is in the
+//! partitions' logs, so any node can finish or abort it. The node retains the outcome of a transaction for a while, so that it can be
+//! queried again; after that, the partitions supply it.
 
 mod actor;
 mod batch;
@@ -132,7 +132,7 @@ impl Actor for CoordinatorsActor {
                 }
                 Database::new(context.clone()).keep_spare_timestamps();
                 for (txn, handle) in context.transactions.idle(context.uptime_ms()) {
-                    // One that has just ended needs no more.
+                    // The send may fail if the transaction has just ended, which is harmless.
                     let _ = handle.actor.cast(SessionMessage { txn, request: SessionRequest::Idle });
                 }
             }

@@ -224,7 +224,7 @@ pub(super) async fn put(
         }
     }
     if encoded.len() > 1 {
-        // From here on nothing can be refused half-way.
+        // After this check, no limit can reject the writes halfway through.
         core.make_room(encoded.len() - 1, write_bytes, read_bytes)?;
     }
 

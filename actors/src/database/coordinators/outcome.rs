@@ -1,5 +1,5 @@
-//! What became of a transaction that no coordinator knows: its anchor is asked if that is known, and otherwise all
-//! partitions, by entries in their logs. Where none has anything of it, none will ever commit it afterwards.
+//! Finds the outcome of a transaction that no coordinator knows. The inquiry is a log entry at the anchor if that is known, and otherwise
+//! at all partitions. If none has a record of the transaction, none will ever commit it afterwards.
 
 use crate::database::{Database, RequestContext};
 use bytes::Bytes;
@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use trandb_cluster::txn::{ABORTED_BY_INQUIRY, TxnApplied, TxnOutcome, TxnStep};
 use trandb_cluster::{Error, PartitionId, TxnId};
 
-/// How long until an undecided transaction is asked for again.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The delay before the inquiry about an undecided transaction is repeated.
+const RETRY: Duration = Duration::from_millis(100);
 
 fn commit_of(answer: &TxnApplied) -> Option<(TxnOutcome, Option<Bytes>)> {
     match answer {
@@ -21,7 +21,7 @@ fn commit_of(answer: &TxnApplied) -> Option<(TxnOutcome, Option<Bytes>)> {
 }
 
 impl Database {
-    /// What became of a transaction, as its partitions say.
+    /// The outcome of a transaction according to its partitions.
     ///
     /// # Errors
     /// `unavailable` when some partition does not answer within the deadline.
@@ -90,10 +90,10 @@ impl Database {
                 TxnApplied::Aborted(why) => return Ok((TxnOutcome::Aborted(why), None)),
                 _ => {}
             }
-            if Instant::now() + AGAIN >= request.deadline {
+            if Instant::now() + RETRY >= request.deadline {
                 return Err(Error::unavailable(format!("{txn} is still being decided")));
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY).await;
         }
     }
 

@@ -15,7 +15,7 @@ use trandb_cluster::txn::LockReply;
 use trandb_cluster::wire::{Message, TraceContext};
 use trandb_runtime::rpc::Reply;
 
-/// Requests of other nodes that may be under way at once; beyond it `overloaded`.
+/// The maximum number of concurrent requests from other nodes. Further ones fail with `overloaded`.
 const FROM_PEERS_MAX: usize = 16_384;
 
 /// The keys of a request that may start on the task of its link, whose later messages wait meanwhile.
@@ -38,7 +38,7 @@ pub(crate) fn deliver(
     match message {
         CoordinatorsMessage::LockAndRead(call, reply) => lock_and_read(context, call, reply),
         CoordinatorsMessage::SnapshotRead(call, reply) => read_snapshot(context, call, reply),
-        // A supervisor that has just ended drops the message, and its sender is told so.
+        // A supervisor that has just stopped drops the message, and the sender receives an error.
         message => drop(supervisor.cast(message)),
     }
 }

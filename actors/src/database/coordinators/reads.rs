@@ -22,7 +22,7 @@ impl Database {
     ) -> Result<Vec<Option<Versioned>>, Error> {
         let gets: Vec<KeyOp> = keys.into_iter().map(|(key, at)| KeyOp::Get { key, at }).collect();
         if let [get] = &gets[..]
-            && let Some(value) = self.get_here(get, context)
+            && let Some(value) = self.get_local(get, context)
         {
             return Ok(vec![value]);
         }

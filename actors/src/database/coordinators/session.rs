@@ -1,4 +1,4 @@
-//! An open transaction in its coordinator: does its operations one after the other, and ends it.
+//! The state of an open transaction in its coordinator. Executes its operations sequentially, and commits or aborts it.
 
 use super::commit::Origin;
 use super::locks::{Releases, Siblings};
@@ -114,9 +114,9 @@ impl Session {
         self.answered(result)
     }
 
-    /// Tells the leaders if a rollback has released escalated locks.
+    /// Notifies the leaders if a rollback has released escalated locks.
     async fn announce_locks(&mut self, request: &RequestContext) {
-        if let Some(spiller) = self.spiller.as_mut().filter(|spiller| spiller.has_lock_news(&self.core)) {
+        if let Some(spiller) = self.spiller.as_mut().filter(|spiller| spiller.has_lock_changes(&self.core)) {
             Box::pin(spiller.announce_locks(&self.database, &self.core, request)).await;
         }
     }
@@ -125,7 +125,7 @@ impl Session {
         if !matches!(op, TxnOp::Sql(SqlOp::RollBack)) {
             self.spill(request).await?;
         }
-        self.has_room(|| match &op {
+        self.check_memory_limit(|| match &op {
             TxnOp::Write(write) => write.weight(),
             TxnOp::Writes(writes) => writes.iter().map(TxnWrite::weight).sum(),
             _ => 0,
@@ -190,7 +190,7 @@ impl Session {
                 let bytes = writes
                     .iter()
                     .map(|write| write.key.len() + write.value.as_ref().map_or(0, |value| value.len()));
-                self.has_room(|| bytes.sum::<usize>() + WRITE_OVERHEAD_BYTES * writes.len())?;
+                self.check_memory_limit(|| bytes.sum::<usize>() + WRITE_OVERHEAD_BYTES * writes.len())?;
                 None
             }
             _ => None,
@@ -225,7 +225,7 @@ impl Session {
         }
         self.idle.answered(self.context().uptime_ms());
         result.map_err(|error| {
-            // It gave way in a deadlock, and those that wait for what it holds go on; or its snapshot is gone.
+            // A conflict means that it is a deadlock victim, whose waiters can then proceed, or that its snapshot is no longer retained.
             let is_survived = self.survives_deadlock && error.message.starts_with(DEADLOCK);
             if error.code == ErrorCode::Conflict && !is_survived {
                 self.lost = Some(error.message.clone());
@@ -291,7 +291,7 @@ impl Session {
         let Some(Self { database, core, coordinator, idle, is_running, memory, .. }) = slot.take() else {
             return Releases::default();
         };
-        // Its room is free before its client hears of the end: the next transaction may need it at once.
+        // The memory is released before the client learns the outcome, because the next transaction may need it at once.
         drop(memory);
         idle.end();
         database.context.transactions.end(core.txn(), outcome);
@@ -312,7 +312,7 @@ impl Session {
     }
 
     /// Checks that it may hold so many more bytes. One that can spill is limited only by its user.
-    fn has_room(&self, adds: impl FnOnce() -> usize) -> Result<(), Error> {
+    fn check_memory_limit(&self, adds: impl FnOnce() -> usize) -> Result<(), Error> {
         let node = self.database.node();
         match self.memory.as_ref().map(|memory| memory.check(self.core.bytes() + adds())) {
             Some(Err(Exhausted::User(name, max))) => Err(Error::overloaded(format!(

@@ -50,7 +50,7 @@ impl SessionHandle {
         !self.handle.idle.has_ended() && !self.handle.is_dead()
     }
 
-    /// The error for an operation after the end. A transaction that asks for more has not requested its commit.
+    /// The error for an operation on an ended transaction. A session that sends further operations has not requested its commit.
     fn ended(&self) -> Error {
         let why = match self.database.context.transactions.find(self.txn) {
             Known::Ended(TxnOutcome::Aborted(why)) => why,
@@ -105,7 +105,7 @@ impl SessionTransaction for SessionHandle {
             let admitted = self.database.admit_session_op(&op, &context)?;
             let result = self.execute(op, &context).await;
             if let Some(admitted) = admitted {
-                self.database.note_session_op(&admitted, &result, &context);
+                self.database.finish_session_op(&admitted, &result, &context);
             }
             result
         })

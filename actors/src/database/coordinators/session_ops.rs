@@ -1,4 +1,4 @@
-//! Carries out the operations of an SQL session. [`SessionOp`] says what each one does.
+//! Executes the operations of an SQL session. [`SessionOp`] describes each one.
 
 use super::lock_ops::{self, Wanted, values_of, waiting};
 use super::ops::{self, encode_in};
@@ -10,7 +10,7 @@ use trandb_cluster::txn::{Coordinator, TxnOp};
 use trandb_cluster::{Error, KeyspaceId};
 
 /// # Errors
-/// As of [`ops::run`].
+/// See [`ops::run`].
 pub(super) async fn run(
     storage: &mut impl Storage,
     core: &mut Coordinator,

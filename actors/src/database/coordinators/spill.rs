@@ -16,13 +16,13 @@ use trandb_runtime::config::TxnConfig;
 use trandb_runtime::pool::Pool;
 use trandb_runtime::runs::RunStore;
 
-/// By default, a transaction may take one part in so many of `memory.limit`.
+/// By default, a transaction may use `memory.limit` divided by this.
 const MEMORY_SHARE: u64 = 16;
 
-/// While memory is short, a transaction that has spilled does so again at one part in so many of its threshold.
+/// While memory is short, a transaction that has spilled does so again at its threshold divided by this.
 const SHORT_SHARE: usize = 8;
 
-/// A smaller transaction does not spill for the sake of others.
+/// A smaller transaction does not spill to free memory for others.
 const SMALL_BYTES: usize = 1 << 20;
 
 /// A limit that no transaction reaches, even if it is doubled.
@@ -110,7 +110,7 @@ pub(super) struct Spiller {
     /// See [`spill_bytes`].
     pub(super) bytes_max: usize,
     merging: Option<Merging>,
-    /// The revision of the escalated locks that the leaders were told.
+    /// The revision of the escalated locks that was last sent to the leaders.
     lock_revision: u64,
 }
 
@@ -187,18 +187,18 @@ impl Spiller {
     }
 
     /// Whether a spill or a rollback has changed the escalated locks.
-    pub(super) fn has_lock_news(&self, core: &Coordinator) -> bool {
+    pub(super) fn has_lock_changes(&self, core: &Coordinator) -> bool {
         core.lock_revision() > self.lock_revision
     }
 
-    /// Tells the leaders of such a change.
+    /// Sends changed escalated locks to the leaders.
     pub(super) async fn announce_locks(
         &mut self,
         database: &Database,
         core: &Coordinator,
         request: &RequestContext,
     ) {
-        if self.has_lock_news(core) {
+        if self.has_lock_changes(core) {
             database.set_lock_spans(core.txn(), core.lock_spans(), request).await;
             self.lock_revision = core.lock_revision();
         }

@@ -1,4 +1,4 @@
-//! Carries out the operations that only SQL needs. [`SqlOp`] says what each one does.
+//! Executes the operations that only SQL needs. [`SqlOp`] describes each one.
 
 use super::lock_ops::{lock, waiting};
 use super::ops::{encode, encode_all, get_all, take_due_check_time};

@@ -27,10 +27,10 @@ const ROUND_BYTES_MAX: usize = 4 * SPILL_PAGE_BYTES;
 /// How long opening may take. Nothing renews the anchor's lease meanwhile.
 const OPEN_MAX: Duration = Duration::from_millis(TXN_STAGED_LEASE_MS * 2 / 3);
 
-/// Between two attempts to open a partition that is being split or merged, and between two questions whether the parts are installed.
+/// The pause between two attempts to open a partition that is being split or merged, and between two checks for installed parts.
 const POLL: Duration = Duration::from_millis(100);
 
-/// How long eviction has to make room for the values of pinned keyspaces.
+/// How long eviction may take to free memory for the values of pinned keyspaces.
 const EVICTION_MAX: Duration = Duration::from_secs(3);
 
 /// One step of the wait for another spilled commit.
@@ -152,7 +152,7 @@ impl Database {
         }
     }
 
-    /// Reads a transaction's spilled keys in order. A round takes no more memory than `spill_bytes`, and waits for room at its partitions.
+    /// Reads a transaction's spilled keys in order. A round uses at most `spill_bytes` of memory, and waits for capacity at its partitions.
     pub(super) fn staged_rounds<'a>(
         &'a self,
         core: &'a Coordinator,

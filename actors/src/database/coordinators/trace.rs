@@ -1,6 +1,5 @@
-//! The phases of a transaction, as spans of the request that went through them: begin, the wait for a lock, and of a
-//! commit its preparation, decision and resolution. What partitions do for a phase is a child of its span, on whatever
-//! node.
+//! Traces the phases of a transaction as spans of the current request: the begin, a lock wait, and a commit's preparation, decision and
+//! resolution. The work of partitions for a phase is a child of its span, on any node.
 
 use crate::database::RequestContext;
 use tracing::Span;
@@ -8,8 +7,8 @@ use tracing::field::display;
 use trandb_cluster::{NodeId, TxnId};
 use trandb_runtime::telemetry::{current_trace_context, span_with_parent};
 
-/// A phase's span, which ends when it is dropped, and the request as the phase's steps are to be part of it. No span for
-/// what is no part of a sampled trace, which costs one look.
+/// Returns a phase's span, which ends when it is dropped, and the request context for the phase's steps. A request outside a sampled trace
+/// gets no span, and costs only one check.
 pub(super) fn phase(
     name: &'static str,
     node: NodeId,

@@ -44,7 +44,7 @@ pub(super) enum Ended {
     Answered(Forwarded),
     /// The reply was lost, and the partitions know of the commit.
     Recovered(TxnId, Timestamp, Option<Bytes>),
-    /// It has had no effect, and never will.
+    /// The work has had no effect, and never will.
     NotExecuted,
 }
 

@@ -100,7 +100,7 @@ fn require(holds: bool, why: &str) -> Result<(), String> {
     if holds { Ok(()) } else { Err(why.to_owned()) }
 }
 
-/// What a read promises.
+/// The guarantee of a read.
 #[derive(Clone, Copy, PartialEq)]
 enum Read {
     Plain,

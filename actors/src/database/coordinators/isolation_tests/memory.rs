@@ -1,4 +1,4 @@
-//! Two partitions in memory, with the commit protocol that ships.
+//! Two partitions in memory, with the production commit protocol.
 
 use super::super::storage::Storage;
 use crate::database::Range;

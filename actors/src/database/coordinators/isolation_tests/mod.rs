@@ -1,5 +1,5 @@
-//! Runs small programs against each other on the operations, coordinator, commit protocol and partitions that ship, and compares the
-//! results with the definition of each isolation level.
+//! Runs small programs concurrently on the production operations, coordinator, commit protocol and partitions, and compares the results
+//! with the definition of each isolation level.
 //!
 //! `TRANDB_STRIDE=1` enumerates all pairs instead of a sample. `TRANDB_SCHEDULES` sets the number of random schedules.
 

@@ -32,7 +32,7 @@ pub(super) fn of_clients(version: Timestamp) -> Vec<TxnOp> {
     ops
 }
 
-/// Those, and every other kind of operation.
+/// The client operations, and every other kind of operation.
 pub(super) fn all(version: Timestamp) -> Vec<TxnOp> {
     let both = || vec![key(0), key(1)];
     let mut ops = of_clients(version);
@@ -75,7 +75,7 @@ pub(super) fn all(version: Timestamp) -> Vec<TxnOp> {
     ops
 }
 
-/// The variants of an enum, as its decoder lists them when it meets an unknown one.
+/// The variants of an enum, as its decoder lists them in the error for an unknown one.
 fn variants<T: serde::de::DeserializeOwned + std::fmt::Debug>() -> Vec<String> {
     let error = wire::generic::decode::<T>(&wire::generic::encode(&"?")).expect_err("is no variant").message;
     let (_, listed) = error.split_once("expected one of").expect("the decoder lists the variants");
