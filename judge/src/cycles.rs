@@ -1,21 +1,21 @@
-//! Cycles of transactions that each must come before the next, and their names.
+//! Finds and classifies cycles in the dependency graph of transactions.
 //!
-//! | name | what the cycle is made of |
+//! | name | edges of the cycle |
 //! |---|---|
-//! | `G0` | overwrites alone |
-//! | `G1c` | overwrites and reads of what was written |
-//! | `G-single` | besides these one read of what was overwritten |
-//! | `G-nonadjacent` | several of them, no two in a row: still no snapshot explains it |
-//! | `G2` | several of them, two in a row somewhere: write skew and its kin |
+//! | `G0` | write-write dependencies only |
+//! | `G1c` | write-write and write-read dependencies |
+//! | `G-single` | those, and one read-write anti-dependency |
+//! | `G-nonadjacent` | several anti-dependencies, no two adjacent: still impossible under snapshot isolation |
+//! | `G2` | several anti-dependencies, at least two adjacent: write skew and similar anomalies |
 //!
-//! `-realtime` behind a name says that the cycle needs the clock on the wall.
+//! The suffix `-realtime` means that the cycle depends on real-time order.
 
 use crate::Anomaly;
 use crate::graph::{Edge, EdgeKind, Graph};
 use crate::transactions::{Outcome, Run};
 
-/// How many reads of what was overwritten are tried for being the only one of a cycle, before it is called by the
-/// other name. Levels treat both alike.
+/// The number of anti-dependencies that are tested for a `G-single` cycle before the cycle is reported as `G-nonadjacent`. All levels treat
+/// both alike.
 const SINGLE_TRIES: usize = 1000;
 
 const NAMES: [[&str; 5]; 2] = [
@@ -23,8 +23,8 @@ const NAMES: [[&str; 5]; 2] = [
     ["G0-realtime", "G1c-realtime", "G-single-realtime", "G-nonadjacent-realtime", "G2-realtime"],
 ];
 
-/// The worst cycle, and the worst among those that need time if that is worse still: no level that allows these
-/// forbids the others.
+/// Returns the most severe cycle, and the most severe real-time cycle if that is worse. A level that allows these also allows all other
+/// cycles.
 pub(crate) fn anomalies<'h>(run: &Run<'h>, mut edges: Vec<Edge<'h>>) -> Vec<Anomaly> {
     let plain = worst(&edges, run.all.len());
     let vertices = add_time(run, &mut edges);
@@ -41,8 +41,8 @@ pub(crate) fn anomalies<'h>(run: &Run<'h>, mut edges: Vec<Edge<'h>>) -> Vec<Anom
         .collect()
 }
 
-/// Adds what came before what by the clock, and says how many vertices there are then. Every end is a vertex of its
-/// own on a line through time, which keeps the edges few.
+/// Adds the real-time edges and returns the new number of vertices. The end of each transaction becomes a vertex in a chain ordered by
+/// time, which keeps the number of edges small.
 fn add_time<'h>(run: &Run<'h>, edges: &mut Vec<Edge<'h>>) -> usize {
     let mut lines: Vec<(usize, usize, bool)> = Vec::new();
     for (at, transaction) in run.all.iter().enumerate() {
@@ -67,7 +67,7 @@ fn add_time<'h>(run: &Run<'h>, edges: &mut Vec<Edge<'h>>) -> usize {
     vertices
 }
 
-/// The edges of the worst cycle, and its rank among the names.
+/// Returns the most severe cycle: its index in a row of `NAMES`, and its edges.
 fn worst(edges: &[Edge<'_>], vertices: usize) -> Option<(usize, Vec<usize>)> {
     use EdgeKind::{Rw, Time, Wr, Ww};
     let of = |kinds: &[EdgeKind]| {
@@ -103,8 +103,8 @@ fn worst(edges: &[Edge<'_>], vertices: usize) -> Option<(usize, Vec<usize>)> {
     through(Rw, &of(&[Ww, Wr, Rw, Time])).map(|cycle| (4, cycle))
 }
 
-/// A cycle in which no two reads of what was overwritten follow each other. Each vertex is there twice, the second
-/// time for those who came by such a read and must not go on by another.
+/// Finds a cycle without adjacent anti-dependencies. Each vertex has a copy, which only anti-dependencies enter and no anti-dependency
+/// leaves.
 fn apart(edges: &[Edge<'_>], vertices: usize) -> Option<Vec<usize>> {
     let mut graph = Graph::new(2 * vertices);
     for (label, edge) in edges.iter().enumerate() {
@@ -128,7 +128,7 @@ fn describe(run: &Run<'_>, edges: &[Edge<'_>], cycle: &[usize]) -> String {
     let mut told = String::new();
     for label in cycle {
         let Edge { from, kind, key, .. } = edges[*label];
-        // A vertex beyond the transactions is a moment.
+        // Vertices after the last transaction are points in time.
         let Some(transaction) = run.all.get(from) else { continue };
         let why = match kind {
             EdgeKind::Ww => format!("wrote {key} before"),

@@ -2,17 +2,17 @@
 
 use std::collections::VecDeque;
 
-/// Which of two transactions must come first, and what tells.
+/// A dependency: transaction `from` must precede transaction `to`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Edge<'h> {
     pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) kind: EdgeKind,
-    /// The key that tells; empty for time.
+    /// The key that causes the dependency; empty for a real-time edge.
     pub(crate) key: &'h str,
 }
 
-/// What tells.
+/// The kind of a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EdgeKind {
     /// The second overwrote what the first wrote.
@@ -25,13 +25,13 @@ pub(crate) enum EdgeKind {
     Time,
 }
 
-/// A graph of vertices from 0 on, whose edges carry labels.
+/// A graph with labelled edges, whose vertices are numbered from 0.
 pub(crate) struct Graph {
     out: Vec<Vec<(usize, usize)>>,
 }
 
 impl Graph {
-    /// Without edges yet.
+    /// Creates a graph without edges.
     pub(crate) fn new(vertices: usize) -> Self {
         Self { out: vec![Vec::new(); vertices] }
     }
@@ -41,7 +41,7 @@ impl Graph {
         self.out[from].push((to, label));
     }
 
-    /// The strongly connected component of each vertex: two vertices are on a circle together if theirs is the same.
+    /// Returns the strongly connected component of each vertex. Two vertices share a cycle if they are in the same component.
     /// R. Tarjan's algorithm (1972), without recursion.
     pub(crate) fn components(&self) -> Vec<usize> {
         const NEVER: usize = usize::MAX;

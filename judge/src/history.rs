@@ -1,15 +1,14 @@
-//! The file format: one JSON object a line, as the checkers of the Jepsen family read it.
+//! The history file format: one JSON object per line, as read by Jepsen's checkers.
 //!
 //! ```text
 //! {"type":"invoke","f":"txn","process":0,"time":1200,"value":[["r","x",null],["append","y",4]]}
 //! {"type":"ok","f":"txn","process":0,"time":5300,"value":[["r","x",[1,2]],["append","y",4]]}
 //! ```
 //!
-//! Each line begins or ends a transaction of a process, which has one at a time. `ok` means committed, `fail` surely
-//! not, `info` that nobody knows. A key is a string or an integer. `["append",key,n]` adds to a list, `["w",key,n]`
-//! overwrites a register, `["r",key,…]` shows a list, a register's number, or `null` for an absent key; before its end
-//! a transaction has `null` for everything. Numbers are never written twice to one key. `time` is in nanoseconds and
-//! informs people alone: what came before what is the order of the lines.
+//! Each line begins or ends a transaction of a process, which runs one at a time. `ok` means committed, `fail` not committed, and `info` an
+//! unknown outcome. A key is a string or an integer. `["append",key,n]` appends to a list, `["w",key,n]` overwrites a register, and
+//! `["r",key,…]` returns a list, a register's number, or `null` for an absent key. In an `invoke` line, all reads are `null`. No number is
+//! written twice to one key. `time` is in nanoseconds and only informational: the order of the lines defines real-time order.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::BTreeSet;
@@ -29,10 +28,10 @@ pub enum Micro {
     Read(String, Seen),
 }
 
-/// What a read showed.
+/// The result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Seen {
-    /// An absent key; nothing yet, as a transaction begins.
+    /// The key is absent, or the transaction has only been invoked.
     Nothing,
     /// A list.
     List(Vec<i64>),
@@ -41,7 +40,7 @@ pub enum Seen {
 }
 
 impl Seen {
-    /// All numbers in it.
+    /// The numbers that were read.
     pub fn numbers(&self) -> &[i64] {
         match self {
             Self::Nothing => &[],
@@ -52,7 +51,7 @@ impl Seen {
 }
 
 impl Micro {
-    /// The key it is about.
+    /// The key that the step accesses.
     pub fn key(&self) -> &str {
         match self {
             Self::Append(key, _) | Self::Write(key, _) | Self::Read(key, _) => key,
@@ -60,40 +59,40 @@ impl Micro {
     }
 }
 
-/// What a line says of its transaction.
+/// The kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It begins.
+    /// The transaction begins.
     Invoke,
-    /// It is committed.
+    /// The transaction has committed.
     Ok,
-    /// It did nothing and never will.
+    /// The transaction had no effect and never will.
     Fail,
-    /// Nobody knows whether it is, or will be, committed.
+    /// The outcome is unknown: the transaction may have committed, or may still commit.
     Info,
 }
 
-/// A line.
+/// One line of a history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// What it says.
+    /// Whether the transaction begins, or how it ends.
     #[serde(rename = "type")]
     pub kind: Kind,
-    /// What is done: `txn`, always. Lines about other things are passed over.
+    /// The function, always `txn`. Lines with other functions are skipped.
     #[serde(default = "txn")]
     pub f: String,
-    /// Who does it.
+    /// The process that runs the transaction.
     pub process: u64,
-    /// When, in nanoseconds since some beginning.
+    /// Nanoseconds since an arbitrary origin.
     #[serde(default)]
     pub time: u64,
-    /// The steps, in their order.
+    /// The transaction's steps, in order.
     pub value: Vec<Micro>,
 }
 
 impl Event {
-    /// A line about a transaction.
+    /// Creates a transaction event.
     pub fn new(kind: Kind, process: u64, time: u64, value: Vec<Micro>) -> Self {
         Self { kind, f: txn(), process, time, value }
     }
@@ -103,32 +102,32 @@ fn txn() -> String {
     "txn".to_owned()
 }
 
-/// Why a file is no history.
+/// An error in reading a history file.
 #[derive(Debug, thiserror::Error)]
 pub enum Malformed {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("cannot read the history: {0}")]
     Io(#[from] io::Error),
-    /// A line of it means nothing, and why.
+    /// A line is invalid.
     #[error("line {line}: {why}")]
     Line {
-        /// Which, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// The reason.
         why: String,
     },
 }
 
-/// All lines of a run, in the order in which they happened.
+/// All events of a run, in real-time order.
 #[derive(Debug, Default, Clone)]
 pub struct History {
     events: Vec<Event>,
-    /// Processes with a transaction under way.
+    /// Processes with a transaction in progress.
     busy: BTreeSet<u64>,
 }
 
 impl History {
-    /// Adds what has just happened. A process that begins must have nothing under way, one that ends must.
+    /// Appends an event. Fails if a process begins a transaction while it has one in progress, or ends one while it has none.
     pub fn push(&mut self, event: Event) -> Result<(), String> {
         let known = match event.kind {
             Kind::Invoke => self.busy.insert(event.process),
@@ -142,12 +141,12 @@ impl History {
         Ok(())
     }
 
-    /// The lines so far.
+    /// The events so far.
     pub fn events(&self) -> &[Event] {
         &self.events
     }
 
-    /// Reads a file of lines. Empty ones, and those about anything but transactions, are passed over.
+    /// Reads a history file. Empty lines and lines that are not about transactions are skipped.
     pub fn read(mut from: impl BufRead) -> Result<Self, Malformed> {
         let (mut history, mut text) = (Self::default(), String::new());
         for line in 1.. {
@@ -174,7 +173,7 @@ impl History {
         Ok(history)
     }
 
-    /// Writes the lines.
+    /// Writes the events, one per line.
     pub fn write(&self, mut to: impl Write) -> io::Result<()> {
         for event in &self.events {
             serde_json::to_writer(&mut to, event)?;
@@ -184,7 +183,7 @@ impl History {
     }
 }
 
-/// `[what, key, value]`, as it stands in a line.
+/// The serialized form of a step: `[operation, key, value]`.
 #[derive(Serialize, Deserialize)]
 struct Triple(String, Key, Option<Value>);
 

@@ -1,31 +1,31 @@
-//! Which anomalies a level forbids.
+//! Isolation levels and the anomalies that they forbid.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// What a history is held to.
+/// The isolation level against which a history is checked.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
-    /// Nothing uncommitted is seen (Adya's PL-2).
+    /// No uncommitted data is read (Adya's PL-2).
     ReadCommitted,
-    /// Strong snapshot isolation: as snapshot isolation, and a snapshot holds all that was committed before it.
+    /// Strong snapshot isolation: snapshot isolation in which a snapshot includes all earlier commits.
     Snapshot,
-    /// As if transactions ran one after the other, in whatever order (PL-3).
+    /// Equivalent to some serial order of the transactions (PL-3).
     Serializable,
-    /// As if they did in an order that real time agrees with (PL-SS). For single-key transactions: linearizable.
+    /// Equivalent to a serial order that is consistent with real time (PL-SS). For single-key transactions, this is linearizability.
     #[default]
     StrictSerializable,
 }
 
-/// A history with one of these is broken whatever it promises: no order of versions explains it.
+/// Anomalies that every level forbids, because no version order explains them.
 const ALWAYS: [&str; 6] = ["duplicate", "garbage", "incompatible-order", "cyclic-versions", "G0", "G1a"];
 
 impl Level {
-    /// All of them, the weakest first.
+    /// All levels, the weakest first.
     pub const ALL: [Self; 4] =
         [Self::ReadCommitted, Self::Snapshot, Self::Serializable, Self::StrictSerializable];
 
-    /// Its name on a command line.
+    /// The level's name on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Self::ReadCommitted => "read_committed",
@@ -35,7 +35,7 @@ impl Level {
         }
     }
 
-    /// Whether a history of this level is free of that anomaly.
+    /// Whether this level forbids the named anomaly.
     pub fn forbids(self, name: &str) -> bool {
         let (plain, realtime) = match name.strip_suffix("-realtime") {
             Some(plain) => (plain, true),

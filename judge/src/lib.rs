@@ -1,15 +1,14 @@
-//! Judges of recorded histories: what clients asked of a database and what they were told, and whether a database that
-//! keeps its promises could have told them so.
+//! Checks recorded histories of client requests and responses for isolation anomalies.
 //!
-//! Nothing here knows how TranDB works. A judge reads a [`History`] and names the anomalies in it; which of them a
-//! history may show is a matter of its [`Level`]. Three steps lead there:
+//! The crate is independent of TranDB. A [`Recorder`] builds a [`History`], whose format `history.rs` describes; read that module first.
+//! [`anomalies`] lists the anomalies of a history, and [`judge`] only those that a [`Level`] forbids. The check has three steps:
 //!
-//! 1. what a single read gives away: values nobody wrote, of a transaction that was refused, or of the middle of one;
-//! 2. the order of each key's versions, as far as the reads tell it;
-//! 3. a graph of who must come before whom, in which a cycle is an anomaly, named after the kinds of its edges.
+//! 1. Check each read for values that were never written, were written by an aborted transaction, or are intermediate.
+//! 2. Infer the version order of each key, as far as the reads determine it.
+//! 3. Build the dependency graph of the transactions. Each cycle is an anomaly, classified by the kinds of its edges.
 //!
-//! After A. Adya, "Weak Consistency" (1999), and K. Kingsbury, P. Alvaro, "Elle: Inferring Isolation Anomalies from
-//! Experimental Observations" (VLDB 2020), whose file format histories share.
+//! Based on A. Adya, "Weak Consistency" (1999), and K. Kingsbury, P. Alvaro, "Elle: Inferring Isolation Anomalies from Experimental
+//! Observations" (VLDB 2020). Histories use Elle's file format.
 
 #![warn(missing_docs)]
 
@@ -31,13 +30,13 @@ pub use recorder::Recorder;
 
 use std::fmt;
 
-/// One thing in a history that should not be there.
+/// An anomaly found in a history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Anomaly {
-    /// Its name in the literature: `G0`, `G1a`, `G-single`, `lost-update`, with `-realtime` behind it where only the
-    /// clock on the wall shows it.
+    /// Its name in the literature, such as `G0`, `G1a`, `G-single` or `lost-update`. The suffix `-realtime` means that it depends on
+    /// real-time order.
     pub name: &'static str,
-    /// Which transactions, and why.
+    /// The transactions involved, and an explanation.
     pub message: String,
 }
 
@@ -47,12 +46,11 @@ impl fmt::Display for Anomaly {
     }
 }
 
-/// All anomalies that are found in a history, one example of each kind of cycle, whether or not a level allows them.
-/// A cycle that says no more than a worse one that was found is left out.
+/// Returns the anomalies of a history, with one example per kind of cycle, regardless of isolation level. A cycle is omitted if it adds
+/// nothing to a more severe one.
 ///
-/// Where transactions write registers without having read them, the order of versions is not wholly known: such a
-/// history may hold anomalies that nobody can see. Lists hide nothing, if somebody reads all of them at the end, nor do
-/// registers that are read before they are written.
+/// Blind writes to registers leave the version order partly unknown, so such a history may contain undetectable anomalies. Detection is
+/// complete for lists that are all read at the end, and for registers that are read before they are written.
 pub fn anomalies(history: &History) -> Vec<Anomaly> {
     let run = transactions::Run::of(history);
     let mut found = seen::anomalies(&run);
@@ -63,7 +61,7 @@ pub fn anomalies(history: &History) -> Vec<Anomaly> {
     found
 }
 
-/// The anomalies of a history that a level forbids; empty if the history is one of it, as far as can be seen.
+/// Returns the anomalies that `level` forbids. The result is empty if no violation is detectable.
 pub fn judge(history: &History, level: Level) -> Vec<Anomaly> {
     anomalies(history).into_iter().filter(|anomaly| level.forbids(anomaly.name)).collect()
 }

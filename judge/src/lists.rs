@@ -1,23 +1,23 @@
-//! Lists kept as the values of keys, and random transactions over them.
+//! Lists stored as values, and random transactions over them.
 
 use crate::history::{Micro, Seen};
 
-/// Steps of a transaction, at most.
+/// The maximum number of steps in a transaction.
 const STEPS_MAX: usize = 4;
 
-/// What transactions on lists do. A few keys are in use at a time, so that clients get into each other's way; each is
-/// left for a new one before its list grows long, since every read of it shows all.
+/// Generates list-append transactions. Only a few keys are in use at a time, so that clients conflict. A key is replaced before its list
+/// grows long, because every read returns the whole list.
 #[derive(Debug)]
 pub struct Lists {
     prefix: String,
-    /// How many numbers have been added to each key; those in use come last.
+    /// The number of appends to each key. The keys in use are the last ones.
     added: Vec<i64>,
     in_use: usize,
     length_max: i64,
 }
 
 impl Lists {
-    /// Keys begin with `prefix`, `in_use` at a time, for up to `length_max` numbers each.
+    /// Creates a generator whose keys begin with `prefix`. It uses `in_use` keys at a time, each for up to `length_max` appends.
     pub fn new(prefix: impl Into<String>, in_use: usize, length_max: i64) -> Self {
         Self { prefix: prefix.into(), added: vec![0; in_use], in_use, length_max }
     }
@@ -46,7 +46,7 @@ impl Lists {
         Micro::Append(key, number)
     }
 
-    /// Transactions that read every list there has been, a few at a time: what nobody sees nobody can judge.
+    /// Returns transactions that read every list ever used, a few lists each. Appends that are never read cannot be checked.
     pub fn all(&self) -> Vec<Vec<Micro>> {
         let reads: Vec<Micro> =
             (0..self.added.len()).map(|at| Micro::Read(self.key(at), Seen::Nothing)).collect();
@@ -54,16 +54,16 @@ impl Lists {
     }
 }
 
-/// A list as a value.
+/// Encodes a list as a value.
 pub fn list_to_value(list: &[i64]) -> String {
     let numbers: Vec<String> = list.iter().map(i64::to_string).collect();
     numbers.join(",")
 }
 
-/// A value as the list it is.
+/// Decodes a value as a list.
 ///
 /// # Errors
-/// If it is none.
+/// If the value is not a comma-separated list of integers.
 pub fn list_from_value(value: &[u8]) -> Result<Vec<i64>, String> {
     let text = String::from_utf8_lossy(value);
     let numbers: Result<Vec<i64>, _> = text.split(',').map(str::parse).collect();

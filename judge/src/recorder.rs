@@ -1,23 +1,23 @@
-//! Writing a history down while it happens.
+//! Records a history while clients run.
 
 use crate::history::{Event, History, Kind, Micro, Seen};
 use std::collections::BTreeMap;
 
-/// What clients do, noted line by line. A client whose transaction ended in the unknown goes on as another process, for
-/// the old one may still be at it.
+/// Records the transactions of clients. After an unknown outcome a client continues as a new process, because the old transaction may still
+/// be running.
 #[derive(Debug, Default)]
 pub struct Recorder {
     history: History,
-    /// What each client goes by now.
+    /// The current process number of each client.
     names: BTreeMap<usize, u64>,
     processes: u64,
 }
 
 impl Recorder {
-    /// Notes that a client's transaction begins: its steps with nothing read yet. Times are in nanoseconds.
+    /// Records that a client begins a transaction, without read results. Times are in nanoseconds.
     ///
     /// # Panics
-    /// If its last one has not ended.
+    /// If the client's previous transaction has not ended.
     pub fn begin(&mut self, client: usize, time: u64, steps: &[Micro]) {
         let process = *self.names.entry(client).or_insert_with(|| {
             self.processes += 1;
@@ -26,7 +26,7 @@ impl Recorder {
         self.push(Event::new(Kind::Invoke, process, time, blank(steps)));
     }
 
-    /// Notes that it is committed, and what it read.
+    /// Records that the client's transaction has committed, with its read results.
     ///
     /// # Panics
     /// If it has not begun.
@@ -34,7 +34,7 @@ impl Recorder {
         self.push(Event::new(Kind::Ok, self.names[&client], time, steps));
     }
 
-    /// Notes that it surely did nothing and never will.
+    /// Records that the client's transaction had no effect and never will.
     ///
     /// # Panics
     /// If it has not begun.
@@ -42,7 +42,7 @@ impl Recorder {
         self.push(Event::new(Kind::Fail, self.names[&client], time, blank(steps)));
     }
 
-    /// Notes that nobody knows what became of it.
+    /// Records that the outcome of the client's transaction is unknown.
     ///
     /// # Panics
     /// If it has not begun.
@@ -51,7 +51,7 @@ impl Recorder {
         self.push(Event::new(Kind::Info, process, time, blank(steps)));
     }
 
-    /// All so far.
+    /// The history so far.
     pub fn history(&self) -> &History {
         &self.history
     }
@@ -61,7 +61,7 @@ impl Recorder {
     }
 }
 
-/// What was read before the end is nobody's business: it may never have been so.
+/// Clears the read results, which are only reliable once a transaction has committed.
 fn blank(steps: &[Micro]) -> Vec<Micro> {
     let blank = |step: &Micro| match step {
         Micro::Read(key, _) => Micro::Read(key.clone(), Seen::Nothing),

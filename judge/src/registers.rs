@@ -1,20 +1,19 @@
-//! Registers that single-step transactions write and read: whether they are linearizable, decided exactly even where
-//! writes overwrite what they never read.
+//! Checks the linearizability of registers that only single-step transactions access. The check is exact even with blind writes.
 //!
-//! A number and the reads that saw it are a cluster. From its first end to its last beginning the register held that
-//! number for sure, if that is the right way round (a forward zone); else it did for some moment between the two (a
-//! backward zone). A register is linearizable exactly if no two forward zones overlap and no backward zone lies within
-//! a forward one (P. Gibbons, E. Korach, "Testing Shared Memories", SIAM J. Comput. 26(4), 1997).
+//! The write of a number and the reads that returned it form a cluster. If the cluster's first end precedes its last beginning, the
+//! register held the number throughout that interval (a forward zone). Otherwise it held it at some point between the two (a backward
+//! zone). A register is linearizable if and only if no two forward zones overlap and no backward zone lies within a forward zone (P.
+//! Gibbons, E. Korach, "Testing Shared Memories", SIAM J. Comput. 26(4), 1997).
 
 use crate::Anomaly;
 use crate::history::{Micro, Seen};
 use crate::transactions::{Outcome, Run};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of a register, `None` being the absent key.
+/// The value of a register; `None` if the key is absent.
 type Number = Option<i64>;
 
-/// When the writes and reads of a number began and ended, by lines of the history.
+/// The first end and the last beginning among the writes and reads of a number, as line indexes in the history.
 #[derive(Debug)]
 struct Zone {
     number: Number,
@@ -28,7 +27,7 @@ impl Zone {
     }
 }
 
-/// Keys that are no linearizable registers, among those that only single-step transactions touch.
+/// Reports the registers that are not linearizable, among the keys that only single-step transactions access.
 pub(crate) fn anomalies(run: &Run<'_>) -> Vec<Anomaly> {
     let mut touched: BTreeMap<&str, bool> = BTreeMap::new();
     for transaction in run.all.iter().filter(|transaction| transaction.outcome != Outcome::Failed) {
@@ -60,9 +59,9 @@ pub(crate) fn anomalies(run: &Run<'_>) -> Vec<Anomaly> {
     clusters.into_iter().filter_map(|(key, zones)| conflict(key, zones.into_values())).collect()
 }
 
-/// Two numbers that cannot both have been there.
+/// Finds two numbers whose zones conflict.
 fn conflict(key: &str, zones: impl Iterator<Item = Zone>) -> Option<Anomaly> {
-    // What never ended is an unknown write that nobody saw: it may not have been done.
+    // A zone without an end is a write with an unknown outcome that was never read. It may have had no effect.
     let (mut forward, backward): (Vec<Zone>, Vec<Zone>) =
         zones.filter(|zone| zone.first_end != usize::MAX).partition(Zone::forward);
     forward.sort_by_key(|zone| zone.first_end);
@@ -82,7 +81,7 @@ fn conflict(key: &str, zones: impl Iterator<Item = Zone>) -> Option<Anomaly> {
             return Some(anomaly(&pair[0], &pair[1]));
         }
     }
-    // Forward zones are apart by now: the only one that may hold a backward zone is the last to begin before it.
+    // The forward zones are disjoint, so only the last one that begins before a backward zone can contain it.
     backward.iter().find_map(|zone| {
         let before = forward.partition_point(|forward| forward.first_end < zone.last_begin);
         let around = &forward[before.checked_sub(1)?];

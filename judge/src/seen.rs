@@ -1,12 +1,12 @@
-//! Anomalies that a single transaction's reads give away.
+//! Anomalies that are evident from the reads of a single transaction.
 
 use crate::Anomaly;
 use crate::history::{Micro, Seen};
 use crate::transactions::{Outcome, Run, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Numbers nobody wrote, written twice, of transactions that were refused (G1a) or of the middle of one (G1b), and
-/// transactions that contradict themselves.
+/// Reports numbers that were never written or written twice, aborted reads (G1a), intermediate reads (G1b), and internally inconsistent
+/// transactions.
 pub(crate) fn anomalies(run: &Run<'_>) -> Vec<Anomaly> {
     let mut found = Vec::new();
     for ((key, number), at) in &run.rewritten {
@@ -37,7 +37,7 @@ fn of_read(run: &Run<'_>, at: usize, key: &str, seen: &Seen) -> Vec<Anomaly> {
         };
         found.push(Anomaly { name, message: format!("{number} of {key}, as shown by {reader}") });
     }
-    // The last number of a list is the newest version; those before it may well be from the middle of a transaction.
+    // Only the last number of a list identifies the version. Earlier numbers may legitimately be intermediate writes.
     if let Some(number) = seen.numbers().last()
         && let Some((writer, false)) = run.writers.get(&(key, *number))
         && *writer != at
@@ -48,9 +48,9 @@ fn of_read(run: &Run<'_>, at: usize, key: &str, seen: &Seen) -> Vec<Anomaly> {
     found
 }
 
-/// Whether its later reads fit what it read and wrote before.
+/// Reports a read that is inconsistent with the transaction's earlier reads and writes.
 fn contradiction(transaction: &Transaction<'_>) -> Option<Anomaly> {
-    /// What a key holds as far as the transaction knows: a whole value, or just the end of a list.
+    /// The transaction's knowledge of a key: the whole value, or only a suffix of a list.
     enum Known {
         Whole(Seen),
         End(Vec<i64>),

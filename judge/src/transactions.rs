@@ -1,11 +1,11 @@
-//! The transactions of a history, each with what it wrote and read of others.
+//! The transactions of a history, with their writes and their reads of other transactions' writes.
 
 use crate::history::{History, Kind, Micro, Seen};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 
-/// What became of one.
+/// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Committed,
@@ -13,24 +13,24 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
-/// A number somebody wrote to a key.
+/// A key and a number that was written to it.
 pub(crate) type Version<'h> = (&'h str, i64);
 
 /// One transaction.
 #[derive(Debug)]
 pub(crate) struct Transaction<'h> {
     pub(crate) process: u64,
-    /// Its lines, from 0; the last of it is missing where it never ended.
+    /// The zero-based lines of its beginning and end. `ended` is `None` if the outcome is unknown.
     pub(crate) began: usize,
     pub(crate) ended: Option<usize>,
     pub(crate) outcome: Outcome,
-    /// Whether it was surely done: somebody was told, or saw something of it.
+    /// Whether it certainly committed: the commit was acknowledged, or a committed transaction read one of its writes.
     pub(crate) done: bool,
     pub(crate) steps: &'h [Micro],
 }
 
 impl<'h> Transaction<'h> {
-    /// What each key held for it without what it wrote to that itself, for each read that tells, in their order.
+    /// Returns its reads in order, with its own appends removed. Reads of a register that it has overwritten are omitted.
     pub(crate) fn reads(&self) -> Vec<(&'h str, Cow<'h, Seen>)> {
         let (mut reads, mut written): (Vec<_>, BTreeMap<&str, Own<'_>>) = Default::default();
         for step in self.steps {
@@ -52,7 +52,7 @@ impl<'h> Transaction<'h> {
         reads
     }
 
-    /// What it left in each register.
+    /// The last number that it wrote to each register.
     pub(crate) fn registers(&self) -> BTreeMap<&'h str, i64> {
         let writes = self.steps.iter().filter_map(|step| match step {
             Micro::Write(key, number) => Some((key.as_str(), *number)),
@@ -61,7 +61,7 @@ impl<'h> Transaction<'h> {
         writes.collect()
     }
 
-    /// The last that it added to each list.
+    /// The last number that it appended to each list.
     pub(crate) fn appends(&self) -> BTreeMap<&'h str, i64> {
         let appends = self.steps.iter().filter_map(|step| match step {
             Micro::Append(key, number) => Some((key.as_str(), *number)),
@@ -71,13 +71,13 @@ impl<'h> Transaction<'h> {
     }
 }
 
-/// What a transaction did to a key before it read it.
+/// A transaction's own writes to a key before a read of that key.
 enum Own<'h> {
     Appended(Vec<&'h i64>),
     Overwritten,
 }
 
-/// What was there before that: a list ends in what the transaction added itself.
+/// Returns the value before the transaction's own writes, if the read reveals it. Its own appends are a suffix of the list.
 fn before<'h>(seen: &'h Seen, own: Option<&Own<'_>>) -> Option<Cow<'h, Seen>> {
     match (seen, own) {
         (_, None) => Some(Cow::Borrowed(seen)),
@@ -97,12 +97,12 @@ impl fmt::Display for Transaction<'_> {
     }
 }
 
-/// All transactions of a history, and who wrote what.
+/// All transactions of a history, and the writer of each version.
 pub(crate) struct Run<'h> {
     pub(crate) all: Vec<Transaction<'h>>,
     /// The transaction that wrote a number, and whether that was the last one it wrote to that key.
     pub(crate) writers: HashMap<Version<'h>, (usize, bool)>,
-    /// Numbers that were written to a key twice: nothing can be told from reading them.
+    /// Numbers that were written to a key twice. Nothing can be inferred from reading them.
     pub(crate) rewritten: Vec<(Version<'h>, usize)>,
 }
 
@@ -130,10 +130,10 @@ impl<'h> Run<'h> {
             };
             if let Some(at) = under_way.remove(&event.process) {
                 let ended = &mut all[at];
-                // The end of one whose fate is unknown says nothing about when it was, or will be, done.
+                // If the outcome is unknown, the end line does not bound the time at which the transaction takes effect.
                 ended.ended = (outcome != Outcome::Unknown).then_some(line);
                 ended.outcome = outcome;
-                // What failed may say less at its end than it set out to do.
+                // The end line of a transaction that did not commit may omit its steps.
                 if outcome == Outcome::Committed || !event.value.is_empty() {
                     ended.steps = &event.value;
                 }
@@ -179,7 +179,7 @@ impl<'h> Run<'h> {
         }
     }
 
-    /// Those that somebody was told are committed.
+    /// The transactions whose commit was acknowledged.
     pub(crate) fn committed(&self) -> impl Iterator<Item = (usize, &Transaction<'h>)> {
         self.all.iter().enumerate().filter(|(_, transaction)| transaction.outcome == Outcome::Committed)
     }

@@ -1,7 +1,7 @@
-//! In which order the versions of each key came, as far as the reads tell, and what follows for transactions.
+//! Infers the version order of each key from the reads, and derives the dependencies between transactions.
 //!
-//! A list shows all its versions at once: the longest one that was read orders all before it, and what was added and
-//! not read by then comes later. A register tells of an order only where a transaction read before it wrote.
+//! A list reveals all its versions: the longest list that was read orders the appends in it, and all other appends come later. A register
+//! reveals an order only if a transaction read it before writing it.
 
 use crate::Anomaly;
 use crate::graph::{Edge, EdgeKind};
@@ -9,7 +9,7 @@ use crate::history::{Micro, Seen};
 use crate::transactions::{Outcome, Run};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Edges between transactions, by their place in the run, and what is wrong with the versions themselves.
+/// Returns the dependencies between transactions, identified by their index in the run, and the anomalies of the version order.
 pub(crate) fn edges<'h>(run: &Run<'h>) -> (Vec<Edge<'h>>, Vec<Anomaly>) {
     let mut out = Out { run, edges: Vec::new(), anomalies: Vec::new() };
     out.lists();
@@ -37,8 +37,8 @@ impl<'h> Out<'_, 'h> {
 
     fn lists(&mut self) {
         let run = self.run;
-        // By list: all that was ever seen of it, what it was for a transaction that had not added to it yet, and the
-        // last numbers surely added.
+        // For each list: every read result, the results without the reader's own appends, and the last append of each transaction that
+        // certainly committed.
         let mut seen: BTreeMap<&str, Vec<(usize, &[i64])>> = BTreeMap::new();
         let mut reads: BTreeMap<&str, Vec<(usize, Vec<i64>)>> = BTreeMap::new();
         let mut added: BTreeMap<&str, Vec<(usize, i64)>> = BTreeMap::new();
@@ -73,7 +73,7 @@ impl<'h> Out<'_, 'h> {
         }
     }
 
-    /// The longest of these lists, if all others are beginnings of it.
+    /// Returns the longest of these lists if all others are prefixes of it. Otherwise records an anomaly.
     fn longest<'s>(&mut self, key: &str, seen: &[(usize, &'s [i64])]) -> Option<&'s [i64]> {
         let Some((longest_reader, longest)) = seen.iter().max_by_key(|(_, list)| list.len()) else {
             return Some(&[]);
@@ -88,7 +88,7 @@ impl<'h> Out<'_, 'h> {
     }
 
     fn list(&mut self, key: &'h str, longest: &[i64], reads: &[(usize, Vec<i64>)], added: &[(usize, i64)]) {
-        // Only the last number that a transaction added ends a version that others may see.
+        // Only a transaction's last append produces a version that other transactions may see.
         let writers: Vec<Option<usize>> = longest.iter().map(|number| self.writer(key, *number)).collect();
         let mut versions: Vec<(usize, usize)> = Vec::new();
         for (position, writer) in writers.iter().enumerate() {
@@ -109,7 +109,7 @@ impl<'h> Out<'_, 'h> {
             }
         }
         for (reader, list) in reads {
-            // A version counts as seen whole; the middle of one is an anomaly of its own.
+            // Only complete versions count. An intermediate read is a separate anomaly.
             let seen = versions.partition_point(|(_, end)| *end <= list.len());
             if let Some((writer, _)) = seen.checked_sub(1).map(|last| versions[last]) {
                 self.edge(writer, *reader, EdgeKind::Wr, key);
@@ -129,12 +129,12 @@ impl<'h> Out<'_, 'h> {
         let run = self.run;
         let keys: BTreeSet<&str> =
             run.all.iter().flat_map(|transaction| transaction.registers().into_keys()).collect();
-        // Versions of a key that come right after another, `None` being the absent key, with who wrote them.
+        // The direct successors of each version of a key. `None` stands for the absent key.
         let mut next: BTreeMap<(&str, Option<i64>), BTreeSet<i64>> = BTreeMap::new();
         let mut after_nothing: BTreeMap<&str, BTreeSet<i64>> = BTreeMap::new();
         let mut readers: Vec<(usize, &str, Option<i64>)> = Vec::new();
         for (at, transaction) in run.all.iter().enumerate().filter(|(_, transaction)| transaction.done) {
-            // What it read is not known where nobody was told.
+            // The reads of a transaction are only known if its commit was acknowledged.
             let mut reads = BTreeMap::new();
             if transaction.outcome == Outcome::Committed {
                 for (key, seen) in transaction.reads() {
@@ -182,7 +182,7 @@ impl<'h> Out<'_, 'h> {
         self.anomalies.extend(circles(&next));
     }
 
-    /// Two committed transactions that overwrote the same version: one did not notice the other.
+    /// Reports lost updates: two committed transactions that read and overwrote the same version.
     fn branches(&mut self, next: &BTreeMap<(&str, Option<i64>), BTreeSet<i64>>) {
         for ((key, before), numbers) in next {
             let writers: BTreeSet<usize> =
@@ -196,7 +196,7 @@ impl<'h> Out<'_, 'h> {
     }
 }
 
-/// Versions that come after themselves.
+/// Reports keys whose version order has a cycle.
 fn circles(next: &BTreeMap<(&str, Option<i64>), BTreeSet<i64>>) -> Vec<Anomaly> {
     let mut waiting: BTreeMap<(&str, i64), usize> = BTreeMap::new();
     for ((key, before), numbers) in next {

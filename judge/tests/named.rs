@@ -1,9 +1,9 @@
-//! Each anomaly by name, in the smallest history that shows it, and which levels allow it.
+//! The smallest history that shows each anomaly, and the levels that allow it.
 
 use trandb_judge::{History, Level, anomalies, judge};
 
-/// A history from lines like `1 ok r x 1,2; append y 3`: a process, how its transaction ends, and its steps. All begin
-/// before the first ends, unless a line `-` separates them.
+/// Parses lines like `1 ok r x 1,2; append y 3`: a process, the outcome of its transaction, and the steps. Transactions are concurrent
+/// unless a line `-` separates them.
 fn history(text: &str) -> History {
     let mut lines = Vec::new();
     for group in text.split("\n-\n") {
@@ -36,7 +36,7 @@ fn step(text: &str) -> String {
     }
 }
 
-/// The names of what is found, and the strongest levels of which the history still is.
+/// Returns the names of the history's anomalies, and the levels that it satisfies.
 fn found(text: &str) -> (Vec<&'static str>, Vec<&'static str>) {
     let history = history(text);
     let names = anomalies(&history).into_iter().map(|anomaly| anomaly.name).collect();
@@ -98,7 +98,7 @@ fn numbers_out_of_nowhere_and_twice() {
 #[test]
 fn lost_update() {
     check("0 ok r x; w x 1\n1 ok r x; w x 2", &["lost-update", "G2"], &ALL[..1]);
-    // The first one's number is gone for a reader that came later.
+    // A later reader does not see the first append.
     check(
         "0 ok append x 1\n-\n1 ok append x 2\n-\n2 ok r x 2,",
         &["G0-realtime"],
@@ -138,7 +138,7 @@ fn a_read_from_the_past() {
 
 #[test]
 fn registers_of_single_steps() {
-    // Neither overwrote what it had read, and yet time tells.
+    // Both writes are blind, but real time orders them.
     check("0 ok w x 1\n-\n1 ok w x 2\n-\n2 ok r x 1", &["not-linearizable"], &ALL[..3]);
     check("0 ok w x 1\n1 ok w x 2\n-\n2 ok r x 1\n-\n3 ok r x 2", &["not-linearizable"], &ALL[..3]);
     check("0 ok w x 1\n1 ok w x 2\n-\n2 ok r x 2\n-\n3 ok r x 2", &[], &ALL);

@@ -1,4 +1,4 @@
-//! The wall clock's door: simulated time since a fixed day, and how wrong a machine has it.
+//! The simulated wall clock: simulated time since a fixed date, plus each machine's offset.
 
 use crate::plan::Plan;
 use std::sync::Arc;
@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use trandb_runtime::clock::Clock;
 
-/// Where every simulation begins, in milliseconds since the Unix epoch: a round number, the same for all runs.
+/// The start time of every simulation, in milliseconds since the Unix epoch.
 pub const BEGIN_MS: u64 = 1_800_000_000_000;
 
-/// A simulated machine's wall clock. Clones are the same clock.
+/// A simulated machine's wall clock. Clones share their state.
 #[derive(Debug, Default, Clone)]
 pub struct SimClock {
     ahead_ms: Arc<AtomicI64>,
@@ -34,7 +34,7 @@ impl Clock for SimClock {
     }
 }
 
-/// How far the plan's clocks can mislead a correct cluster about elapsed time. None if a wrong clock need not be in the minority.
+/// The maximum error in elapsed time that the plan's clocks can cause in a correct cluster. `None` if wrong clocks may be a majority.
 pub fn error_max(plan: &Plan) -> Option<Duration> {
     let spread = plan.clocks_ms.iter().max()? - plan.clocks_ms.iter().min()?;
     let mut error = Duration::from_millis(spread.unsigned_abs());
@@ -44,7 +44,7 @@ pub fn error_max(plan: &Plan) -> Option<Duration> {
         match planned.fault.name {
             "clock-jump" | "clock-step" if !keeps_majority => return None,
             "clock-drift" => error += lasts / 16,
-            // A simulated pause moves the node's monotonic clock ahead for good, by a little more than a lease at least.
+            // A simulated pause permanently advances the node's monotonic clock, by at least slightly more than a lease.
             "pause" => error += lasts.max(Duration::from_secs(2)),
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! The hosts of a simulation, and the orders that only someone outside of it can carry out.
+//! The hosts of a simulation, and the operations on them that must run outside of simulated hosts.
 
 use crate::clock;
 use crate::host::{Host, NATIVE_PORT, PeerPorts};
@@ -18,13 +18,13 @@ use tokio::sync::oneshot;
 use trandb_client::{Client, Error, KeyspaceRequest, NewKeyspace, NodeId};
 use turmoil::Sim;
 
-/// Bytes are cut into segments of this many writes at the most before a sender waits; turmoil counts segments.
+/// The maximum number of TCP segments in flight before a sender blocks. turmoil counts each write as one segment.
 const TCP_SEGMENTS_MAX: usize = 4096;
 
-/// How long a call may take before its client gives up, where the caller sets nothing else.
+/// The default timeout of a client's calls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a scenario has done to a host.
+/// An operation on a host or link that a scenario requests.
 #[derive(Debug, Clone, Copy)]
 enum Order {
     Crash(usize),
@@ -41,10 +41,10 @@ enum Order {
     LinkLatency(usize, usize, Duration),
 }
 
-/// What the scenario wants done to hosts, with whom to tell when it is; taken between two steps of the simulation.
+/// Pending orders, each with a channel that signals its completion. They are executed between two steps of the simulation.
 type Orders = Rc<RefCell<VecDeque<(Order, oneshot::Sender<()>)>>>;
 
-/// A scenario's handle on the cluster; clones are the same.
+/// A scenario's handle on the cluster. Clones share their state.
 #[derive(Clone)]
 pub struct Cluster {
     names: Rc<Vec<String>>,
@@ -52,7 +52,7 @@ pub struct Cluster {
     /// How many nodes have clients.
     clients: usize,
     patience: Duration,
-    /// The keyspace of all clients; none: `default`.
+    /// The keyspace of all clients; `None` means `default`.
     keyspace: Option<Rc<NewKeyspace>>,
     latency_max: Duration,
     clock_error: Option<Duration>,
@@ -61,15 +61,15 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Sets up the network and the nodes, all of them fresh. The first one parks its listener at
-    /// `park`, the others beside it ([`crate::park`]).
+    /// Sets up the network and new nodes. The first node binds its unused listener to `park`, and the others to neighboring addresses
+    /// ([`crate::park`]).
     pub fn new<'a>(plan: &Plan, park: SocketAddr) -> (Sim<'a>, Self, Crew) {
         let mut sim = turmoil::Builder::new()
             .simulation_duration(plan.limit)
             .min_message_latency(plan.latency_min)
             .max_message_latency(plan.latency_max)
             .tcp_capacity(TCP_SEGMENTS_MAX)
-            // ractor_cluster parks a listener that nothing connects to.
+            // ractor_cluster binds a real listener, to which nothing connects.
             .enable_tokio_io()
             .enable_random_order()
             .rng_seed(plan.seed)
@@ -118,7 +118,7 @@ impl Cluster {
         &self.names
     }
 
-    /// What goes wrong all the while.
+    /// The background faults.
     pub fn weather(&self) -> &Weather {
         &self.weather
     }
@@ -150,7 +150,7 @@ impl Cluster {
         })
     }
 
-    /// The same, once the plan's keyspace is there. It waits for an answer no longer than the plan wants.
+    /// Like [`Cluster::client`], but first creates the plan's keyspace. The client uses the plan's timeout.
     ///
     /// # Errors
     /// As [`Cluster::client`].
@@ -179,29 +179,29 @@ impl Cluster {
         turmoil::partition(&*self.names[one], &*self.names[other]);
     }
 
-    /// What one node says does not reach the other.
+    /// Drops messages from one node to another, in that direction only.
     pub fn silence(&self, from: usize, to: usize) {
         turmoil::partition_oneway(&*self.names[from], &*self.names[to]);
     }
 
-    /// All nodes reach each other.
+    /// Restores all links between nodes.
     pub fn heal_all(&self) {
         for node in 0..self.nodes() {
             self.heal(node);
         }
     }
 
-    /// Messages between a node and the others stand still.
+    /// Holds back the messages between a node and the other nodes.
     pub fn hold(&self, node: usize) {
         self.for_others(node, |one, other| turmoil::hold(one, other));
     }
 
-    /// Ends [`Cluster::hold`]: all of them arrive.
+    /// Ends [`Cluster::hold`] and delivers the held messages.
     pub fn release(&self, node: usize) {
         self.for_others(node, |one, other| turmoil::release(one, other));
     }
 
-    /// Messages between a node and anybody, its clients included, stand still.
+    /// Holds back all messages to and from a node, including those of its clients.
     pub fn hold_all(&self, node: usize) {
         self.hold(node);
         self.for_clients(node, |node, client| turmoil::hold(node, client));
@@ -213,7 +213,7 @@ impl Cluster {
         self.for_clients(node, |node, client| turmoil::release(node, client));
     }
 
-    /// What a node says does not reach its clients. One that has none: another one's.
+    /// Drops a node's responses to its clients. If the node has no clients, another node is muted instead.
     pub fn mute(&self, node: usize) {
         self.for_clients(node, |node, client| turmoil::partition_oneway(node, client));
     }
@@ -223,7 +223,7 @@ impl Cluster {
         self.for_clients(node, |node, client| turmoil::repair_oneway(node, client));
     }
 
-    /// Messages to and from a node take up to this long; none: as long as in the plan.
+    /// Sets the maximum latency between a node and the other nodes. `None` restores the plan's.
     pub async fn slow(&self, node: usize, latency: Option<Duration>) {
         self.order(Order::Slow(node, latency.unwrap_or(self.latency_max))).await;
     }
@@ -245,7 +245,7 @@ impl Cluster {
         self.order(Order::LinkLatency(one, other, latency)).await;
     }
 
-    /// The node that leads a group, as the first node that answers believes; groups are counted in a circle.
+    /// The leader of a group, according to the first node that responds. `group` is taken modulo the number of groups.
     pub async fn leader_of(&self, group: usize) -> Option<usize> {
         let groups = self.groups().await?;
         groups.get(group % groups.len().max(1))?.leader
@@ -267,14 +267,14 @@ impl Cluster {
         None
     }
 
-    /// Waits for a node to fail of what was done to it, cuts its power, and boots it when `lasts` is over. One
-    /// that had no reason to fail within that time loses its power as well.
+    /// Waits for a node to fail from an injected fault, cuts its power, and boots it once `lasts` has passed. A node that does not fail
+    /// within that time also loses power.
     pub async fn fails_and_restarts(&self, node: usize, lasts: Duration) {
         self.fails(node, lasts).await;
         self.recovers(node).await;
     }
 
-    /// The first half of [`Cluster::fails_and_restarts`]: `lasts` is over, and the power still off.
+    /// The first half of [`Cluster::fails_and_restarts`]. Returns after `lasts`, with the power still off.
     pub async fn fails(&self, node: usize, lasts: Duration) {
         const LOOK: Duration = Duration::from_millis(5);
         let host = &self.hosts[node];
@@ -288,13 +288,13 @@ impl Cluster {
         tokio::time::sleep(left.max(LOOK)).await;
     }
 
-    /// Boots a crashed node that has no reason to fail any more.
+    /// Boots a crashed node, which must not fail again.
     pub async fn recovers(&self, node: usize) {
         self.hosts[node].may_fail(false);
         self.bounce(node).await;
     }
 
-    /// Boots a crashed node that may not even start.
+    /// Boots a crashed node, which is allowed to fail during startup.
     pub async fn boots_in_vain(&self, node: usize) {
         self.hosts[node].may_fail(true);
         self.bounce(node).await;
@@ -313,7 +313,7 @@ impl Cluster {
         self.bounce(node).await;
     }
 
-    /// Cuts a node's power, and puts an empty disk in the place of its disk; `repaired`: one that knows the node's cluster.
+    /// Cuts a node's power and replaces its disk with an empty one. If `repaired`, the new disk records the node's cluster.
     pub async fn lose_disk(&self, node: usize, repaired: bool) {
         tracing::info!(node = self.names[node], repaired, "power off, and the disk is replaced");
         self.order(Order::Replace(node, repaired)).await;
@@ -324,7 +324,7 @@ impl Cluster {
         self.order(Order::Corrupt(node)).await;
     }
 
-    /// Boots a crashed node with what its disk kept.
+    /// Boots a crashed node from the data that survived on its disk.
     pub async fn bounce(&self, node: usize) {
         tracing::info!(node = self.names[node], "power on");
         self.order(Order::Bounce(node)).await;
@@ -353,7 +353,7 @@ impl Cluster {
 /// A replica group as a scenario sees it.
 #[derive(Debug, Clone)]
 pub struct Group {
-    /// The node that leads it, if one is known to.
+    /// The group's leader, if known.
     pub leader: Option<usize>,
     /// The nodes that have a replica.
     pub replicas: Vec<usize>,
@@ -364,7 +364,7 @@ pub fn client_host(node: usize) -> String {
     format!("c{}", node + 1)
 }
 
-/// Carries out orders between two steps of the simulation.
+/// Executes orders between two steps of the simulation.
 pub struct Crew {
     names: Rc<Vec<String>>,
     hosts: Rc<Vec<Arc<Host>>>,
@@ -375,7 +375,7 @@ impl Crew {
     /// Runs the simulation until all its clients have ended.
     ///
     /// # Errors
-    /// What a client or a node ended with, or that the simulation has taken too long.
+    /// The error of a client or node, or a timeout of the simulation.
     pub fn run(&self, sim: &mut Sim<'_>, trace: &Trace) -> turmoil::Result {
         while !sim.step()? {
             trace.now(sim.elapsed());
@@ -412,7 +412,7 @@ impl Crew {
                         }
                     }
                 }
-                // Whoever gave the order may be gone.
+                // The requester may no longer be waiting.
                 let _ = done.send(());
             }
         }

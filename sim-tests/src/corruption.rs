@@ -16,7 +16,7 @@ const SEARCHED_BYTES: u64 = 1 << 20;
 
 /// Flips a bit of the oldest segment that has several batches. Returns false if there is no such segment.
 ///
-/// The last batch is spared, because damage there cannot be told from a torn write. So are zero bytes, which may be padding.
+/// The last batch is spared, because damage there is indistinguishable from a torn write. So are zero bytes, which may be padding.
 ///
 /// # Errors
 /// When the log cannot be read.

@@ -1,8 +1,7 @@
-//! Counts what happened inside of nodes: rare paths, so that a sweep can say which it never took, and how high
-//! bounded queues stood.
+//! Counts rare code paths in nodes, so that a sweep can report those that it never took, and records the peaks of bounded queues.
 //!
-//! It stands where Prometheus does in a real node and receives the same metrics. All nodes of a simulation share
-//! a metric, since its labels do not name the node.
+//! It replaces the Prometheus recorder of a real node and receives the same metrics. All nodes of a simulation share each metric, because
+//! the labels do not identify the node.
 
 use crate::observe::{MEMBERSHIP_CHANGED, Observer};
 use crate::trace::Trace;
@@ -15,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::runtime::{self, Handle};
 
-/// How the names of paths begin that are done to nodes; others are what nodes do.
+/// The name prefix of paths that count injected faults. The other paths count the behavior of nodes.
 pub const FAULT: &str = "fault: ";
 
 /// The one metric that is kept for each node.
@@ -25,9 +24,9 @@ const MESSAGES: &str = "trandb_peer_messages_total";
 type Path = (&'static str, Source);
 
 enum Source {
-    /// A counter, or the observations of a histogram, summed over the labels that it does not give.
+    /// A counter, or the observations of a histogram, summed over all labels that are not specified.
     Metric(&'static str),
-    /// A line that nodes log, or what is done to them.
+    /// A log message of a node or of an injected fault.
     Line(&'static str),
     /// Messages that arrived.
     Delivered,
@@ -35,7 +34,7 @@ enum Source {
     Withheld,
 }
 
-/// What sweeps report on: what was done to nodes, and what they did.
+/// The paths that sweeps report: injected faults, and the behavior of nodes.
 const PATHS: &[Path] = &[
     ("fault: planned", Source::Line("fault begins")),
     ("fault: segment lost and sent again", Source::Line("a segment is lost and sent again")),
@@ -119,15 +118,15 @@ const PATHS: &[Path] = &[
     ("boots", Source::Line("booted")),
 ];
 
-/// All metrics of this process. Clones are the same.
+/// All metrics of this process. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Coverage(Arc<Mutex<BTreeMap<String, Arc<Cell>>>>);
 
 impl Coverage {
-    /// Receives every metric of this process from now on.
+    /// Installs the global metrics recorder of this process.
     ///
     /// # Panics
-    /// When something else does already.
+    /// If a recorder is already installed.
     pub fn install() -> Self {
         let coverage = Self::default();
         metrics::set_global_recorder(coverage.clone())
@@ -187,7 +186,7 @@ impl Coverage {
 #[derive(Default)]
 struct Cell {
     count: AtomicU64,
-    /// A gauge's value; nodes' gauges are whole numbers where it matters.
+    /// A gauge's value. The gauges that are checked hold integers.
     value: AtomicU64,
     highest: AtomicU64,
 }

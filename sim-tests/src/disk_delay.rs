@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The delay of one disk. Clones are the same. It has no effect unless [`crate::plan::Plan::has_timed_disks`].
+/// The delay of one disk. Clones share their state. It has no effect unless [`crate::plan::Plan::has_timed_disks`].
 #[derive(Debug, Clone, Default)]
 pub struct DiskDelay {
     each_ms: Arc<AtomicU64>,

@@ -32,9 +32,9 @@ pub fn storm_of(seed: u64, fault: Fault) -> Plan {
 
 fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
     let random = &mut StdRng::seed_from_u64(seed);
-    // Three is what most people run, and the smallest that survives anything.
+    // Three nodes are the most common cluster, and the smallest that tolerates a failure.
     let nodes = pick(random, &[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7]).max(nodes_min);
-    // Synchronized clocks, or clocks that nobody maintains.
+    // Synchronized or unsynchronized clocks.
     let apart_ms = pick(random, &[20, 300, 4_000]);
     let mut plan = Plan {
         partitions: random.random_range(2..=5),
@@ -56,7 +56,7 @@ fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
     plan.faults.extend(disk_delay(seed, nodes));
     membership(random, &mut plan);
 
-    // Clients of a single node never see what another one says. They use founders that stay.
+    // Clients of a single node cannot observe disagreement between nodes. Clients only use founders that are not removed.
     plan.clients = pick(random, &[1, 2, 3, 3, 3]).min(plan.founders()).min(plan.members());
 
     // Waiting for votes takes long, which is affordable only while clients mostly rest.
@@ -83,7 +83,7 @@ fn membership(random: &mut StdRng, plan: &mut Plan) {
     // A second node alone gets no vote.
     plan.awaits_votes = joining > 0 && nodes >= 3 && random.random_bool(0.4);
 
-    // Fewer replicas do not outlive one of their disks, nor do fewer founders know that there is a cluster.
+    // With fewer replicas, a lost disk loses data. With fewer founders, the rest may not know that the cluster exists.
     if plan.replication >= 3 && plan.founders() >= 3 && random.random_bool(0.35) {
         plan.loss = Some(Loss {
             node: random.random_range(0..plan.founders()),
@@ -120,7 +120,7 @@ fn workloads(random: &mut StdRng) -> Vec<usize> {
     // `register` reads most often from leaders, so a stale read shows there first.
     let share = |place: usize| match WORKLOADS[place].name {
         "register" => 0.75,
-        // Its faults show only where a node fails within milliseconds of a commit.
+        // Its bugs only show if a node fails within milliseconds of a commit.
         "keyspaces" => 0.35,
         _ => 0.2,
     };
@@ -136,14 +136,14 @@ fn millis(random: &mut StdRng, range: Range<u64>) -> Duration {
     Duration::from_millis(random.random_range(range))
 }
 
-/// The keyspace that everybody has in half of the plans; in the others one that is placed in some other way.
+/// Half of the plans use the default keyspace (`None`). The others use a keyspace with another placement.
 fn keyspace(random: &mut StdRng) -> Option<NewKeyspace> {
     let range = Placement::Range;
     let mut directory = BTreeMap::new();
     let (placement, bounds, replicas): (_, &[&str], _) = match random.random_range(0..10) {
         0 => (Placement::Hash, &[], None),
         1 => (Placement::Hash, &[], Some(3)),
-        // Workloads name their keys like this: each then lies in one partition.
+        // Workloads prefix their keys up to a hyphen, so each workload's keys are in one partition.
         2 => (Placement::Prefix(b'-'), &[], None),
         3 => (range, &[], None),
         4 => (range, &["d", "register-3", "s"], None),
@@ -153,7 +153,7 @@ fn keyspace(random: &mut StdRng) -> Option<NewKeyspace> {
         }
         _ => return None,
     };
-    // Those that have partitions of their own, and one that has not.
+    // Compresses the keyspaces that have their own partitions, and one that does not.
     let is_compressed = replicas.is_some() || bounds.len() > 1 || placement == Placement::Prefix(b'-');
     Some(NewKeyspace {
         name: "storm".to_owned(),
@@ -165,8 +165,8 @@ fn keyspace(random: &mut StdRng) -> Option<NewKeyspace> {
     })
 }
 
-/// Any faults in one half of the plans; in the other one or two kinds of them, again and again. Some bugs want the same
-/// thing several times, and are hidden where everything else goes wrong as well (Groce et al., Swarm Testing, 2012).
+/// Half of the plans draw from all faults; the others repeat only one or two kinds. Some bugs need the same fault several times, and are
+/// masked by other faults (Groce et al., Swarm Testing, 2012).
 fn faults(random: &mut StdRng, nodes: usize) -> Vec<Planned> {
     let is_possible = |fault: &Fault| fault.nodes_min <= nodes && !delays_disk(fault.name);
     let mut possible: Vec<Fault> = FAULTS.iter().copied().filter(is_possible).collect();

@@ -1,10 +1,10 @@
-//! Holds the logs and states of all replicas against each other while they grow, entry by entry.
+//! Compares the logs and states of all replicas, entry by entry, as they grow.
 //!
-//! 1. **Log matching.** An entry is named by its group, index and term. Under one name every log holds the same content, behind
-//!    an entry of the same term: so two logs that share an entry are the same up to it. The sole member of a group is elected before
-//!    its term is durable, so after a crash it may reuse the name of an entry that no other log took and no state applied.
-//! 2. **Applied prefixes agree.** What one replica applied at an index, every other one does, whatever crashed and whoever led
-//!    since; and only what some log took is applied. So an entry that was applied anywhere is never lost.
+//! 1. **Log matching.** An entry is identified by its group, index and term. Every log that has it holds the same content, after an entry
+//!    of the same term, so two logs that share an entry are identical up to it. The sole member of a group is elected before its term
+//!    is durable, so after a crash it may reuse the identity of an entry that was never replicated or applied.
+//! 2. **Applied prefixes agree.** All replicas apply the same entry at each index, regardless of crashes and leader changes, and only
+//!    entries that were appended to some log. An entry that was applied anywhere is therefore never lost.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -13,14 +13,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tracing::Event;
 use tracing::field::{Field, Visit};
 
-/// Violations that are told; what breaks once breaks for every entry after it.
+/// The maximum number of violations reported. One violation usually repeats for every later entry.
 const TOLD_MAX: usize = 8;
 
-/// Listens to all replicas. Clones are the same.
+/// Receives the entry events of all replicas. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Entries(Arc<Mutex<Seen>>);
 
-/// A transaction: the timestamp that it began at, and its node.
+/// A transaction: its begin timestamp and its node.
 type Txn = (u64, u64);
 
 /// One run of a node, from its start to its crash.
@@ -35,13 +35,13 @@ pub struct Process {
 #[derive(Debug)]
 struct Appended {
     content: u64,
-    /// The term of the entry before it, where that was known.
+    /// The term of the preceding entry, if known.
     before: Option<u64>,
     /// Set while no other process has appended it.
     sole_writer: Option<Process>,
 }
 
-/// What is looked up for every entry and never listed. The hash is the same in every process.
+/// A map that is queried for every entry and never iterated. Its hasher is the same in every process.
 type Known<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
 
 #[derive(Debug, Default)]
@@ -50,15 +50,15 @@ struct Seen {
     appended: Known<(u64, u64, u64), Appended>,
     /// By group and index: the term.
     applied: Known<(u64, u64), u64>,
-    /// By transaction: when it was committed, zero if it was aborted.
+    /// By transaction: the commit timestamp, or zero if it was aborted.
     decided: Known<Txn, u64>,
-    /// By group and transaction: whether it held something after that entry, the last that was about it.
+    /// By group and transaction: the index of its latest entry, and whether it still held keys after that entry.
     held: BTreeMap<(u64, Txn), (u64, bool)>,
     violations: Vec<String>,
 }
 
 impl Entries {
-    /// A log or a state has taken an entry.
+    /// Records that a replica has appended or applied an entry.
     pub fn event(&self, event: &Event<'_>, process: Option<Process>) {
         let mut entry = Entry::default();
         event.record(&mut entry);
@@ -70,7 +70,7 @@ impl Entries {
         }
     }
 
-    /// What must not be.
+    /// The violations found so far.
     pub fn violations(&self) -> Vec<String> {
         self.seen().violations.clone()
     }
@@ -85,7 +85,7 @@ impl Entries {
         self.seen().decided.len()
     }
 
-    /// A transaction that holds something of a group that `exists`, as the newest entry that was about it left it.
+    /// Describes a transaction that, as of its latest entry, still holds keys in a group for which `exists` is true.
     pub fn held(&self, exists: impl Fn(u64) -> bool) -> Option<String> {
         let seen = self.seen();
         let held = seen.held.iter().find(|((group, _), (_, held))| *held && exists(*group));
@@ -214,7 +214,7 @@ mod tests {
             seen.appended((1, 6, 2), 78, Some(2), None);
             seen.applied(1, 5, 2);
         }
-        // A leader of a later term may replace what was not committed.
+        // A leader of a later term may replace uncommitted entries.
         seen.appended((1, 6, 3), 79, Some(2), None);
         seen.applied(1, 6, 3);
         assert!(seen.violations.is_empty(), "{:?}", seen.violations);

@@ -1,13 +1,13 @@
-//! What clients asked and were told, and whether a linearizable store could have told them so.
+//! Records the requests and responses of clients, and checks that they are linearizable.
 //!
-//! Every answer carries a version, and versions order all writes of a key. A history of single-key operations is
-//! linearizable exactly if that order fits both the values and real time:
+//! Every response carries a version, and versions order all writes of a key. A history of single-key operations is linearizable if and only
+//! if that order is consistent with both the values and real time:
 //!
 //! 1. no two writes of a key have the same version;
-//! 2. a read that shows a version shows the value written with it, or that of a write whose outcome nobody knows;
+//! 2. a read returns the value that was written with its version, or the value of a write with an unknown outcome;
 //! 3. an operation that began after another ended has no lower version, and a higher one if it is a write.
 //!
-//! Versions need no search: this is why a history of any length is checked in one pass per key.
+//! Versions make a search unnecessary, so a history of any length is checked in one pass per key.
 
 use bytes::Bytes;
 use std::cell::Cell;
@@ -16,10 +16,10 @@ use std::time::Duration;
 use trandb_client::{Error, ErrorCode, Timestamp, Versioned, Written};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Values up to this are kept as they are, larger ones as their hash.
+/// Values up to this size are stored verbatim, and larger ones as their hash.
 const KEPT_BYTES_MAX: usize = 64;
 
-/// One operation and its answer.
+/// One operation and its result.
 #[derive(Debug, Clone)]
 struct Operation {
     key: String,
@@ -30,13 +30,13 @@ struct Operation {
 
 #[derive(Debug, Clone)]
 enum What {
-    /// A read and what it showed; an absent key has the version zero.
+    /// A read and its result. An absent key has version zero.
     Read { version: Timestamp, value: Option<Bytes> },
     /// A write that was acknowledged.
     Wrote { version: Timestamp, value: Bytes },
-    /// A write that may have been done, or may still be.
+    /// A write that may have taken effect, or may still do so.
     Unknown { value: Bytes },
-    /// A write that was surely not done, nor ever will be.
+    /// A write that had no effect and never will.
     Refused,
 }
 
@@ -47,7 +47,7 @@ pub struct History {
     failed_reads: usize,
 }
 
-/// How many operations ended in which way.
+/// The number of operations by outcome.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
     /// Reads that were answered.
@@ -61,7 +61,7 @@ pub struct Counts {
 }
 
 impl History {
-    /// Notes a read that began then and has just ended.
+    /// Records a read that started at `began` and has just ended.
     pub fn read(&mut self, key: &str, began: Duration, answer: &Result<Option<Versioned>, Error>) {
         let what = match answer {
             Ok(None) => What::Read { version: Timestamp(0), value: None },
@@ -74,7 +74,7 @@ impl History {
         self.note(key, began, what);
     }
 
-    /// Notes a write that began then and has just ended.
+    /// Records a write that started at `began` and has just ended.
     pub fn wrote(&mut self, key: &str, value: Bytes, began: Duration, answer: &Result<Written, Error>) {
         let value = brief(&value);
         let what = match answer {
@@ -89,12 +89,12 @@ impl History {
         self.operations.push(Operation { key: key.to_owned(), began, ended: now(), what });
     }
 
-    /// Writes that were acknowledged: key, version, and when they were.
+    /// The acknowledged writes: key, version and time of acknowledgement.
     pub fn acknowledged(&self) -> impl Iterator<Item = (&str, Timestamp, Duration)> {
         self.written().map(|(key, version, _, ended)| (key, version, ended))
     }
 
-    /// Writes that were acknowledged: key, version, when they began and when they ended.
+    /// The acknowledged writes: key, version, start time and end time.
     pub fn written(&self) -> impl Iterator<Item = (&str, Timestamp, Duration, Duration)> {
         self.operations.iter().filter_map(|operation| match operation.what {
             What::Wrote { version, .. } => Some((&*operation.key, version, operation.began, operation.ended)),
@@ -102,7 +102,7 @@ impl History {
         })
     }
 
-    /// How the operations ended.
+    /// Counts the operations by outcome.
     pub fn counts(&self) -> Counts {
         let mut counts = Counts { refused: self.failed_reads, ..Counts::default() };
         for operation in &self.operations {
@@ -116,7 +116,7 @@ impl History {
         counts
     }
 
-    /// What no linearizable store could have answered; empty if there is nothing.
+    /// Returns the violations of linearizability.
     pub fn violations(&self) -> Vec<String> {
         let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
         for operation in &self.operations {
@@ -127,7 +127,7 @@ impl History {
 }
 
 thread_local! {
-    /// What [`now`] returned last.
+    /// The last result of [`now`].
     static LAST: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -142,7 +142,7 @@ pub fn reset_time() {
     LAST.set(Duration::ZERO);
 }
 
-/// A value, or what stands for it.
+/// Returns the value, or its length and hash if it is large.
 fn brief(value: &Bytes) -> Bytes {
     if value.len() <= KEPT_BYTES_MAX {
         return value.clone();
@@ -150,7 +150,7 @@ fn brief(value: &Bytes) -> Bytes {
     format!("{} bytes, {:032x}", value.len(), xxh3_128(value)).into()
 }
 
-/// Whether a failed write is over for good. What an error means is in its code alone.
+/// Whether a failed write certainly had no effect and never will. Only the error code determines this.
 fn surely_not_done(error: &Error) -> bool {
     !matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal)
 }
@@ -187,7 +187,7 @@ fn check(operations: Vec<&Operation>) -> Vec<String> {
     violations
 }
 
-/// Rule 3. Goes through beginnings in order, and knows of the operations that had ended before the highest version.
+/// Checks rule 3. Visits operations in start order, and tracks the highest version among those that have already ended.
 fn check_time(operations: &[&Operation]) -> Vec<String> {
     let version = |operation: &Operation| match operation.what {
         What::Read { version, .. } => Some((version, false)),

@@ -1,4 +1,4 @@
-//! A simulated machine: what of a node outlives a crash of it, and how it boots.
+//! A simulated machine: the state that survives a node's crash, and the node's startup.
 
 use crate::clock::SimClock;
 use crate::corruption;
@@ -25,33 +25,33 @@ use trandb_runtime::memory::Meter;
 use trandb_runtime::random::Random;
 use trandb_server::{DiskWork, NodeOptions, ProcessInfo, StorageSource};
 
-/// Where a node's native door is.
+/// The port of a node's native listener.
 pub const NATIVE_PORT: u16 = 7400;
-/// Where a node's HTTP door is.
+/// The port of a node's HTTP listener.
 const HTTP_PORT: u16 = 7402;
 /// Where a node listens for SQL, if the plan has a workload for it.
 pub const POSTGRES_PORT: u16 = 7405;
-/// Where its peer door is in the beginning. It may move up from there.
+/// The initial port of a node's peer listener. Each address change increments it.
 const PEER_PORT: u16 = 7410;
 
-/// What nodes show that may become members. Their founders let in whoever does, as where a cluster's settings are the same on all
-/// machines: disks are lost all the time here.
+/// The join token. The founders admit any node that presents it, as in a cluster whose machines share one configuration, because
+/// simulations lose disks frequently.
 const JOIN_TOKEN: &str = "whoever has lost its disk";
 
 /// Memory of a simulated machine.
 const MEMORY_BYTES: u64 = 1 << 30;
 
-/// How full a simulated machine's memory is: the process is of all machines, so what it uses says nothing of one.
+/// The memory usage of a simulated machine. All machines share one process, whose real usage is therefore meaningless.
 #[derive(Clone)]
 pub struct SimMemory {
     is_full: Arc<AtomicBool>,
     is_scarce: Arc<AtomicBool>,
-    /// Draws a level for each reading, at which the node evicts keys, keeps them, or loads them again. None: it is always empty.
+    /// Draws a usage for each reading, at which the node evicts, keeps or reloads keys. With `None`, the usage is zero.
     levels: Option<Random>,
 }
 
 impl SimMemory {
-    /// From now on, or not any more, all of it is used.
+    /// While this is set, all memory is reported as used.
     pub fn fill(&self, full: bool) {
         self.is_full.store(full, Ordering::Relaxed);
     }
@@ -64,7 +64,7 @@ impl SimMemory {
 
 impl Meter for SimMemory {
     fn usage(&self) -> Option<Usage> {
-        // Of the machine, of which the default limit is 70 %.
+        // Percentages of the machine's memory. The default limit is 70 %.
         const PERCENTS: [u64; 8] = [0, 42, 42, 49, 49, 49, 49, 53];
         const EVICTING_PERCENT: u64 = 49;
         let drawn =
@@ -75,12 +75,12 @@ impl Meter for SimMemory {
     }
 }
 
-/// Where the peer doors of all nodes are, by index. Clones are the same.
+/// The peer ports of all nodes, by index. Clones share their state.
 #[derive(Clone)]
 pub struct PeerPorts(Arc<Vec<(String, AtomicU16)>>);
 
 impl PeerPorts {
-    /// Of the machines of these names.
+    /// Assigns the initial port to each of the named machines.
     pub fn new(names: &[String]) -> Self {
         Self(Arc::new(names.iter().map(|name| (name.clone(), AtomicU16::new(PEER_PORT))).collect()))
     }
@@ -95,7 +95,7 @@ impl PeerPorts {
     }
 }
 
-/// What a node's data directory is on.
+/// The storage that holds a node's data directory.
 #[derive(Clone)]
 struct Media {
     disk: SimDisk,
@@ -106,7 +106,7 @@ struct Media {
 }
 
 impl Media {
-    /// Empty, but for who the node is.
+    /// Creates storage that contains only the node's identity.
     fn blank(identity: Identity) -> Self {
         let identity = Arc::new(Mutex::new(identity));
         Self { disk: SimDisk::new(), engine: MemoryEngine::new(), identity, is_corrupt: false }
@@ -117,10 +117,10 @@ impl Media {
     }
 }
 
-/// What was on a machine's disk at some time.
+/// A point-in-time copy of a machine's disk.
 pub struct DiskCopy(Media);
 
-/// The group of nodes that all of them belong to.
+/// The node group to which all simulated nodes belong.
 pub const GROUP: &str = "storm";
 
 /// A simulated machine with a node on it.
@@ -144,16 +144,16 @@ pub struct Host {
     /// See [`NodeOptions::park`].
     park: SocketAddr,
     boots: AtomicU64,
-    /// Replaced as one.
+    /// Always replaced as a whole.
     media: Mutex<Media>,
     memory: SimMemory,
-    /// Panics that were asked for since it was started.
+    /// The number of panics injected since the node started.
     panics: AtomicU64,
-    /// Whether a fault is under way that a node must not survive.
+    /// Whether a fault is in progress that is expected to make the node fail.
     may_fail: AtomicBool,
-    /// Whether it has not.
+    /// Whether the node has failed from that fault.
     failed: AtomicBool,
-    /// Whether it is there: a node that joins later starts when it is.
+    /// Whether the machine should run a node. A node that joins later starts once this is set.
     there: watch::Sender<bool>,
     /// Whether the machine is up without its node.
     is_killed: watch::Sender<bool>,
@@ -163,13 +163,13 @@ pub struct Host {
     serves_sql: bool,
     /// Whether its node is started with the cluster's token.
     invited: AtomicBool,
-    /// Tells the clocks that move by themselves how far; each is of the boot that listens.
+    /// The total time by which the monotonic clock has been advanced. Each boot has its own clock, which follows the changes.
     leaps: watch::Sender<Duration>,
 }
 
 impl Host {
-    /// The machine in that place of the plan, with an empty disk. `peer_ports` are those of all; its node waits for [`Host::arrive`] if
-    /// it is none of the first members.
+    /// Creates the machine at `index` in the plan, with an empty disk. `peer_ports` covers all machines. Unless its node is a founder, it
+    /// waits for [`Host::arrive`].
     pub fn new(
         plan: &Plan,
         index: usize,
@@ -248,13 +248,13 @@ impl Host {
         &self.disk_delay
     }
 
-    /// The member that its node is, if it is one.
+    /// The node's ID, if it is a member.
     pub fn member(&self) -> Option<NodeId> {
         self.media().identity().node
     }
 
-    /// Puts an empty disk in the place of the machine's, which is off. `repaired`: as `trandb-node --repair` leaves it, which knows
-    /// the cluster that it was in.
+    /// Replaces the disk of the machine, which is off, with an empty one. If `repaired`, the new disk records the node's former cluster, as
+    /// after `trandb-node --repair`.
     pub fn replace_disk(&self, repaired: bool) {
         let boot = self.boots.load(Ordering::Relaxed);
         let instance = InstanceId(self.seed.rotate_left(29) ^ (boot << 1) | 1);
@@ -273,7 +273,7 @@ impl Host {
         Ok(())
     }
 
-    /// What is on the machine's disk now, be it that its node runs.
+    /// Copies the machine's disk, even while its node is running.
     pub fn copy_disk(&self) -> DiskCopy {
         let media = self.media();
         let disk = media.disk.copy(self.seed.rotate_left(23));
@@ -281,7 +281,7 @@ impl Host {
         DiskCopy(Media { disk, engine: media.engine.copy(), identity, is_corrupt: media.is_corrupt })
     }
 
-    /// Puts a disk with this on it in the place of the machine's, which is off.
+    /// Replaces the disk of the machine, which is off, with a copy.
     pub fn put_back(&self, DiskCopy(media): DiskCopy) {
         tracing::info!(host = self.name, "an older copy of the disk is put back");
         *self.media() = media;
@@ -301,29 +301,29 @@ impl Host {
         &self.clock
     }
 
-    /// From now on, or not any more, the node may fail. It is then as good as dead until its machine is crashed.
+    /// Sets whether the node is allowed to fail. A failed node stays down until its machine is crashed.
     pub fn may_fail(&self, may_fail: bool) {
         self.may_fail.store(may_fail, Ordering::Relaxed);
         self.failed.store(false, Ordering::Relaxed);
     }
 
-    /// Counts a panic that the node is asked for: the number of them since it was started.
+    /// Counts an injected panic, and returns the number of them since the node started.
     pub fn count_panic(&self) -> u64 {
         self.panics.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Whether the node has failed since it may.
+    /// Whether the node has failed since the last call of [`Host::may_fail`].
     pub fn has_failed(&self) -> bool {
         self.failed.load(Ordering::Relaxed)
     }
 
-    /// Lets that much time pass for the node at once, on top of the time of everybody else: its timers of that time
-    /// all fire. Its wall clock stays as it is.
+    /// Advances the node's monotonic clock at once, in addition to simulated time, so that all its timers in that interval fire. Its wall
+    /// clock is unaffected.
     pub fn leap(&self, by: Duration) {
         self.leaps.send_modify(|total| *total += by);
     }
 
-    /// How long a lease of the node's groups is.
+    /// The lease duration of the node's groups.
     pub fn lease(&self) -> Duration {
         let boot = self.boots.load(Ordering::Relaxed).saturating_sub(1);
         Duration::from_millis(self.config(boot).raft.election_max_ms)
@@ -340,29 +340,29 @@ impl Host {
         }
     }
 
-    /// From its next boot on, the node's peer door is at another port. Nodes that boot after that have it among their seeds, unless
-    /// they keep theirs.
+    /// Moves the node's peer listener to another port from its next boot on. Nodes that boot later have the new address among their seeds,
+    /// unless they keep their original seeds.
     pub fn move_peer_port(&self) {
         self.peer_ports.0[self.index].1.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Where the node's peer door is from its next boot on, if not yet.
+    /// The address of the node's peer listener as of its next boot.
     pub fn peer_port(&self) -> String {
         self.peer_ports.of(self.index)
     }
 
-    /// Whether its peer door may be somewhere else: one seed at least has to be right, and a machine that has lost its disk is known by
-    /// where it was.
+    /// Whether the node's peer address may change. At least one seed must stay valid, and a machine that has lost its disk is identified by
+    /// its previous address.
     pub fn may_move(&self) -> bool {
         self.may_move
     }
 
-    /// From its next boot on, the node is a stranger to the cluster unless it knows that it is a member, or not any more.
+    /// Sets whether the node has the join token from its next boot on. Without it, only an existing member is admitted.
     pub fn invite(&self, invited: bool) {
         self.invited.store(invited, Ordering::Relaxed);
     }
 
-    /// Has the node start, if it was not there from the beginning.
+    /// Starts a node that is not a founder.
     pub fn arrive(&self) {
         self.there.send_replace(true);
     }
@@ -380,7 +380,7 @@ impl Host {
     /// Boots the node and runs it until it fails.
     ///
     /// # Errors
-    /// Why it did not start, or failed, unless it may: neither is otherwise expected of a simulated node.
+    /// If the node fails or does not start, unless [`Host::may_fail`] allows that.
     pub async fn run(self: Arc<Self>) -> turmoil::Result {
         let boot = self.boots.fetch_add(1, Ordering::Relaxed);
         self.panics.store(0, Ordering::Relaxed);
@@ -390,7 +390,7 @@ impl Host {
             crate::listen::ignore_this_host();
         }
         tokio::task::spawn_local(self.clone().keep_time());
-        // The sender is this host's.
+        // The host owns the sender, so waiting cannot fail.
         let _ = self.there.subscribe().wait_for(|there| *there).await;
         let _ = self.is_killed.subscribe().wait_for(|is_killed| !is_killed).await;
         let why = match trandb_server::start(self.options(boot)).await {
@@ -415,7 +415,7 @@ impl Host {
         Err(format!("{}: {why}", self.name).into())
     }
 
-    /// What the power cut does to the disk: what was not synced is lost, kept or torn.
+    /// Applies a power failure to the disk: unsynced writes are lost, kept or torn.
     pub fn lose_power(&self) {
         let boot = self.boots.load(Ordering::Relaxed);
         let media = self.media();
@@ -466,7 +466,7 @@ impl Host {
         config.node.group = GROUP.to_owned();
         config.node.zone = self.zone.clone();
         config.node.region = self.region.clone();
-        // Else what a node does at once would depend on the machine's cores.
+        // Otherwise a node's concurrency would depend on the number of cores.
         config.node.threads = 1;
         config.native.addr = format!("{}:{NATIVE_PORT}", self.name);
         config.peer.addr = self.peer_ports.of(self.index);

@@ -1,4 +1,4 @@
-//! Plants one fault after the other and lets many seeds look for each: what a simulation is worth.
+//! Measures the simulation's ability to find bugs: plants each bug in turn and runs many seeds against it.
 
 use crate::scenario::SPREAD;
 use crate::sweep::Sweep;
@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
-/// The scenario that looks for a fault, where storms hardly ever come upon it.
+/// The scenario for each planted fault that storms rarely find.
 const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::RenewalOverwritesInvalidation, "late_catalog_renewal"),
     (Planted::CatalogLogOmitsChanges, "late_catalog_renewal"),
@@ -123,7 +123,7 @@ fn told(found: &[u64], seeds: &Range<u64>) -> String {
     }
 }
 
-/// How many seeds it took from one find to the next, at the median.
+/// The median number of seeds between two detections.
 fn median(found: &[u64], start: u64) -> u64 {
     let mut after: Vec<u64> = std::iter::once(&(start.saturating_sub(1)))
         .chain(found)

@@ -1,5 +1,5 @@
-//! Whole clusters in one deterministic process: real nodes, real clients, and a simulated network, clock and
-//! disk under them. One seed decides everything; the same seed gives the same trace, byte for byte.
+//! Runs whole clusters in one deterministic process: real nodes and clients on a simulated network, clock and disk. One seed determines
+//! everything, and the same seed produces the same trace, byte for byte.
 //!
 //! ```text
 //!   run ──▶ Plan (from the seed) ──▶ scenario ──orders──▶ Cluster: crash, power back on
@@ -9,12 +9,11 @@
 //!                                     History ──▶ checker ──▶ Outcome, with the Trace's hash
 //! ```
 //!
-//! A scenario is one file in [`scenario`] and one line in its list; so is a fault, a workload or an invariant.
+//! Start with [`run`] and [`plan`]. Each [`scenario`], fault, workload and invariant is one file, and one line in its module's list.
 //!
-//! Caveats. One simulation per process: entropy and clocks are pinned process-wide by `mad-turmoil`, and
-//! `ractor` keeps its names and ids per process. The simulated TCP does not retransmit, so a partition breaks
-//! the streams that were in use, and whoever survives it shows that links are cut and dialed anew. Threads, the
-//! kernel's TCP and real disks are not simulated; tests with real processes cover them.
+//! Caveats. A process runs one simulation, because `mad-turmoil` pins entropy and clocks process-wide, and `ractor` keeps its names and IDs
+//! per process. The simulated TCP does not retransmit, so a network partition breaks the streams in use; surviving it shows that links are
+//! closed and reconnected. Threads, the kernel's TCP and real disks are not simulated; tests with real processes cover them.
 
 pub mod clock;
 pub mod cluster;

@@ -1,6 +1,5 @@
-//! Everything that nodes, their network and the simulation itself say, to whoever listens. One subscriber for all of
-//! them, since who wants an event depends on its target and level alone, and spans are of no use here: a stack of
-//! layers with a filter each took a seventh of a run's time.
+//! Dispatches the tracing events of nodes, the network and the simulation to their consumers. A single subscriber suffices, because
+//! dispatch depends only on target and level, and spans are unused. A stack of filtered layers would take a seventh of a run's time.
 
 use crate::entries::{Entries, Process};
 use crate::net::READS;
@@ -17,7 +16,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use trandb_runtime::peer::CALLS;
 use trandb_runtime::raft::witness::ENTRIES;
 
-/// Targets of what is part of the trace from the level of information on.
+/// Targets whose events at level info and above are part of the trace.
 const TRACED: [&str; 7] = [
     "trandb_actors",
     "trandb_gateway",
@@ -28,23 +27,23 @@ const TRACED: [&str; 7] = [
     "trandb_sim",
 ];
 
-/// Who listens.
+/// The consumers of events.
 pub struct Listeners {
-    /// Hears of every message, and what nodes log.
+    /// Receives every network message and the nodes' logs.
     pub trace: Trace,
-    /// Hears what nodes log, debugging included.
+    /// Receives the nodes' logs, including level debug.
     pub observer: Observer,
-    /// Hears of every entry.
+    /// Receives an event for every log entry.
     pub entries: Entries,
-    /// What nodes log from this level on is shown on standard error.
+    /// Log messages at this level and above are printed to standard error.
     pub shown: Option<Level>,
 }
 
 impl Listeners {
-    /// Listens to this process from now on: a simulation is the only thing that runs in it.
+    /// Installs the global subscriber. The process runs nothing but the simulation.
     ///
     /// # Errors
-    /// When something else does already.
+    /// If a subscriber is already installed.
     pub fn start(self) -> Result<(), SetGlobalDefaultError> {
         tracing::subscriber::set_global_default(self)
     }
@@ -73,7 +72,7 @@ fn current_process() -> Option<Process> {
     PROCESSES.with_borrow(|processes| processes.get(&id).cloned())
 }
 
-/// Keeps the calling host's events from the invariants, which judge one cluster: another one has the same groups and terms.
+/// Hides the calling host's events from the invariants. They check one cluster, and a second one has the same groups and terms.
 pub(crate) fn ignore_this_host() {
     IGNORED.with_borrow_mut(|ignored| ignored.push(Handle::current().id()));
 }
@@ -150,7 +149,7 @@ impl Subscriber for Listeners {
     fn exit(&self, _: &Id) {}
 }
 
-/// An event's fields as people read them.
+/// An event's fields in human-readable form.
 #[derive(Default)]
 struct Shown(String);
 

@@ -1,5 +1,5 @@
-//! What must come true again once nothing is wrong any more: every node sees every other, every group has a
-//! leader, all replicas are identical, no transaction holds anything, and every node serves every key.
+//! Checks that a cluster recovers once all faults have ended: every node sees every other, every group has a leader, all replicas are
+//! identical, no transaction holds keys, and every node serves every key.
 
 use crate::cluster::Cluster;
 use crate::plan::Plan;
@@ -10,10 +10,10 @@ use tokio::time::{Instant, sleep};
 use trandb_client::{Client, ClusterView, Condition, Error, ErrorCode, NodeView};
 use trandb_cluster::limits::{TXN_LEASE_MS, TXN_STAGED_LEASE_MS};
 
-/// How long a cluster may take to form, or to be whole again after a fault.
+/// How long a cluster may take to form, or to recover from a fault.
 const WHOLE_MAX: Duration = Duration::from_secs(20);
 
-/// How long a node may take to become a member while anything may go wrong: as long as all faults of a plan, and more.
+/// How long a node may take to join during faults. This exceeds the total duration of a plan's faults.
 const JOINED_MAX: Duration = Duration::from_secs(40);
 
 /// How long nodes that reach a majority may take to serve every register again.
@@ -22,24 +22,24 @@ const TAKE_OVER_MAX: Duration = Duration::from_secs(5);
 /// How long after its lease an abandoned transaction may still hold keys in a healthy cluster.
 const RELEASE_MAX: Duration = Duration::from_secs(7);
 
-/// How long a node that was cut off may take to know that it is: its leases and its peers' heartbeats end first.
+/// How long an isolated node may take to detect its isolation. Its leases must expire and its peers' heartbeats time out first.
 pub const CUT_OFF_KNOWN: Duration = Duration::from_millis(1_500);
 
-/// Asks nodes whether all is well.
+/// Checks the cluster's health through its nodes.
 pub struct Liveness {
     /// One per node that is to be a member.
     clients: Vec<Client>,
     /// How many of these nodes are members at the end.
     members: usize,
-    /// The fewest data partitions of a whole cluster.
+    /// The minimum number of data partitions in a healthy cluster.
     partitions: usize,
-    /// The longest lease of a transaction, and [`RELEASE_MAX`].
+    /// The longest lease of a transaction, plus [`RELEASE_MAX`].
     held_max: Duration,
     board: Board,
 }
 
 impl Liveness {
-    /// Asks every node of the cluster, but for strangers.
+    /// Creates a client for every node of the cluster, except for uninvited nodes.
     ///
     /// # Errors
     /// None in practice: addresses are well-formed.
@@ -61,12 +61,12 @@ impl Liveness {
     /// Waits until every node sees every other and a leader of every partition, and all replicas are identical.
     ///
     /// # Errors
-    /// What is still missing after `WHOLE_MAX`.
+    /// If a condition is still unmet after `WHOLE_MAX`.
     pub async fn whole(&self, when: &str) -> turmoil::Result {
         self.whole_of(self.members, when).await
     }
 
-    /// The same of a cluster that has so many nodes yet.
+    /// Like [`Liveness::whole`], for a cluster that has only `nodes` members so far.
     ///
     /// # Errors
     /// As [`Liveness::whole`].
@@ -86,7 +86,7 @@ impl Liveness {
         Ok(())
     }
 
-    /// What a node misses to be part of a whole cluster of so many.
+    /// Returns the reason why `node` does not see a healthy cluster of `nodes` members, if there is one.
     async fn missing(&self, node: usize, nodes: usize) -> Option<String> {
         let view = match self.clients[node].cluster_status().await {
             Ok(view) => view,
@@ -110,10 +110,10 @@ impl Liveness {
         }
     }
 
-    /// Waits until every node knows that all peer doors are there.
+    /// Waits until every node reports exactly these peer addresses.
     ///
     /// # Errors
-    /// What is known instead after `WHOLE_MAX`.
+    /// If a node reports other addresses after `WHOLE_MAX`.
     pub async fn found_at(&self, addresses: &BTreeSet<String>) -> turmoil::Result {
         let deadline = Instant::now() + WHOLE_MAX;
         for client in &self.clients {
@@ -133,10 +133,10 @@ impl Liveness {
         Ok(())
     }
 
-    /// Waits until the cluster has so many members.
+    /// Waits until the cluster has at least `nodes` members.
     ///
     /// # Errors
-    /// That it has not after `JOINED_MAX`.
+    /// If it has fewer after `JOINED_MAX`.
     pub async fn has_members(&self, nodes: usize) -> turmoil::Result {
         let deadline = Instant::now() + JOINED_MAX;
         loop {
@@ -155,15 +155,15 @@ impl Liveness {
     /// The cluster as this node sees it.
     ///
     /// # Errors
-    /// The client's.
+    /// The client's error.
     pub async fn view(&self, node: usize) -> Result<ClusterView, Error> {
         self.clients[node].cluster_status().await
     }
 
-    /// Ends all workloads. After that the cluster is whole, holds nothing, serves through every node, and is whole with that, too.
+    /// Stops all workloads. Then checks that the cluster is healthy, holds no keys, serves through every node, and is still healthy.
     ///
     /// # Errors
-    /// What is not so.
+    /// If one of these checks fails.
     pub async fn ends_well(&self) -> turmoil::Result {
         self.board.stop();
         self.whole("at the end").await?;
@@ -172,10 +172,10 @@ impl Liveness {
         self.whole("after the last writes").await
     }
 
-    /// Waits until no transaction holds anything any more. All clients have ended.
+    /// Waits until no transaction holds any keys. All clients must have ended.
     ///
     /// # Errors
-    /// What still does after `held_max`.
+    /// If a transaction still holds keys after `held_max`.
     pub async fn releases(&self, when: &str) -> turmoil::Result {
         let deadline = Instant::now() + self.held_max;
         loop {
@@ -193,10 +193,10 @@ impl Liveness {
         }
     }
 
-    /// Every one of these nodes writes and reads every register.
+    /// Checks that each of these nodes writes and reads every register.
     ///
     /// # Errors
-    /// What it did not, after `TAKE_OVER_MAX`.
+    /// If a node does not serve a register after `TAKE_OVER_MAX`.
     pub async fn serves(&self, nodes: Vec<usize>, when: &str) -> turmoil::Result {
         self.serves_since(Instant::now(), nodes, when).await
     }
@@ -223,13 +223,13 @@ impl Liveness {
         Ok(())
     }
 
-    /// This node neither writes nor reads any register, and fails with one of these codes.
+    /// Checks that every write and read of a register through this node fails with one of these codes.
     ///
     /// # Errors
-    /// What it answered instead.
+    /// If a request succeeds or fails with another code.
     pub async fn refuses(&self, node: usize, codes: &[ErrorCode]) -> turmoil::Result {
         let (client, board) = (&self.clients[node], &self.board);
-        // One at a time would take long: each is refused only after a while.
+        // The probes run concurrently, because each is refused only after a delay.
         let probes = (0..REGISTERS).map(register).map(|key| async move {
             let value = bytes::Bytes::from(format!("refused by n{}", node + 1));
             let wrote = board.put(client, &key, value, Condition::Any).await.map(drop);
@@ -258,7 +258,7 @@ impl Liveness {
     }
 }
 
-/// The nodes that are members still.
+/// The nodes that have not been removed.
 fn members(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
     view.nodes.iter().filter(|node| node.state != "removed")
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::placement::{STAY_MS, SYSTEM_VOTERS_MAX};
 
-/// How long a removal may be refused: as long as all faults of a plan, and more.
+/// How long a removal may be refused. This exceeds the total duration of a plan's faults.
 const REMOVED_MAX: Duration = Duration::from_secs(60);
 
 /// How long new nodes may take to become voters. Each crash meanwhile can restart their probation.
@@ -27,7 +27,7 @@ const REFUSED_WITHIN: Duration = Duration::from_millis(200);
 /// The most crashes after any membership changes, and again after changes of voters.
 const CRASHES_MAX: u32 = 2;
 
-/// Starts the nodes that join, one after the other, so that their ids follow their positions. Then removes the last node, if the plan says so.
+/// Starts the joining nodes in order, so that their IDs follow their positions. Then removes the last node, if the plan says so.
 ///
 /// # Errors
 /// When a node is not admitted or not removed in time.
@@ -44,7 +44,7 @@ pub async fn join_and_remove(cluster: &Cluster, plan: &Plan, liveness: &Liveness
     remove(cluster, plan.nodes - 1, plan.seed).await
 }
 
-/// Shuts a node off for good and removes it from the cluster.
+/// Shuts a node down permanently and removes it from the cluster.
 async fn remove(cluster: &Cluster, node: usize, seed: u64) -> turmoil::Result {
     let deadline = Instant::now() + REMOVED_MAX;
     let id = loop {

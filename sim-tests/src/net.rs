@@ -1,4 +1,4 @@
-//! The network doors of nodes and clients, over the simulated network.
+//! The network interfaces of nodes and clients, implemented on the simulated network.
 
 use crate::weather::{Fate, Weather};
 use std::io;
@@ -12,17 +12,16 @@ use trandb_runtime::net::{BoxedStream, Listener, Net};
 use turmoil::net::{TcpListener, TcpStream};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Target of the events that say what was read from a stream, as a hash over the bytes: what the network itself says of
-/// them is text, which takes long to write.
+/// The target of events that record a hash of the bytes read from a stream. The network's own events have them as text, which is slow.
 pub const READS: &str = "trandb_reads";
 
-/// What the doors' methods return.
+/// The return type of the interfaces' methods.
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Dials and listens on the simulated host that calls it.
 #[derive(Debug, Clone)]
 pub struct SimNet {
-    /// What becomes of what is sent to this host.
+    /// The background faults of incoming data.
     pub weather: Weather,
 }
 
@@ -42,13 +41,12 @@ impl Net for SimNet {
     }
 }
 
-/// A client's tunnel to one node: whichever it dials, it reaches this one, so that what it is told is what this
-/// node says.
+/// A client's dialer that always connects to one node, whatever the address, so that all responses come from that node.
 #[derive(Debug, Clone)]
 pub struct Tunnel {
-    /// Where it leads, a `host:port`.
+    /// The node's `host:port`.
     pub to: String,
-    /// What becomes of its answers.
+    /// The background faults of the node's responses.
     pub weather: Weather,
 }
 
@@ -83,11 +81,11 @@ async fn connect(addr: &str, weather: &Weather) -> io::Result<Exposed> {
     Ok(Exposed::new(TcpStream::connect((host, port)).await?, weather.clone()))
 }
 
-/// A stream that is exposed to the weather, and whose reader's bytes are part of the trace.
+/// A stream that is subject to background faults. The bytes read from it are part of the trace.
 struct Exposed {
     stream: TcpStream,
     weather: Weather,
-    /// Until the segment that comes next has been sent again.
+    /// Expires when the next segment has been retransmitted.
     late: Option<Pin<Box<Sleep>>>,
     broken: bool,
 }
@@ -101,7 +99,7 @@ impl Exposed {
         if self.broken { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(()) }
     }
 
-    /// Waits for a segment, and for as long as the weather makes it late.
+    /// Waits for a segment, including any delay that background faults add.
     fn poll_segment(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.late.is_none() {
             let mut one = [0; 1];
@@ -170,8 +168,8 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::Instant;
 
-    /// A byte is sent to a reader in this weather, and one more once the first has been answered; returns what the reader has of
-    /// both, and how late it was.
+    /// Sends a byte under these background faults, and another once the first has been answered. Returns the bytes received and the time
+    /// taken.
     fn read_in(weather: Weather) -> io::Result<(Vec<u8>, Duration)> {
         let mut sim =
             turmoil::Builder::new().rng_seed(7).max_message_latency(Duration::from_millis(1)).build();

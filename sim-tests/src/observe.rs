@@ -1,5 +1,5 @@
-//! What nodes log, as facts about their inside: leaders by term, how often something was said, and the last lines
-//! before a run stood still. Nodes need no hooks for this: what matters is logged with its fields.
+//! Derives facts from the nodes' logs: leaders by term, message counts, and the last lines before a run hung. Nodes need no hooks for this,
+//! because the relevant events are logged with their fields.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -8,19 +8,19 @@ use std::time::Duration;
 use tracing::Event;
 use tracing::field::{Field, Visit};
 
-/// What a leader logs when it has changed the members of its group.
+/// The log message of a leader that has changed its group's membership.
 pub const MEMBERSHIP_CHANGED: &str = "membership changed";
 
 /// The log message of a leader that is asked to transfer leadership.
 const TRANSFER_BEGINS: &str = "leadership transfer begins";
 
-/// Lines kept for a run that stands still.
+/// The number of log lines kept for diagnosing a hung run.
 const LAST_LINES: usize = 20;
 
-/// Different lines counted; nodes have far fewer. At the limit: further ones are not counted.
+/// The maximum number of distinct messages counted; further ones are ignored. Nodes have far fewer.
 const MESSAGES_MAX: usize = 1_000;
 
-/// Calls that one recording holds. At the limit: further ones are left out.
+/// The maximum number of calls in one recording; further ones are omitted.
 const CALLS_MAX: usize = 200;
 
 /// A request from one node to another.
@@ -32,14 +32,14 @@ pub struct Call {
     pub name: String,
 }
 
-/// Listens to the log of all nodes. Clones are the same.
+/// Observes the logs of all nodes. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Observer(Arc<Mutex<Seen>>);
 
 #[derive(Debug, Default)]
 struct Seen {
     counts: BTreeMap<String, u64>,
-    /// Leaders of a group's term, by the nodes that say so.
+    /// The leaders that nodes have reported for each group and term.
     leaders: BTreeMap<(String, u64), Vec<String>>,
     /// The voters of each group, as its leader last logged them.
     voters: BTreeMap<String, String>,
@@ -77,7 +77,7 @@ impl Observer {
         self.seen().leaders.clone()
     }
 
-    /// What was logged last, oldest first.
+    /// The most recent log lines, oldest first.
     pub fn last_lines(&self) -> Vec<String> {
         self.seen().last.iter().cloned().collect()
     }
@@ -92,7 +92,7 @@ impl Observer {
         self.seen().calls.take().map(|(_, calls)| calls).unwrap_or_default()
     }
 
-    /// A node calls another one.
+    /// Records a call from one node to another.
     pub fn call(&self, event: &Event<'_>) {
         let mut seen = self.seen();
         let Some((began, calls)) = seen.calls.as_mut().filter(|(_, calls)| calls.len() < CALLS_MAX) else {
@@ -106,7 +106,7 @@ impl Observer {
         calls.push(Call { after, name: format!("{from}>{to} {actor}.{variant}") });
     }
 
-    /// A node has said something.
+    /// Records a node's log event.
     pub fn event(&self, event: &Event<'_>) {
         let mut fields = Fields::default();
         event.record(&mut fields);

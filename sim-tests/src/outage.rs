@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
-/// Causes the outage in a whole cluster, checks service through every node that it does not touch, and ends it.
+/// Causes the outage in a healthy cluster, checks service through every unaffected node, and ends the outage.
 ///
 /// # Errors
 /// When one of those nodes does not serve every register in time.

@@ -1,6 +1,5 @@
-//! Where the nodes of a simulation park the listeners that `ractor_cluster` insists on opening. Nothing connects to them, but
-//! their ports are in what nodes tell each other, and so in the trace: they have to be the same in every run, while others run
-//! beside it.
+//! Chooses addresses for the real listeners that `ractor_cluster` always opens. Nothing connects to them, but their ports appear in
+//! messages between nodes and thus in the trace, so they must be the same in every run, even with concurrent runs.
 
 #![allow(unsafe_code, reason = "replaces a function of the C library")]
 
@@ -9,18 +8,17 @@ use crate::plan::NODES_MAX;
 use std::ffi::{c_int, c_void};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
-/// Port of the first node; the others have the next ones. Below those that the system hands out.
+/// The port of the first node; the other nodes use the following ones. It is below the ephemeral port range.
 const PORT: u16 = 21_000;
 
-/// The last port that is looked at where all processes have to share one address.
+/// The last port that is tried if all processes must share one address.
 const PORT_MAX: u16 = 29_000;
 
-/// Addresses of its own that a process tries.
+/// The number of private loopback addresses that a process tries.
 const TRIES: u32 = 64;
 
-/// An address for the first node, where as many ports in a row are free as a cluster may have nodes. Its address is one of
-/// those of the loopback that no other process has; on a system that has but one such address, its port is what differs, and
-/// with it the trace. None if nothing is free.
+/// Returns an address for the first node with `NODES_MAX` consecutive free ports, or `None` if there is none. It prefers a loopback address
+/// that no other process uses. On a system with a single loopback address the port varies instead, and so does the trace.
 pub fn address() -> Option<SocketAddr> {
     let process = std::process::id();
     let own = (0..TRIES).map(|other| SocketAddr::new(own_address(process.wrapping_add(other)), PORT));
@@ -32,7 +30,7 @@ pub fn address() -> Option<SocketAddr> {
     own.chain(shared).find(|first| (0..NODES_MAX).all(|node| TcpListener::bind(of(*first, node)).is_ok()))
 }
 
-/// Where the node in that place parks, if the first one does so at `first`.
+/// The address of the listener of `node`, given that of the first node.
 pub fn of(first: SocketAddr, node: usize) -> SocketAddr {
     SocketAddr::new(first.ip(), first.port() + node as u16)
 }
@@ -57,7 +55,7 @@ unsafe extern "C" fn epoll_wait(epoll: c_int, events: *mut c_void, count: c_int,
     if timeout == 0 { 0 } else { unsafe { epoll_pwait(epoll, events, count, timeout, std::ptr::null()) } }
 }
 
-/// One of the addresses 127.64.0.0 to 127.127.255.255; processes that live at the same time have different ones.
+/// An address from 127.64.0.0 to 127.127.255.255. Concurrent processes get different ones.
 fn own_address(process: u32) -> IpAddr {
     let [_, high, middle, low] = process.to_be_bytes();
     Ipv4Addr::new(127, 64 | high & 63, middle, low).into()

@@ -1,4 +1,4 @@
-//! What a seed decides before the simulation starts.
+//! The parameters of a run, which the seed determines before the simulation starts.
 
 use crate::fault::{Fault, Lane, Strike, delays_disk};
 use crate::settings::Settings;
@@ -13,18 +13,18 @@ use std::fmt;
 use std::time::Duration;
 use trandb_client::NewKeyspace;
 
-/// Nodes of a cluster at the most, except in the scenario `scale`.
+/// The maximum number of nodes, except in the scenario `scale`.
 pub const NODES_MAX: usize = 7;
 
 /// The [`Plan::partitions`] of the default placement: an SQL database starts in one partition, and all leaders stay with the oracle.
 pub const COLOCATED: u32 = 0;
 
-/// What a seed decides before the simulation starts.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The seed.
     pub seed: u64,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: usize,
     /// Data partitions, over which tables and leaders are spread, or [`COLOCATED`].
     pub partitions: u32,
@@ -32,42 +32,41 @@ pub struct Plan {
     pub zones: usize,
     /// The same for regions.
     pub regions: usize,
-    /// Replicas of each.
+    /// The number of replicas per partition.
     pub replication: u32,
-    /// What the node in the first place is set to, the one in the next, and so on, anew from the end; at its next boot each takes
-    /// the next one. Operators change settings node by node.
+    /// The settings, assigned to the nodes round-robin. At each boot a node takes the next entry, because operators change settings node by
+    /// node.
     pub settings: Vec<Settings>,
-    /// Shortest time that a message takes.
+    /// The minimum latency of a message.
     pub latency_min: Duration,
-    /// Longest time that a message takes.
+    /// The maximum latency of a message.
     pub latency_max: Duration,
-    /// Longest time that a disk takes to sync what was written to the log, a tenth of it the shortest. With none, nothing happens
-    /// between the two.
+    /// The maximum duration of a log sync; the minimum is a tenth of it. With zero, nothing happens between a write and its sync.
     pub sync_max: Duration,
     /// How far each node's clock is ahead, or behind.
     pub clocks_ms: Vec<i64>,
     /// Whether the scenario sets most clocks wrong, so that timestamps may follow them.
     pub steps_most_clocks: bool,
-    /// What clients do, by place in [`WORKLOADS`].
+    /// The workloads, as indexes into [`WORKLOADS`].
     pub workloads: Vec<usize>,
-    /// The keyspace that they do it in; none: `default`.
+    /// The keyspace of the workloads; `None` means `default`.
     pub keyspace: Option<NewKeyspace>,
-    /// Nodes that clients of each workload are connected to, from the first on.
+    /// How many nodes have a client of each workload: the first ones.
     pub clients: usize,
-    /// How long these clients wait for an answer.
+    /// The request timeout of these clients.
     pub patience: Duration,
-    /// The last nodes join a cluster that the others have founded, one after the other: how long after the one ahead is a
-    /// member. Empty where all found it.
+    /// The last nodes join the cluster one after the other. Each entry is the delay after the previous node has become a member. Empty if
+    /// no node joins.
     pub joins: Vec<Duration>,
-    /// The last nodes of all, which nobody has invited: they do not become members.
+    /// The number of uninvited nodes, which come last and do not become members.
     pub strangers: usize,
-    /// Whether the strangers form a second cluster.
+    /// Whether the uninvited nodes form a second cluster.
     pub has_second_cluster: bool,
-    /// A machine that loses its disk for good meanwhile, if any.
+    /// The permanent loss of a machine's disk, if any.
     pub loss: Option<Loss>,
     /// Whether the storm lasts until the nodes that joined are voters.
     pub awaits_votes: bool,
-    /// How long after the last join the last node is shut off and removed, if it is.
+    /// The delay between the last join and the shutdown and removal of the last node. `None` if no node is removed.
     pub removal: Option<Duration>,
     /// Whether a node crashes soon after the membership of a group has changed.
     pub crashes_after_changes: bool,
@@ -79,17 +78,17 @@ pub struct Plan {
     pub reshapes: bool,
     /// The steps of a scenario file.
     pub steps: Vec<Step>,
-    /// Whether nodes are started with the seeds of the first day for ever, wherever those are meanwhile.
+    /// Whether nodes always start with the original seed addresses, even after those nodes have moved.
     pub keeps_seeds: bool,
-    /// What goes wrong all the while.
+    /// The rates of background faults.
     pub climate: Climate,
-    /// What goes wrong, in order, each in its fault's lane.
+    /// The faults, in order. Each runs in its lane.
     pub faults: Vec<Planned>,
     /// Simulated time after which the run has failed.
     pub limit: Duration,
 }
 
-/// A disk that is lost, with all that was on it: the node comes back as a new member with an empty one.
+/// The loss of a disk and all its data. The node returns as a new member with an empty disk.
 #[derive(Debug, Clone)]
 pub struct Loss {
     /// The node, by index.
@@ -162,16 +161,16 @@ impl Part {
 /// A fault of a plan.
 #[derive(Clone)]
 pub struct Planned {
-    /// What.
+    /// The kind of fault.
     pub fault: Fault,
-    /// Whom, and how long.
+    /// Its target and duration.
     pub strike: Strike,
-    /// Quiet time of its lane before it.
+    /// The idle time in its lane before it starts.
     pub after: Duration,
 }
 
 impl Plan {
-    /// The seed's plan for a cluster of so many nodes with default settings, without faults.
+    /// The seed's plan for a cluster of `nodes` nodes with default settings and no faults.
     pub fn calm(seed: u64, nodes: usize) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let latency_max = Duration::from_millis(random.random_range(2..=8));
@@ -211,7 +210,7 @@ impl Plan {
         }
     }
 
-    /// Leaves out the faults in these places, as a shorter plan that may fail as well.
+    /// Removes the faults at these indexes, to obtain a shorter plan that may still fail.
     pub fn without_faults(&mut self, places: &BTreeSet<usize>) {
         let mut place = 0;
         self.faults.retain(|_| {
@@ -249,8 +248,8 @@ impl Plan {
         self.workloads.retain(|&place| !names.contains(WORKLOADS[place].name));
     }
 
-    /// Whether a node may move: not one whose machine may lose its disk, by whose place it is known then, nor the first one where
-    /// some know no more than their seeds, of which one has to be right.
+    /// Whether a node may change its address. A node that loses its disk may not, because its address then identifies it. Nor may the first
+    /// node if some nodes know only their seeds, of which one must stay valid.
     pub fn may_move(&self, node: usize) -> bool {
         let lost = self.loss.as_ref().map(|loss| loss.node);
         let one_stays = self.keeps_seeds || lost.is_some() || !self.joins.is_empty();
@@ -262,12 +261,12 @@ impl Plan {
         node.checked_rem(self.regions).map(|region| format!("r{region}")).unwrap_or_default()
     }
 
-    /// Nodes that are there from the beginning: the first ones.
+    /// The number of initial members, which are the first nodes.
     pub fn founders(&self) -> usize {
         self.nodes - self.joins.len() - self.strangers
     }
 
-    /// Nodes that are members at the end: the first ones.
+    /// The number of members at the end, which are the first nodes.
     pub fn members(&self) -> usize {
         self.nodes - self.strangers - usize::from(self.removal.is_some())
     }

@@ -1,4 +1,4 @@
-//! One run: a seed, a scenario, and what came of it.
+//! Runs one scenario with one seed.
 
 use crate::cluster::{Cluster, client_host};
 use crate::coverage::Coverage;
@@ -17,32 +17,32 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// What must not be; empty when all is well.
+    /// The violations found; empty if the run passed.
     pub violations: Vec<String>,
     /// How the clients' operations ended.
     pub counts: Counts,
     /// Simulated time that it took.
     pub elapsed: Duration,
-    /// The hash over all that happened; the same for every run of the seed.
+    /// The hash of all events, which is the same for every run of the seed.
     pub trace: u128,
-    /// How many events that is.
+    /// The number of events.
     pub events: u64,
 }
 
-/// Who listens to the nodes of a run.
+/// The observers of a run's nodes.
 pub struct Witnesses {
-    /// Hears what they log.
+    /// Observes their logs.
     pub observer: Observer,
-    /// Sees what their replicas go through.
+    /// Observes the entries that their replicas append and apply.
     pub entries: Entries,
-    /// Counts.
+    /// Records their metrics.
     pub coverage: Coverage,
 }
 
-/// Runs a scenario. Only once in a process: entropy and clocks are pinned for good.
+/// Runs a scenario. Call it only once per process, because it pins entropy and clocks permanently.
 ///
 /// # Panics
 /// When called a second time.
@@ -61,7 +61,7 @@ pub fn run(
     let (mut sim, cluster, crew) = Cluster::new(plan, park);
     let workloads: Vec<_> = plan.kinds().map(|kind| (kind.make)(board.clone())).collect();
     for node in 0..plan.clients {
-        // All on one host: it is hosts that simulated time is spent on.
+        // A node's clients share one host, because the cost of simulation grows with the number of hosts.
         let clients = workloads.iter().enumerate().map(|(place, workload)| {
             let seed = plan.seed.wrapping_add((1 + node + place * 1_000) as u64);
             Rc::clone(workload).client(cluster.clone(), node, StdRng::seed_from_u64(seed))

@@ -1,5 +1,5 @@
-//! The settings that a seed draws for all nodes. Each is also drawn small, so that what is rare with defaults
-//! (full budgets, checkpoints, segments that end, history that is gone) is common here.
+//! The node settings that a seed draws. They include small values, so that events that are rare with the defaults (exhausted budgets,
+//! checkpoints, segment switches, expired history) are common here.
 
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -33,7 +33,7 @@ pub struct Settings {
 }
 
 impl Default for Settings {
-    /// Those of the nodes, but with segments and checkpoints that a simulation gets to see several of.
+    /// The node defaults, but with smaller segments and more frequent checkpoints, so that a simulation has several of each.
     fn default() -> Self {
         let config = Config::default();
         Self {
@@ -69,12 +69,12 @@ impl Settings {
         }
     }
 
-    /// The default ones, but for heartbeats and elections: shortest and longest timeout.
+    /// The defaults with these Raft timers: the heartbeat, and the shortest and longest election timeout.
     pub fn with_raft(raft_ms: (u64, u64, u64)) -> Self {
         Self { raft_ms, ..Self::default() }
     }
 
-    /// The same, but for how often links between nodes beat.
+    /// The same with this heartbeat interval between nodes.
     pub fn with_peer_heartbeat_ms(self, peer_heartbeat_ms: u64) -> Self {
         Self { peer_heartbeat_ms, ..self }
     }
@@ -109,7 +109,7 @@ impl Settings {
         Self { bulk_rows, ..self }
     }
 
-    /// What the seed wants.
+    /// Draws random settings.
     pub fn draw(random: &mut StdRng) -> Self {
         let default = Self::default();
         let checkpoint_interval_ms = pick(random, &[300, 1_000, 2_000, 30_000]);
@@ -124,7 +124,7 @@ impl Settings {
             wal_segment_bytes: pick(random, &[2 << 20, 4 << 20, 16 << 20]),
             history_ms: pick(random, &[1_000, 5_000, default.history_ms]),
             peer_heartbeat_ms: pick(random, &[50, 100, 200]),
-            // Each group has calls of its own under way, so fewer would not carry Raft itself.
+            // Each group has its own calls in flight, so a lower limit would stall Raft itself.
             calls_in_flight: pick(random, &[64, default.calls_in_flight]),
             leader_wait_ms: pick(random, &[200, default.leader_wait_ms]),
             in_flight_per_connection: pick(random, &[1, 4, default.in_flight_per_connection]),
@@ -146,7 +146,7 @@ impl Settings {
         self.evicts
     }
 
-    /// Calls that a node may have under way to one other.
+    /// The maximum number of calls in flight to one peer.
     pub fn calls_in_flight(&self) -> u32 {
         self.calls_in_flight
     }

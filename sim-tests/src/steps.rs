@@ -36,12 +36,12 @@ pub enum Step {
     Heal {},
     /// Cuts the power of nodes.
     Crash {
-        /// Which.
+        /// The nodes to crash.
         nodes: Vec<usize>,
     },
     /// Starts crashed nodes.
     Restart {
-        /// Which.
+        /// The nodes to start.
         nodes: Vec<usize>,
     },
     /// Runs one of the faults of storms, which undoes itself.
@@ -55,20 +55,20 @@ pub enum Step {
     },
     /// Checks that nodes read and write keys of all partitions within five seconds.
     ExpectService {
-        /// Which.
+        /// The nodes to check.
         nodes: Vec<usize>,
     },
     /// Checks that nodes refuse all reads and writes.
     ExpectUnavailable {
-        /// Which.
+        /// The nodes to check.
         nodes: Vec<usize>,
     },
 }
 
-/// Checks that every step can be carried out in a cluster of so many nodes.
+/// Checks that every step can be executed in a cluster of `nodes` nodes.
 ///
 /// # Errors
-/// The first step that cannot, and why.
+/// The first invalid step, with the reason.
 pub fn validate(steps: &[Step], nodes: usize) -> Result<(), String> {
     let mut state = State { nodes, crashed: BTreeSet::new(), is_cut: false };
     for (number, step) in (1..).zip(steps) {

@@ -1,4 +1,4 @@
-//! Many seeds, each in a process of its own, and the shortest plan of one that fails.
+//! Runs many seeds, each in its own process, and minimises the plan of a failing seed.
 
 use clap::ValueEnum;
 use std::collections::BTreeMap;
@@ -11,10 +11,10 @@ use crate::coverage::FAULT;
 use crate::plan::{Part, Plan};
 use crate::weather::Climate;
 
-/// Between two looks at the processes that run.
+/// The interval between polls of the running processes.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// What a run prints before the number of times that it took a rare path.
+/// The prefix of the output lines in which a run reports how often it took a rare path.
 pub const COVERED: &str = "covered    ";
 
 /// Exit code of a run that found a violation.
@@ -23,12 +23,12 @@ pub const VIOLATED: u8 = 1;
 /// Exit code for a wrong command line, scenario file or environment.
 pub const USAGE: u8 = 2;
 
-/// What to run, but for the seed.
+/// The parameters of a sweep, apart from the seeds.
 #[derive(Debug, Clone)]
 pub struct Sweep {
-    /// Processes at a time.
+    /// The number of concurrent processes.
     pub jobs: usize,
-    /// Start no other seed after one that failed.
+    /// Whether to start no more seeds after the first failure.
     pub fail_fast: bool,
     /// The arguments of each run.
     pub arguments: Vec<String>,
@@ -43,7 +43,7 @@ enum Verdict {
     Violated,
     /// The simulation did not start.
     Refused,
-    /// The simulation hung or was killed before it could judge.
+    /// The simulation hung or was killed before its checks completed.
     Aborted,
 }
 
@@ -58,7 +58,7 @@ impl Verdict {
     }
 }
 
-/// One seed's end.
+/// The result of one seed.
 struct Ended {
     seed: u64,
     verdict: Verdict,
@@ -66,8 +66,7 @@ struct Ended {
 }
 
 impl Sweep {
-    /// Runs all these seeds, shows what failed and what was covered. Succeeds if none failed and, with `require_coverage`, no counter
-    /// stayed at zero.
+    /// Runs these seeds and prints failures and coverage. Succeeds if none failed and, with `require_coverage`, no counter stayed at zero.
     ///
     /// # Errors
     /// When a run does not start.
@@ -180,10 +179,10 @@ impl Sweep {
         }
     }
 
-    /// Leaves out of a failing seed's plan what it fails without.
+    /// Removes the parts of a failing seed's plan that the failure does not need.
     ///
-    /// One fault or workload after the other is left out for good if the rest still fails. Leaving one out changes
-    /// all that comes after it, so what remains may fail in another way; but it fails.
+    /// Each fault or workload in turn is removed if the rest still fails. A removal changes all later events, so the remaining plan may
+    /// fail in a different way.
     ///
     /// # Errors
     /// When a run does not start.
@@ -209,7 +208,7 @@ impl Sweep {
         Ok(ExitCode::from(VIOLATED))
     }
 
-    /// What a run printed, if it failed.
+    /// The output of a run, if it failed.
     fn fails(&self, seed: u64) -> Result<Option<String>, String> {
         let mut output = None;
         self.each([seed], |ended| {
@@ -235,7 +234,7 @@ impl Sweep {
     }
 }
 
-/// What can be left out of a storm besides workloads, as the arguments that do it.
+/// The arguments that each omit one part of a storm, other than a workload.
 fn storm_parts(plan: &Plan) -> Vec<String> {
     let faults = (0..plan.faults.len()).rev().map(|place| format!("--without-fault={place}"));
     let joins = (!plan.joins.is_empty()).then(|| "--without-joins".to_owned());
@@ -245,7 +244,7 @@ fn storm_parts(plan: &Plan) -> Vec<String> {
     faults.chain(others).chain(joins).chain(loss).chain(weather).collect()
 }
 
-/// A run that has ended, and is not among those that run any more.
+/// Removes a run that has ended from `running`, and returns its result.
 fn take_ended(running: &mut Vec<(u64, Child, std::fs::File)>) -> Option<Ended> {
     for place in 0..running.len() {
         if let Ok(Some(status)) = running[place].1.try_wait() {
@@ -259,7 +258,7 @@ fn take_ended(running: &mut Vec<(u64, Child, std::fs::File)>) -> Option<Ended> {
     None
 }
 
-/// The rare paths that a run says it took.
+/// Parses the counts of rare paths from a run's output.
 fn paths(output: &str) -> impl Iterator<Item = (String, u64)> {
     let lines = output.lines().filter_map(|line| line.strip_prefix(COVERED));
     lines.filter_map(|line| {
@@ -268,14 +267,13 @@ fn paths(output: &str) -> impl Iterator<Item = (String, u64)> {
     })
 }
 
-/// Real seconds since the machine was booted. The clocks of this process are those of a simulation that never
-/// begins: they are replaced when the program is linked.
+/// Real seconds since the machine booted. This process's clocks are unusable, because simulated ones replace them at link time.
 fn uptime() -> f64 {
     let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     text.split(' ').next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default()
 }
 
-/// The simulated time that a run says it took.
+/// Parses the simulated duration from a run's output.
 fn seconds(output: &str) -> f64 {
     let line = output.lines().find_map(|line| line.strip_prefix("elapsed    "));
     line.and_then(|line| line.split(' ').next()?.parse().ok()).unwrap_or_default()

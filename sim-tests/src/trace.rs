@@ -1,5 +1,5 @@
-//! What a simulation did, as one hash: every message delivered, all bytes that were read, every connection made and broken,
-//! and every line that nodes log, each with its simulated time.
+//! A hash of everything that a simulation did: every message delivered, all bytes read, every connection opened or broken, and every line
+//! that nodes log, each with its simulated time.
 
 use std::fmt::{self, Write as _};
 use std::fs::File;
@@ -12,7 +12,7 @@ use tracing::Event;
 use tracing::field::{Field, Visit};
 use xxhash_rust::xxh3::Xxh3;
 
-/// A running hash over what happens. Clones are the same trace.
+/// A running hash of all events. Clones share their state.
 #[derive(Clone)]
 pub struct Trace(Arc<Mutex<State>>);
 
@@ -25,14 +25,14 @@ struct State {
     withheld: u64,
     /// Simulated time.
     now: Duration,
-    /// Where the trace is written in full, for finding where two runs part.
+    /// Receives the full trace, for finding where two runs diverge.
     file: Option<BufWriter<File>>,
-    /// Room for the next event's text.
+    /// A reusable buffer for an event's text.
     text: String,
 }
 
 impl Trace {
-    /// A trace with nothing in it. With `file`, every event is also written there.
+    /// Creates an empty trace. With `file`, every event is also written there.
     ///
     /// # Errors
     /// When the file cannot be created.
@@ -50,12 +50,12 @@ impl Trace {
         Ok(Self(Arc::new(Mutex::new(state))))
     }
 
-    /// Events from now on are of this time.
+    /// Sets the simulated time of subsequent events.
     pub fn now(&self, elapsed: Duration) {
         self.state().now = elapsed;
     }
 
-    /// Something has happened.
+    /// Adds an event.
     pub fn event(&self, event: &Event<'_>) {
         let (mut text, shows) = {
             let mut state = self.state();
@@ -83,7 +83,7 @@ impl Trace {
         (state.hash.digest128(), state.events)
     }
 
-    /// Messages that arrived so far, each after a random time of its own.
+    /// The number of messages delivered so far, each after its own random delay.
     pub fn delivered(&self) -> u64 {
         self.state().delivered
     }
@@ -93,10 +93,10 @@ impl Trace {
         self.state().withheld
     }
 
-    /// Writes out what is buffered for the file.
+    /// Flushes the trace file.
     ///
     /// # Errors
-    /// The file's.
+    /// If the file cannot be written.
     pub fn flush(&self) -> io::Result<()> {
         self.state().file.as_mut().map_or(Ok(()), Write::flush)
     }
@@ -125,13 +125,13 @@ impl State {
     }
 }
 
-/// What is kept of a field, and shown of a message: the beginning.
+/// The maximum length of a field's text and of a message's displayed content.
 const FIELD_BYTES_MAX: usize = 256;
 
 /// The field of a network event that holds what was sent, byte by byte: `TCP [0x0, 0x1F, ...]`.
 const SENT: &str = "protocol";
 
-/// Takes as much text as there is room for, and refuses more.
+/// A writer that accepts a limited number of bytes and then fails.
 struct Beginning<'a> {
     text: &'a mut String,
     room: usize,
@@ -145,7 +145,7 @@ impl fmt::Write for Beginning<'_> {
     }
 }
 
-/// Takes what kind of message it is, and refuses its bytes.
+/// A writer that keeps a message's kind and fails at the start of its bytes.
 struct Kind<'a>(&'a mut String);
 
 impl fmt::Write for Kind<'_> {
@@ -159,24 +159,23 @@ impl fmt::Write for Kind<'_> {
 /// An event's fields as text.
 struct Line {
     text: String,
-    /// The beginning of a message, if that is shown: its bytes are part of the trace where they are read
-    /// ([`crate::net::READS`]), all of them and not as text, which took a tenth of a run's time.
+    /// The beginning of a message, if the trace is written to a file. Its bytes are hashed in full where they are read
+    /// ([`crate::net::READS`]), because formatting them as text would take a tenth of a run's time.
     content: Option<String>,
-    /// Says nothing that another event does not: steps of the simulation, and messages at their sender and
-    /// reader, which are traced where they are delivered.
+    /// Whether the event is redundant: a step of the simulation, or the sending or reading of a message, which is traced on delivery.
     dull: bool,
-    /// What became of a message, if it says that.
+    /// The fate of a message, if the event reports one.
     fate: Fate,
 }
 
-/// What became of a message.
+/// The fate of a message.
 #[derive(Clone, Copy)]
 enum Fate {
     /// It arrived.
     Delivered,
     /// It was lost, or is held back.
     Withheld,
-    /// Something else is said.
+    /// The event reports neither.
     None,
 }
 
@@ -186,7 +185,7 @@ impl Visit for Line {
             return;
         }
         let from = self.text.len();
-        // Writing to a string does not fail, and what is cut off stops being formatted.
+        // Writing to a string cannot fail. An error only stops the formatting of truncated text.
         let _ = write!(self.text, " {}=", field.name());
         if field.name() == SENT {
             let _ = write!(Kind(&mut self.text), "{value:?}");

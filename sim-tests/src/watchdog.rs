@@ -1,5 +1,4 @@
-//! Ends a simulation whose time stands still: something in it is woken without end, so that the simulated clock,
-//! which moves only when nothing else is left to do, never moves again.
+//! Ends a simulation that hangs. Simulated time only advances when all tasks are idle, so a task that is woken endlessly stops it.
 
 use crate::observe::Observer;
 use crate::plan::NODES_MAX;
@@ -7,18 +6,18 @@ use std::process::exit;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Exit code of a run that stood still.
+/// The exit code of a run that hung.
 pub const HUNG: i32 = 3;
 
 /// Real time that one simulated millisecond may take for every seven nodes; a busy one takes a few milliseconds. Opening the links of a
 /// hundred nodes takes minutes, because each `ractor_cluster` session lists all actors of the process.
 const STILL_MAX: Duration = Duration::from_secs(30);
 
-/// Counts steps, so that it also shows whether there are any.
+/// The number of steps so far, which shows whether the simulation makes progress.
 static STEPS: AtomicU64 = AtomicU64::new(0);
 static SIMULATED_MS: AtomicU64 = AtomicU64::new(0);
 
-/// The simulation has made a step.
+/// Records a step of the simulation.
 pub fn alive(elapsed: Duration) {
     STEPS.fetch_add(1, Ordering::Relaxed);
     SIMULATED_MS.store(elapsed.as_millis() as u64, Ordering::Relaxed);

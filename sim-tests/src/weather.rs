@@ -1,6 +1,5 @@
-//! Small things that go wrong all the while that a storm lasts: segments are lost and sent again, connections break, disks take long
-//! to sync, and actors take up a message late. Faults ([`crate::fault`]) are few and long, and strike one after the other; these are
-//! many and short, and strike anywhere.
+//! Background faults, which occur throughout a storm: lost and retransmitted segments, broken connections, slow syncs, and delayed actor
+//! messages. They are frequent, short and occur anywhere, whereas planned faults ([`crate::fault`]) are few, long and sequential.
 
 use crate::plan::Plan;
 use crate::settings::pick;
@@ -13,34 +12,33 @@ use std::time::Duration;
 use trandb_runtime::fault::let_stumble;
 use trandb_runtime::random::Random;
 
-/// After so long a sender whose segment is not acknowledged sends it again, where nothing behind it tells that it is missing:
-/// the least that Linux waits.
+/// The retransmission timeout for a lost segment that no later segment reveals. This is Linux's minimum.
 const RETRANSMIT: Duration = Duration::from_millis(200);
 
-/// One in so many losses is only noticed after [`RETRANSMIT`]; of others, what arrives behind them tells.
+/// One in this many losses is only detected after [`RETRANSMIT`]. Later segments reveal the others.
 const UNNOTICED: u64 = 8;
 
-/// How many times as long as at the most a sync takes that takes long.
+/// The duration of a slow sync, as a multiple of the normal maximum.
 const STUCK: u32 = 10;
 
-/// How late an actor takes up a message at the most.
+/// The maximum delay of a message to an actor.
 const LATE_MAX: Duration = Duration::from_millis(10);
 
-/// How often something goes wrong, as a plan wants it.
+/// The rates of a plan's background faults.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Climate {
-    /// Of a million segments that a stream's reader is to have, those that are lost and sent again. What is behind them waits.
+    /// Segments per million that are lost and retransmitted. Later data waits for them.
     lost: u32,
-    /// Of a million segments, those in whose place the reader finds that its connection is broken.
+    /// Segments per million at which the reader finds its connection broken.
     broken: u32,
-    /// Of a million syncs, those that take long.
+    /// Syncs per million that are slow.
     stuck: u32,
-    /// Of a million messages to actors, those that are taken up late.
+    /// Messages to actors per million that are delayed.
     stumbles: u32,
 }
 
 impl Climate {
-    /// What the seed wants; nothing in one of four plans.
+    /// Draws random rates. One plan in four has no background faults.
     pub fn draw(random: &mut StdRng) -> Self {
         if random.random_bool(0.25) {
             return Self::default();
@@ -64,32 +62,32 @@ impl fmt::Display for Climate {
     }
 }
 
-/// What becomes of a segment that has reached its reader's host.
+/// The fate of a segment that has reached its reader's host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It is there.
+    /// It is delivered.
     Arrives,
-    /// It was lost, and is there when it has been sent again.
+    /// It was lost, and is delivered after this retransmission delay.
     Late(Duration),
     /// Its connection is broken.
     Broken,
 }
 
-/// Decides what goes wrong. Clones are the same.
+/// Injects background faults. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Weather(Arc<State>);
 
 #[derive(Debug)]
 struct State {
     climate: Climate,
-    /// How long a message takes at the most.
+    /// The maximum latency of a message.
     latency_max: Duration,
     rages: AtomicBool,
     random: Random,
 }
 
 impl Weather {
-    /// Fair, until [`Weather::rage`].
+    /// Creates an injector that is disabled until [`Weather::rage`].
     pub fn new(plan: &Plan) -> Self {
         Self(Arc::new(State {
             climate: plan.climate,
@@ -99,7 +97,7 @@ impl Weather {
         }))
     }
 
-    /// Weather in which so many of a million segments are lost, and so many break their connection.
+    /// Creates an enabled injector with these rates of lost segments and broken connections, per million segments.
     #[cfg(test)]
     pub fn raging(lost: u32, broken: u32) -> Self {
         let climate = Climate { lost, broken, ..Climate::default() };
@@ -108,7 +106,7 @@ impl Weather {
         weather
     }
 
-    /// From now on, or not any more, things go wrong as the plan wants.
+    /// Enables or disables the plan's background faults.
     pub fn rage(&self, rages: bool) {
         let rages = rages && self.0.climate != Climate::default();
         self.0.rages.store(rages, Ordering::Relaxed);
@@ -116,12 +114,12 @@ impl Weather {
         let_stumble(rages.then(|| Box::new(move || weather.message()) as _));
     }
 
-    /// Whether anything may go wrong now.
+    /// Whether background faults are enabled.
     pub fn rages(&self) -> bool {
         self.0.rages.load(Ordering::Relaxed)
     }
 
-    /// What becomes of the next segment.
+    /// Draws the fate of the next segment.
     pub fn segment(&self) -> Fate {
         let State { climate, latency_max, random, .. } = &*self.0;
         if happens(random, climate.broken) {
@@ -135,11 +133,11 @@ impl Weather {
         if random.between(1, UNNOTICED) == 1 {
             return Fate::Late(RETRANSMIT + *latency_max);
         }
-        // Told by what came behind it, and sent once more.
+        // Fast retransmit: later segments revealed the loss.
         Fate::Late(Duration::from_micros(random.between(1_000, 2 * latency_max.as_micros() as u64)))
     }
 
-    /// How much later an actor takes up its next message, if it does.
+    /// Draws the delay of an actor's next message, if any.
     fn message(&self) -> Option<Duration> {
         let State { climate, random, .. } = &*self.0;
         if !happens(random, climate.stumbles) {
@@ -149,7 +147,7 @@ impl Weather {
         Some(Duration::from_micros(random.between(1, LATE_MAX.as_micros() as u64)))
     }
 
-    /// How long a sync takes that takes up to `most` in good weather, and a tenth of it at least.
+    /// Draws the duration of a sync. Without a background fault, it is between a tenth of `most` and `most`.
     pub fn sync(&self, most: Duration) -> Duration {
         let State { climate, random, .. } = &*self.0;
         let micros = most.as_micros() as u64;
@@ -162,7 +160,7 @@ impl Weather {
     }
 }
 
-/// Something that happens so often of a million times.
+/// Returns true with a probability of `of_a_million` in a million.
 fn happens(random: &Random, of_a_million: u32) -> bool {
     of_a_million > 0 && random.between(0, 999_999) < u64::from(of_a_million)
 }

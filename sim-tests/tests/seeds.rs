@@ -1,19 +1,19 @@
-//! Some seeds of each scenario hold, and the same seed does the same. One simulation per process: each run is one.
+//! Checks that some seeds of each scenario pass, and that runs are deterministic. Each simulation runs in its own process.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// The simulation that cargo built with its tests, or the one in `TRANDB_BIN_DIR`. One without checks and planted faults fails these
-/// tests.
+/// The simulator that cargo built with these tests, or the one in `TRANDB_BIN_DIR`. A build without assertions and planted faults fails
+/// these tests.
 fn program() -> PathBuf {
     let built = env!("CARGO_BIN_EXE_trandb-sim").into();
     std::env::var_os("TRANDB_BIN_DIR").map_or(built, |programs| Path::new(&programs).join("trandb-sim"))
 }
 
-/// A seed whose storm has three nodes, clients on several of them, and weather.
+/// A seed whose storm has three nodes, clients on several of them, and background faults.
 const SQL_SEED: &str = "103";
 
-/// Runs the simulation with these arguments. Returns its exit code and what it printed.
+/// Runs the simulation with these arguments. Returns its exit code and output.
 fn exit_of(arguments: &[&str]) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } =
         Command::new(program()).args(arguments).output().expect("the simulation is built with its tests");
@@ -341,7 +341,7 @@ fn named_scenarios_find_their_bugs() {
     find("switchover-assumes-demotion", 9);
 }
 
-/// A storm that holds means nothing unless storms find planted faults.
+/// A passing storm is only meaningful if storms find planted faults.
 #[test]
 #[ignore = "long/searches"]
 #[cfg(debug_assertions)]
@@ -662,7 +662,7 @@ fn find(planted: &str, first: u32) {
     assert!(ok && report.contains("found by 1 of"), "{report}");
 }
 
-/// Of the faults that storms seldom have many of, one each, and nothing else.
+/// Runs one storm for each fault that storms rarely repeat, with no other faults.
 #[test]
 #[ignore = "long/searches"]
 fn single_faults_hold() {

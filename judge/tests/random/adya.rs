@@ -1,4 +1,4 @@
-//! The crate `adya`, another's rendering of Elle, judges the same histories.
+//! Compares verdicts with those of the crate `adya`, an independent implementation of Elle.
 
 use crate::database::{Holds, Plan, plans, run};
 use adya::{Opts, Valid, Workload, check};
@@ -24,7 +24,7 @@ fn agree(plan: Plan) -> Result<(), TestCaseError> {
         let report = check(&theirs, workload, &options);
         let ours = judge(&history, level);
         let agreed = match report.valid {
-            // It infers less from registers: brute force agrees with us.
+            // `adya` infers less from registers. The brute-force check confirms our verdicts.
             Valid::True => ours.is_empty() || plan.holds == Holds::Registers,
             Valid::False => !ours.is_empty(),
             Valid::Unknown => true,

@@ -9,7 +9,7 @@ struct Transaction<'h> {
     began: usize,
     ended: usize,
     steps: &'h [Micro],
-    /// Whether it may just as well not have been.
+    /// Whether the outcome is unknown, so that the transaction may be omitted.
     unknown: bool,
 }
 
@@ -33,7 +33,7 @@ fn transactions(history: &History) -> Vec<Transaction<'_>> {
 
 type State<'h> = BTreeMap<&'h str, Vec<i64>>;
 
-/// The state after a transaction that began at this one, if that explains what it saw.
+/// Executes a transaction on `state`. Returns `None` if that state does not explain its reads.
 fn done<'h>(mut state: State<'h>, transaction: &Transaction<'h>) -> Option<State<'h>> {
     for step in transaction.steps {
         match step {
@@ -61,20 +61,19 @@ fn writes<'h>(transaction: &Transaction<'h>) -> impl Iterator<Item = &'h str> {
     transaction.steps.iter().filter(|step| !matches!(step, Micro::Read(..))).map(Micro::key)
 }
 
-/// How far an attempt at an order has come.
+/// A partially built order of transactions.
 #[derive(Clone)]
 struct Attempt<'h> {
     state: State<'h>,
     commits: usize,
     /// When a key was last written.
     written: BTreeMap<&'h str, usize>,
-    /// Those under way, and how many had committed when they began.
+    /// The transactions in progress, each with the number of commits before its start.
     open: BTreeMap<usize, usize>,
     ended: Vec<bool>,
 }
 
-/// Whether some order of beginnings and commits explains everything. Where transactions are serial each commits as it
-/// begins.
+/// Whether some order of starts and commits explains all reads. At the serializable levels, each transaction commits as it starts.
 fn possible(all: &[Transaction<'_>], attempt: &Attempt<'_>, level: Level) -> bool {
     let over = |(at, transaction): (usize, &Transaction<'_>)| attempt.ended[at] || transaction.unknown;
     if attempt.open.is_empty() && all.iter().enumerate().all(over) {
@@ -141,7 +140,7 @@ fn agree(plan: Plan, levels: &[Level]) -> Result<(), TestCaseError> {
         history.write(&mut text).expect("into memory");
         let text = String::from_utf8_lossy(&text);
         let explained = explained(&history, *level);
-        // What an unknown transaction read is lost, and with it the version that it overwrote.
+        // The reads of a transaction with an unknown outcome are not recorded, so the version that it overwrote is unknown.
         let hidden =
             plan.holds == Holds::Registers && history.events().iter().any(|event| event.kind == Kind::Info);
         let agreed = found.is_empty() == explained || hidden && !explained;

@@ -1,4 +1,4 @@
-//! A toy database with as many faults as one likes, whose clients do random things.
+//! A toy database with selectable isolation defects, whose clients run random transactions.
 
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -7,10 +7,10 @@ use trandb_judge::{Event, History, Kind, Micro, Seen};
 
 const KEYS: [&str; 2] = ["x", "y"];
 
-/// What the database promises, or fails to.
+/// The isolation that the database provides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Keeps {
-    /// Transactions are done at once.
+    /// Each transaction executes atomically.
     Serial,
     /// Snapshots, and the first to commit wins.
     Snapshots,
@@ -18,23 +18,23 @@ pub(crate) enum Keeps {
     OldSnapshots,
     /// Snapshots, and the last to commit wins.
     LostUpdates,
-    /// Reads of what is committed.
+    /// Reads see committed data.
     ReadCommitted,
-    /// Reads of anything.
+    /// Reads also see uncommitted data.
     Nothing,
 }
 
-/// What histories are about.
+/// The data model of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Holds {
     Lists,
-    /// Read before they are written.
+    /// Registers that are read before they are written.
     Registers,
-    /// One step to a transaction.
+    /// Registers, with one step per transaction.
     SingleRegisters,
 }
 
-/// How a run of it goes: everything else follows from the choices.
+/// The parameters of a run. `choices` determines everything else.
 #[derive(Clone)]
 pub(crate) struct Plan {
     pub(crate) keeps: Keeps,
@@ -68,13 +68,13 @@ struct Open {
     steps: Vec<Micro>,
     next: usize,
     snapshot: State,
-    /// How many had committed when it began.
+    /// The number of commits before it began.
     began: usize,
     own: Vec<(&'static str, i64)>,
 }
 
 impl Open {
-    /// What it read, as nobody is told.
+    /// Clears the read results, which the client never receives.
     fn forget(&mut self) {
         for step in &mut self.steps {
             if let Micro::Read(_, seen) = step {
@@ -88,15 +88,15 @@ struct Database {
     plan: Plan,
     at: usize,
     number: i64,
-    /// The state after each commit, and who wrote which keys in it.
+    /// The state after each commit, and the keys that each commit wrote.
     states: Vec<State>,
     wrote: Vec<Vec<&'static str>>,
-    /// What is written and not committed.
+    /// Uncommitted writes.
     dirty: Vec<(&'static str, i64)>,
 }
 
 impl Database {
-    /// The next choice among that many.
+    /// Returns the next choice in `0..among`.
     fn choose(&mut self, among: usize) -> usize {
         let choice = self.plan.choices.get(self.at).copied().unwrap_or(self.at as u8);
         self.at += 1;
@@ -176,7 +176,7 @@ impl Database {
         self.dirty.retain(|written| !open.own.contains(written));
     }
 
-    /// Whether it may.
+    /// Commits the transaction. Returns false on a write conflict.
     fn commit(&mut self, open: &Open) -> bool {
         let overwritten = |written: &Vec<&'static str>| open.own.iter().any(|(key, _)| written.contains(key));
         let first = !self.wrote[open.began + 1..].iter().any(overwritten);
@@ -243,7 +243,7 @@ pub(crate) fn run(plan: Plan) -> History {
         let fate = database.choose(8);
         let kind = match fate {
             0 => Kind::Fail,
-            // Done or not, nobody is told.
+            // The outcome is reported as unknown, whether or not the transaction committed.
             1 | 2 if fate == 1 || database.commit(&open) => Kind::Info,
             3.. if database.commit(&open) => Kind::Ok,
             _ => Kind::Fail,
@@ -257,7 +257,7 @@ pub(crate) fn run(plan: Plan) -> History {
             renamed[client] += 3;
         }
     }
-    // What nobody has seen nobody can order.
+    // A final transaction reads every key, because versions that are never read cannot be ordered.
     if database.plan.holds == Holds::SingleRegisters {
         return history;
     }

@@ -1,4 +1,4 @@
-//! Random histories, judged by brute force and by a checker that is not ours.
+//! Compares verdicts on random histories with brute force and with an independent checker.
 
 mod adya;
 mod brute;

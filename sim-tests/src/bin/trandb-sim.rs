@@ -20,8 +20,7 @@ use trandb_sim::weather::Climate;
 use trandb_sim::workload::{WORKLOADS, places};
 use trandb_sim::{draw, hunt, park, watchdog};
 
-/// Faster than the system's, for many small things that live shortly. The server's (jemalloc) does not run under a simulated
-/// clock.
+/// Faster than the system allocator for many small, short-lived allocations. The server's jemalloc does not run under a simulated clock.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -226,8 +225,8 @@ fn simulate(arguments: &Arguments) -> Result<ExitCode, String> {
 }
 
 fn one(arguments: &Arguments, sweep: &Sweep, scenario: Scenario, plan: &Plan) -> Result<ExitCode, String> {
-    // The allocator asks for huge pages, and the kernel clears them whole, which takes what the allocator saves. A kernel
-    // that cannot do without is slower.
+    // The allocator requests huge pages, and zeroing them costs as much as the allocator saves. If they cannot be disabled, the run is only
+    // slower.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     let park = park::address().ok_or(format!("no {NODES_MAX} free ports in a row on the loopback"))?;
     let witnesses = Witnesses {

@@ -1,12 +1,12 @@
-//! An actor of one of a node's partitions panics on a message: its supervisor starts another one, which begins with what is
-//! on disk. A node in which one panics again and again fails, and is started again.
+//! An actor of one of a node's partitions panics on a message, and its supervisor restarts it from the state on disk. After repeated panics
+//! the node fails, and is restarted.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 use trandb_runtime::fault::{Happens, choose};
 
-/// The fault. In release builds nobody panics.
+/// The fault. It has no effect in release builds.
 pub(super) const FAULT: Fault = Fault {
     name: "actor-panic",
     about: "an actor of a node's partitions panics and is started again (debug builds)",
@@ -15,7 +15,7 @@ pub(super) const FAULT: Fault = Fault {
     inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
 };
 
-/// So many deaths of an actor within a minute are its supervisor's end, and so the node's.
+/// This many failures of an actor within a minute stop its supervisor, and thus the node.
 const PANICS_MAX: u64 = 5;
 
 async fn inflict(cluster: Cluster, strike: Strike) {
@@ -24,7 +24,7 @@ async fn inflict(cluster: Cluster, strike: Strike) {
     if cluster.host(strike.node).count_panic() < PANICS_MAX {
         sleep(strike.lasts / 4).await;
     } else {
-        // The same actor may have died each time, which is once too often.
+        // The same actor may have panicked each time, which exceeds its restart limit.
         cluster.fails_and_restarts(strike.node, strike.lasts).await;
     }
 }

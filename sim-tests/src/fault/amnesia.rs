@@ -1,12 +1,12 @@
-//! Some of a leader's followers lose sight of it and want another one; the rest lose their power and are back at once, just
-//! as the leader is cut off. Those have forgotten that they granted it a lease, which it still uses.
+//! Some followers lose contact with their leader and campaign. The others crash and restart just as the leader is cut off, and so forget
+//! that they granted it a lease, which it still uses.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The fault. What it is about is who hears whom, so it comes before and after others of the network.
+/// The fault. It depends on which nodes can communicate, so it must not overlap with other network faults.
 pub(super) const FAULT: Fault = Fault {
     name: "amnesia",
     about: "a leader's followers restart as it is cut off, and others want to lead",
@@ -15,7 +15,7 @@ pub(super) const FAULT: Fault = Fault {
     inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
 };
 
-/// Seldom do the votes come while the lease is still good.
+/// The fault repeats, because the votes rarely arrive while the lease is still valid.
 const ROUNDS: u64 = 3;
 
 async fn inflict(cluster: Cluster, strike: Strike) {
@@ -34,7 +34,7 @@ async fn once(cluster: &Cluster, strike: Strike) {
     for &node in blind {
         cluster.part(leader, node);
     }
-    // They ask for votes from the end of their own lease on, at first often and then ever more seldom.
+    // They request votes once their own lease has expired, at increasing intervals.
     let asking = Duration::from_millis(strike.random % 200);
     sleep(lease * 9 / 10 + asking).await;
     for &node in restarted {
@@ -44,14 +44,14 @@ async fn once(cluster: &Cluster, strike: Strike) {
     for &node in restarted {
         cluster.bounce(node).await;
     }
-    // Long enough for another leader, and for whoever still asks this one.
+    // Long enough to elect a new leader, and for clients to send requests to the old one.
     sleep(lease * 3).await;
     cluster.heal(leader);
     sleep(strike.lasts / ROUNDS as u32).await;
 }
 
-/// The leader of some group with three replicas or more, and where the others are. Not the system group's leader where
-/// there is a choice: without timestamps nobody else could write anything that it should know of.
+/// Returns the leader and the followers of a group with at least three replicas. It avoids the system group's leader if possible: without
+/// timestamps, no other node could make a write that the old leader would miss.
 async fn choose(cluster: &Cluster, from: usize) -> Option<(usize, Vec<usize>)> {
     let mut groups = cluster.groups().await?;
     let system = groups.first()?.leader;

@@ -1,4 +1,4 @@
-//! The leader of some partition is cut off, wherever it is.
+//! The current leader of a partition is cut off.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
@@ -13,11 +13,11 @@ pub(super) const FAULT: Fault = Fault {
     inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
 };
 
-/// The system group's place among all groups.
+/// The index of the system group among all groups.
 const SYSTEM: usize = 0;
 
 async fn inflict(cluster: Cluster, strike: Strike) {
-    // The system group, which the others get their timestamps from, more often than any one of them.
+    // The system group issues the timestamps for all others, so it is chosen more often.
     let group = if strike.random.is_multiple_of(3) { SYSTEM } else { (strike.random / 3) as usize };
     let node = cluster.leader_of(group).await.unwrap_or(strike.node);
     cluster.isolate(node);

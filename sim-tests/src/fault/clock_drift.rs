@@ -1,4 +1,4 @@
-//! A machine's clocks run fast, all of them: its timers too. Leases allow for a tenth, as seen from any other machine.
+//! All clocks of a machine run fast, including those of its timers. Leases tolerate a drift of 10 % between any two machines.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
@@ -14,9 +14,9 @@ pub(super) const FAULT: Fault = Fault {
     inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
 };
 
-/// What a clock gains at a time.
+/// The amount that a clock gains in one step.
 const GAIN: Duration = Duration::from_millis(1);
-/// The shortest time in which it gains that: six percent.
+/// The shortest interval between two steps, for a drift of 6 %.
 const EVERY_MS_MIN: u64 = 17;
 
 async fn inflict(cluster: Cluster, strike: Strike) {

@@ -1,11 +1,11 @@
-//! Coordinators of a node die at one step of their commits: what they prepared, decided or told is all that is left.
+//! A node's coordinators die at one step of their commits, leaving only the prepares, decisions and notifications already sent.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 use trandb_runtime::fault::{DEATHS, Happens, choose, take_back};
 
-/// The fault. In release builds nobody dies.
+/// The fault. It has no effect in release builds.
 pub(super) const FAULT: Fault = Fault {
     name: "coordinator",
     about: "coordinators of a node die at one step of their commits (debug builds)",

@@ -1,4 +1,4 @@
-//! A node loses its power, and what its disk had not synced.
+//! A node loses power, and with it its unsynced writes.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

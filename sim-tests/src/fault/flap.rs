@@ -1,4 +1,4 @@
-//! A node is cut off and reached again, over and over, faster than links are made.
+//! A node is repeatedly cut off and reconnected, faster than links can be established.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

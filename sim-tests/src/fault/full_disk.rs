@@ -18,7 +18,7 @@ async fn inflict(cluster: Cluster, strike: Strike) {
     match strike.random % 4 {
         0 => disk.fill(Some(Full::ToGrow)),
         1 => disk.fill(Some(Full::ToChange)),
-        // Also between a write and its sync, and while a segment is made.
+        // This can also happen between a write and its sync, or while a segment is created.
         _ => disk.read_only_after(strike.random / 4 % 8),
     }
     cluster.fails(strike.node, strike.lasts / 2).await;

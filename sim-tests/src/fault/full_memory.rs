@@ -1,4 +1,4 @@
-//! A node's memory is used up for a while: nothing is put where it keeps values.
+//! A node's memory is exhausted for a while, so that it accepts no new values.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

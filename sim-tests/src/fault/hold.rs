@@ -1,4 +1,4 @@
-//! Messages to and from a node stand still and then arrive all at once, as after a pause.
+//! Messages to and from a node are held back and then delivered all at once, as after a pause.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

@@ -1,5 +1,4 @@
-//! A read or a write fails, now or when the node boots again: it must not take for done what was not, nor for absent
-//! what it could not read.
+//! A disk write fails, or a read during startup. The node must not treat a failed write as complete, nor unreadable data as absent.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
@@ -21,7 +20,7 @@ async fn inflict(cluster: Cluster, strike: Strike) {
         disk.fail_call_after(Call::Write, strike.random / 2 % CALLS_MAX);
         cluster.fails_and_restarts(strike.node, strike.lasts).await;
     } else {
-        // Nodes that run seldom read their disk, so it is one that boots.
+        // Running nodes rarely read their disk, so the read fails during startup.
         cluster.crash(strike.node).await;
         disk.fail_call_after(Call::Read, strike.random / 2 % CALLS_MAX);
         cluster.boots_in_vain(strike.node).await;

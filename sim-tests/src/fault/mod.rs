@@ -1,5 +1,5 @@
-//! What goes wrong, one file each. A fault undoes itself before it ends, but for a node that moves. Those of one lane come one after the
-//! other; the two lanes run beside each other, so that a node loses its power while another is cut off.
+//! The planned faults, one per file. Each undoes itself before it ends, except for an address change. Faults in one lane run in sequence,
+//! and the two lanes run concurrently, so that one node can lose power while another is cut off.
 
 mod actor_panic;
 mod amnesia;
@@ -35,10 +35,10 @@ use crate::cluster::Cluster;
 use std::pin::Pin;
 use std::time::Duration;
 
-/// A fault at work.
+/// A running fault.
 pub type Work = Pin<Box<dyn Future<Output = ()>>>;
 
-/// What a fault is done to.
+/// The kind of resource that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
     /// Messages between hosts.
@@ -47,14 +47,14 @@ pub enum Lane {
     Machine,
 }
 
-/// Whom a fault strikes, and how long.
+/// The target and duration of a fault.
 #[derive(Debug, Clone, Copy)]
 pub struct Strike {
     /// The node, by index.
     pub node: usize,
-    /// From its beginning to its end.
+    /// The duration.
     pub lasts: Duration,
-    /// Whatever else there is to choose.
+    /// A random value for the fault's other choices.
     pub random: u64,
 }
 
@@ -63,13 +63,13 @@ pub struct Strike {
 pub struct Fault {
     /// Its name in plans.
     pub name: &'static str,
-    /// What it does, for people.
+    /// Its description in `--list`.
     pub about: &'static str,
-    /// What it is done to.
+    /// The kind of resource that it affects.
     pub lane: Lane,
-    /// The smallest cluster in which it means something.
+    /// The smallest cluster to which it applies.
     pub nodes_min: usize,
-    /// Does it and undoes it.
+    /// Injects the fault and undoes it.
     pub inflict: fn(Cluster, Strike) -> Work,
 }
 

@@ -1,4 +1,4 @@
-//! A node hears its clients and does what they ask, but its answers are lost.
+//! A node receives and executes its clients' requests, but its responses are lost.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

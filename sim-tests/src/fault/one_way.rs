@@ -1,4 +1,4 @@
-//! What a node says reaches nobody, while it still hears all others.
+//! A node's messages to the other nodes are lost, while it still receives theirs.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

@@ -1,15 +1,14 @@
-//! A process stands still while time goes on: its timers all fire at once, and nobody hears of it meanwhile, its clients
-//! included.
+//! A process is suspended: it sends nothing to nodes or clients, and then all its timers fire at once.
 //!
-//! Simulated hosts cannot be stopped, so its time leaps in the beginning and it is kept from all others until theirs has
-//! come as far. What it does in between nobody can see; and since that is at least one lease, no lease that it granted
-//! before ends for it earlier than for the one that holds it.
+//! Simulated hosts cannot be stopped. Instead, the node's clock jumps forward at the start, and its messages are held until the other
+//! clocks have caught up. Its actions in between are invisible. The pause lasts at least one lease, so no lease that it granted earlier
+//! ends sooner for it than for the holder.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
-/// The fault. It works by the network, and no other fault of the network may let the messages go before.
+/// The fault. It is in the network lane, so that no other network fault releases the held messages early.
 pub(super) const FAULT: Fault = Fault {
     name: "pause",
     about: "a process stands still, and its timers then all fire at once",

@@ -1,4 +1,4 @@
-//! The power goes in the middle of what a node does with its disk: writes are torn, names half changed.
+//! The power fails in the middle of a node's disk operations: writes are torn, and directory changes are incomplete.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

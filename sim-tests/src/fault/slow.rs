@@ -1,4 +1,4 @@
-//! Messages to and from a node take long, and overtake those of other connections.
+//! Messages to and from a node are slow, and are reordered relative to those of other connections.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

@@ -1,5 +1,5 @@
-//! One kind of actor of a node takes long for each message, so that its mailbox fills, while all else is as fast as ever. It
-//! comes and goes: what is quick again overtakes what is still being waited for.
+//! One kind of actor on a node handles each message slowly, so that its mailbox fills, while the other actors are unaffected. The fault is
+//! intermittent, so that later requests overtake delayed ones.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
@@ -16,7 +16,7 @@ pub(super) const FAULT: Fault = Fault {
     inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
 };
 
-/// How long it is slow, and then is not.
+/// The durations of the slow and the normal phase.
 const ON: Duration = Duration::from_millis(200);
 const OFF: Duration = Duration::from_millis(50);
 

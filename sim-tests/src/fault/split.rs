@@ -1,4 +1,4 @@
-//! The nodes fall into two parts that cannot reach each other.
+//! The network splits the nodes into two sets that cannot reach each other.
 
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;

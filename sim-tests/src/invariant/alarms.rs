@@ -1,9 +1,9 @@
-//! No replica is found wrong: nothing here damages memory, so replicas that differ are a fault of ours. They are rebuilt
-//! while nobody looks, and would be identical in the end.
+//! No replica is reported as diverged or corrupt. The simulation never damages memory, so such a report is a bug. The final comparison
+//! would miss it, because the replica is rebuilt automatically.
 
 use super::Evidence;
 
-/// What nodes log when they find a replica wrong.
+/// The log messages that report a bad replica.
 const ALARMS: [&str; 4] = [
     "a replica has diverged",
     "a replica's in-memory state is corrupt",

@@ -2,20 +2,20 @@
 
 use super::Evidence;
 
-/// Bytes that may wait at a partition for their turn: its own limit, and one call that was let in just below it.
+/// The maximum bytes queued at a partition: its limit, plus one call that was admitted just below the limit.
 const QUEUE_BYTES_MAX: u64 = (64 << 20) + (8 << 20);
 
-/// Bytes of calls that a node may have under way to one other.
+/// The maximum bytes of calls in flight to one peer.
 const CALL_BYTES_MAX: u64 = 64 << 20;
 
-/// Transactions that may be open on a node.
+/// The maximum number of open transactions on a node.
 const OPEN_MAX: u64 = 10_000;
 
 pub(super) fn violations(evidence: &Evidence<'_>) -> Vec<String> {
     let nodes = evidence.plan.nodes as u64;
     let calls = evidence.plan.settings.iter().map(|settings| u64::from(settings.calls_in_flight())).max();
     let calls = calls.unwrap_or_default();
-    // All nodes of a simulation share a gauge: those that count up and down show them together.
+    // All nodes of a simulation share each gauge, so one that is incremented and decremented shows their sum.
     let bounds = [
         ("trandb_queue_bytes", QUEUE_BYTES_MAX),
         ("trandb_peer_calls_in_flight", nodes * calls),

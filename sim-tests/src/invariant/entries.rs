@@ -1,4 +1,4 @@
-//! Logs match, what replicas applied agrees, and each transaction has one decision; judged while they grow (see [`crate::entries`]).
+//! Logs match, applied entries agree, and each transaction has one decision. [`crate::entries`] checks this during the run.
 
 use super::Evidence;
 

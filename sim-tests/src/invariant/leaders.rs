@@ -1,4 +1,4 @@
-//! A group has one leader in a term, whoever is asked.
+//! All nodes report the same leader for each term of a group.
 
 use super::Evidence;
 

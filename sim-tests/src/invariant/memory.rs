@@ -1,8 +1,8 @@
-//! A run's memory stays within a bound, whatever piles up in which mailbox: those of all nodes, and all of its evidence.
+//! A run's memory stays bounded. This covers the mailboxes of all nodes, and the data recorded for the checks.
 
 use super::Evidence;
 
-/// Memory that the whole process may have had at once. Seven nodes with large values take about a third of it.
+/// The limit on the peak memory of the process. Seven nodes with large values use about a third of it.
 const RESIDENT_BYTES_MAX: u64 = 1 << 30;
 
 /// The same for each pair of nodes, if that is more: all links of a large cluster are in one process.
@@ -13,7 +13,7 @@ pub(super) fn violations(evidence: &Evidence<'_>) -> Vec<String> {
     check(highest_bytes(&status), evidence.plan.nodes as u64)
 }
 
-/// What the system says it was at the most; nothing where it says nothing.
+/// The peak resident memory, if the operating system reports it.
 fn highest_bytes(status: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib << 10)

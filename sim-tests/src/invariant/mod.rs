@@ -1,5 +1,5 @@
-//! What must hold of a run whatever its workloads were, one file each: of the inside of nodes, and of all writes
-//! together. That replicas agree is seen while the cluster is asked to be whole (see [`crate::liveness`]).
+//! Invariants that hold for every run regardless of its workloads, one per file. They cover the internal state of nodes, and all writes
+//! together. [`crate::liveness`] checks that replicas are identical.
 
 mod alarms;
 mod bounds;
@@ -17,21 +17,21 @@ use crate::history::History;
 use crate::observe::Observer;
 use crate::plan::Plan;
 
-/// What a run has left behind to judge.
+/// The data of a finished run that the invariants check.
 pub struct Evidence<'a> {
-    /// What it was.
+    /// The run's plan.
     pub plan: &'a Plan,
-    /// What clients asked and were told.
+    /// The requests and responses of clients.
     pub history: &'a History,
-    /// What nodes logged.
+    /// The logs of nodes.
     pub observer: &'a Observer,
-    /// What their replicas went through.
+    /// The entries that replicas appended and applied.
     pub entries: &'a Entries,
-    /// What nodes counted.
+    /// The metrics of nodes.
     pub coverage: &'a Coverage,
 }
 
-/// Judges one thing; answers what must not be.
+/// Checks one invariant and returns its violations.
 type Invariant = fn(&Evidence<'_>) -> Vec<String>;
 
 /// All invariants.
@@ -45,7 +45,7 @@ const INVARIANTS: &[Invariant] = &[
     panics::violations,
 ];
 
-/// What must not be; empty when all is well.
+/// Returns the violations of all invariants.
 pub fn violations(evidence: &Evidence<'_>) -> Vec<String> {
     INVARIANTS.iter().flat_map(|invariant| invariant(evidence)).collect()
 }

@@ -1,17 +1,17 @@
-//! Nobody panics who was not asked to: that a supervisor mends it at once does not make it right.
+//! Only injected panics occur. Any other panic is a bug, even if a supervisor recovers from it.
 
 use super::Evidence;
 use std::panic::{set_hook, take_hook};
 use std::sync::{Mutex, PoisonError};
 use trandb_runtime::fault::ASKED_TO;
 
-/// The first panics of this process that nobody asked for.
+/// The first unexpected panics of this process.
 static SEEN: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// How many are kept: those after them mostly say the same.
+/// The number of panics kept. Later ones are mostly repetitions.
 const SEEN_MAX: usize = 5;
 
-/// From now on panics are noted, and shown as before.
+/// Installs a panic hook that records panics and then calls the previous hook.
 pub fn watch() {
     let show = take_hook();
     set_hook(Box::new(move |panic| {

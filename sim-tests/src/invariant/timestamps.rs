@@ -1,5 +1,5 @@
-//! No two writes share a version, and one that began after another was acknowledged has a higher one: on any two
-//! keys, whoever led the system group, and however wrong its clock was. While most clocks are right, no version is far ahead of them.
+//! No two writes share a version, and a write that began after another was acknowledged has a higher one. This holds across keys, system
+//! leaders and clock errors. While most clocks are correct, no version is far ahead of them.
 
 use super::Evidence;
 use crate::clock;

@@ -1,9 +1,8 @@
-//! One node or two at a time lose their power and are back at other peer addresses; others are away meanwhile.
+//! One or two nodes at a time crash and restart at new peer addresses, while other nodes may also be down.
 //!
-//! Of two nodes the one with the smaller id dials. Real nodes showed that a member with the largest id, started again at another
-//! address, was dialed where it had been, for ever: it reported where it is through the links that it did not get
-//! (`moved-unsaid` has it back). It says so at the others' doors now, and they dial it there at once, as two of three that have
-//! moved are needed for the cluster itself to note it.
+//! Of two nodes, the one with the lower ID connects. If a node reported its new address only over existing links, the member with the
+//! highest ID would never be reached after a move (`moved-unsaid`). It therefore contacts the other nodes and announces its address. They
+//! connect to it at once, because the cluster needs a majority to record the move, and two of three nodes may have moved.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -26,10 +25,10 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How often some move.
+/// The number of rounds of address changes.
 const ROUNDS: usize = 4;
 
-/// How long the power is off, and between two that are back.
+/// The downtime, and the interval between two restarts.
 const OFF: Duration = Duration::from_millis(300);
 
 fn plan(seed: u64) -> Plan {

@@ -1,9 +1,8 @@
-//! All machines lose their power, one of them its disk, too; then all are on again, at about the same time.
+//! All machines lose power, and one also loses its disk. Then all restart at about the same time.
 //!
-//! A member that was starting, and had not read its log yet, told others of no cluster. A node with an empty disk took it for
-//! another fresh one: two of three are a majority, so it founded a second cluster, as the member that it had been and had
-//! forgotten everything of (`starting-is-fresh`). The others let it in under that number, where it could vote anew. They look at its
-//! data directory now, and refuse it; so this shows as a node that waits for ever.
+//! Finds `starting-is-fresh`, where a member that has not yet read its log reports that it has no cluster. The node with the empty disk
+//! counts it as a new node and, with two of three, founds a second cluster under its former ID. It could then vote twice, but the other
+//! nodes check its data directory's instance and refuse it, so the bug shows as a node that waits forever.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -26,16 +25,16 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How often.
+/// The number of blackouts.
 const ROUNDS: usize = 3;
 
-/// How long the workload runs undisturbed before each.
+/// How long the workload runs undisturbed before each blackout.
 const CALM: Duration = Duration::from_millis(500);
 
 /// How long the power is off.
 const OFF: Duration = Duration::from_millis(200);
 
-/// Slow disks, so that those that know a cluster have not read it yet when they are asked.
+/// Disks are slow, so that members have not yet read their logs when they are asked for their cluster.
 fn plan(seed: u64) -> Plan {
     Plan {
         sync_max: Duration::from_millis(20),

@@ -1,13 +1,13 @@
-//! Nodes join a cluster of one, one after the other, and each time one of them loses its power right after.
+//! Nodes join a single-node cluster one after the other, and one node crashes right after each join.
 //!
-//! As soon as some nodes of a storm joined later, one storm in twenty was not whole again. A node that was taken in, and lost its
-//! power before it was told who the others are, refused them ever after, and so did one whose log said it, but no checkpoint
-//! (`peers-forgotten` has it back). A node that restarted began none of the replicas that were on their way to others; with one
-//! replica each nobody else could lead (`moving-forgotten`). Beside these: who was told an old state by a leader which that state
-//! did not know refused it from then on; a node could be counted as a voter before it had anything in its log, and waited for the
-//! group that waited for it; and changes of members waited a minute for who was not wanted any more. So they did once more in a storm with
-//! weather far worse than that of plans, where a leader was asked so late that it knew the later map already: what is asked says now of
-//! which map it is.
+//! Finds `peers-forgotten`, where a restarted node permanently refuses its peers because it crashed before it learned the membership, or
+//! has it only in its log and not in a checkpoint. Also finds `moving-forgotten`, where a restarted node does not start the replicas that
+//! are being moved away; with one replica per partition, no other node can lead. It covers these regressions too:
+//!
+//! - A node receives an old state that does not list the leader that sent it, and refuses that leader from then on.
+//! - A node counts as a voter while its log is empty, and it and its group wait for each other.
+//! - A membership change waits a minute for a node that a newer map has removed. This also happens if the request arrives after the
+//!   leader has the newer map, so each request names its map.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -34,7 +34,7 @@ const NODES: usize = 4;
 /// How long the power is off.
 const OFF: Duration = Duration::from_millis(300);
 
-/// One replica of each partition, which move when nodes join, or three, which become that many in steps.
+/// Each partition has either one replica, which moves when nodes join, or three, which are added step by step.
 fn plan(seed: u64) -> Plan {
     Plan {
         replication: 1 + 2 * (seed % 2) as u32,
@@ -54,10 +54,10 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     for (node, &after) in (plan.founders()..).zip(&plan.joins) {
         sleep(after).await;
         cluster.host(node).arrive();
-        // Right after it was told of the others, or when it has stayed long enough to vote.
+        // Either right after it has learned the membership, or once it has been a member long enough to vote.
         let voting_ms = if random.random_bool(0.5) { STAY_MS } else { 0 };
         sleep(Duration::from_millis(voting_ms + random.random_range(0..1_500))).await;
-        // The new one as often as one of the others.
+        // The new node crashes in half of the cases.
         let victim = if random.random_bool(0.5) { node } else { random.random_range(0..node) };
         cluster.crash(victim).await;
         sleep(OFF).await;

@@ -1,7 +1,7 @@
 //! Seven nodes found a cluster, and all lose their power while two of them leave the system group's voters.
 //!
-//! A node whose log holds that change without knowing it committed can be elected. It then has no vote and so no lease, and must
-//! transfer its leadership: otherwise nobody gets a timestamp, and nobody else stands for election (`lead-without-vote`).
+//! A node whose log holds that change without knowing it committed can be elected. It then has no vote and so no lease, and must transfer
+//! its leadership. Otherwise no timestamps are issued, and no other node campaigns (`lead-without-vote`).
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -21,7 +21,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
 
-/// Between two looks at who votes.
+/// The interval between checks for a membership change.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// A joint membership ends with the leader's next heartbeat, at most this long after it began.
@@ -30,10 +30,10 @@ const JOINT_MAX: Duration = Duration::from_millis(270);
 /// How long the old leader stays down. It alone may know that the change is committed.
 const LEADER_DOWN: Duration = Duration::from_secs(3);
 
-/// How much earlier those come back that vote no more.
+/// How much earlier the demoted nodes restart.
 const LEAD: Duration = Duration::from_millis(400);
 
-/// Nodes that go on voting in the system group: the first ones.
+/// The number of nodes that remain voters in the system group: the first ones.
 const VOTERS: usize = 5;
 
 fn plan(seed: u64) -> Plan {

@@ -38,7 +38,7 @@ pub(super) const CALM: Scenario = Scenario {
 /// Each split or merge leaves groups behind, which slow the simulation down.
 const CHANGES: usize = 10;
 
-/// The operator starts so many splits and merges of SQL's partitions before any move or drain, which blocks them for many seconds.
+/// The number of splits and merges of SQL partitions that the operator starts before any move or drain, which blocks them for seconds.
 const SQL_RESHAPES_MIN: u64 = 2;
 
 /// How long a storm waits for them after its last fault.
@@ -50,7 +50,7 @@ const SQL_RESHAPE: &str = "a split or merge begins under SQL";
 /// How long the operator works.
 const WORK_MAX: Duration = Duration::from_secs(15);
 
-/// How long splits and merges may take to end once all is well.
+/// How long splits and merges may take to complete after the last fault.
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 
 pub(super) fn plan(seed: u64) -> Plan {

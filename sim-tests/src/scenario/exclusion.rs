@@ -72,7 +72,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     cluster.heal(victim);
     liveness.whole("after a partition").await?;
     for mut holder in holders {
-        // The audit judges the outcome.
+        // The audit checks the outcome.
         drop(holder.query("COMMIT").await);
     }
     audit(&cluster, "after lost locks").await?;

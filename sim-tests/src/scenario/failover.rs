@@ -31,7 +31,7 @@ const FAILOVER_MAX: Duration = Duration::from_secs(1);
 /// How long each node is falsely reported.
 const MISREPORTED: Duration = Duration::from_secs(1);
 
-/// Long enough for leaders to return to their places, and for requests under way to end.
+/// Long enough for leaders to return to their preferred nodes, and for requests in flight to end.
 const CALM: Duration = Duration::from_secs(2);
 
 /// Enough keys to span several partitions.

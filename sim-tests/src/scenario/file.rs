@@ -61,7 +61,7 @@ impl Default for File {
 /// Reads and validates a scenario file.
 ///
 /// # Errors
-/// What is wrong, with the file's name and the line or step.
+/// A description of the problem, with the file's name and the line or step.
 pub fn load(path: &Path, seed: u64) -> Result<Plan, String> {
     let read = || {
         let mut text = String::new();
@@ -134,7 +134,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     run.liveness.ends_well().await
 }
 
-/// A scenario file being carried out.
+/// The state of a running scenario file.
 struct Run {
     cluster: Cluster,
     liveness: Liveness,

@@ -1,10 +1,9 @@
-//! The leader of both groups of two nodes fails with an entry that only the other one has, and the link between them breaks again and
-//! again from then on.
+//! In a two-node cluster, the leader of both groups fails with an entry that only the other node has. After its restart, the link between
+//! them breaks repeatedly.
 //!
-//! A storm found so, in weather, that a replica whose leader was lost stood for election for as long as the link to it was down, and
-//! took a link that was back for a leader that was back. Of two voters it needs the other one, which was there in between only: while
-//! the link broke more often than once in an election timeout, nobody led for forty seconds (one seed of 10,000; to be had back
-//! by planting `stand-when-down`). It goes on until it hears a leader now, and tries as soon as a link is there.
+//! Finds `stand-when-down`, where a replica that has lost its leader campaigns only while the link to it is down, and mistakes a restored
+//! link for a restored leader. With two voters it needs the other's vote, so no leader is elected while the link breaks more than once per
+//! election timeout. A replica must campaign until it hears from a leader, and retry as soon as a link is up.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -29,22 +28,22 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 2;
 
-/// How often.
+/// The number of leader failures.
 const ROUNDS: usize = 3;
 
-/// How long the workload runs undisturbed before each.
+/// How long the workload runs undisturbed before each failure.
 const CALM: Duration = Duration::from_secs(2);
 
-/// How long the failed node is away: two leases, and more.
+/// How long the failed node is down: more than two leases.
 const AWAY: Duration = Duration::from_secs(4);
 
-/// How long the link is cut each time: until it is given up, and hardly longer.
+/// How long each cut lasts: just long enough for the link to time out.
 const CUT: Duration = Duration::from_millis(230);
 
-/// How long it is not, at the least and the most: many round trips, and less than an election timeout.
+/// How long the link is up between cuts: many round trips, but less than an election timeout.
 const WHOLE_MS: std::ops::Range<u64> = 300..800;
 
-/// How many times it is cut at the most until something is written again.
+/// The maximum number of cuts before a write must succeed.
 const CUTS_MAX: usize = 15;
 
 /// How long a write may take.

@@ -1,10 +1,9 @@
-//! Both followers of a partition's leader lose their power while transactions commit, are away for longer than it waits, and
-//! are back before anybody else leads. Five nodes, so that timestamps go on meanwhile.
+//! Both followers of a partition crash while transactions commit. They stay down for longer than the leader waits for them, and return
+//! before another leader is elected. With five nodes, timestamps remain available meanwhile.
 //!
-//! A storm found so (one seed of 3,500) that a leader that had told the caller of a commit that its outcome was unknown also
-//! forgot that the entry was in flight. Its lease was good again a moment before the entry was applied, so that a transaction
-//! that had begun later read what the entry was about to overwrite, and its own commit saw nothing newer than its begin: two
-//! of the bank's 600 were gone. To be had back by planting `forget-in-flight`.
+//! Finds `forget-in-flight`, where a leader that reports a commit's outcome as unknown also forgets that its entry is in flight. Its lease
+//! becomes valid again just before the entry is applied. A later transaction then reads a value that the entry is about to overwrite, and
+//! its commit finds no version newer than its snapshot, so an update is lost.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -27,20 +26,19 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 5;
 
-/// How often.
+/// The number of times that the followers crash.
 const ROUNDS: usize = 8;
 
-/// How long transactions run undisturbed before each.
+/// How long transactions run undisturbed before each crash.
 const CALM: Duration = Duration::from_millis(500);
 
-/// How far away the leader is before.
+/// The leader's maximum latency before the crash.
 const FAR: Duration = Duration::from_millis(60);
 
-/// How long it takes the followers to be back.
+/// The time that the followers get to recover.
 const RETURN: Duration = Duration::from_secs(1);
 
-/// Transactions that read what they write, in one partition, where a single entry commits them; by clients that wait until the
-/// followers are back.
+/// Read-modify-write transactions in one partition, which commit in a single entry. Clients wait until the followers have returned.
 fn plan(seed: u64) -> Plan {
     Plan {
         partitions: 1,
@@ -68,7 +66,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             cluster.crash(node).await;
         }
         cluster.slow(leader, None).await;
-        // Two leases are what a leader waits for its followers.
+        // A leader waits two leases for its followers.
         sleep(cluster.host(leader).lease().mul_f64(random.random_range(2.1..2.6))).await;
         for &node in &followers {
             cluster.bounce(node).await;

@@ -1,8 +1,7 @@
-//! All followers of a leader lose their power and are back at once, just as it is cut off.
+//! The follower that upholds a leader's lease crashes and restarts at once, just as the leader is cut off.
 //!
-//! They granted it a lease, and whoever restarts has forgotten that: it must not vote until the lease is over, or another one
-//! leads while the old one answers reads from its own state. No storm has found that twice in a hundred; to be had back
-//! by planting `vote-after-restart`.
+//! A restarted node has forgotten the lease that it granted. It must not vote until that lease has expired, or a new leader is elected
+//! while the old one still serves local reads. Finds `vote-after-restart`, which fewer than 2 % of storms detect.
 
 use super::{Scenario, Script, roles};
 use crate::cluster::Cluster;
@@ -25,13 +24,13 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How often.
+/// The number of times that a leader is cut off.
 const ROUNDS: usize = 8;
 
-/// So short that clients of the leader do not wait for its writes alone, but read.
+/// Short enough that the leader's clients abandon their writes and also send reads.
 const PATIENCE: Duration = Duration::from_millis(60);
 
-/// Before each.
+/// How long the workload runs undisturbed before each round.
 const CALM: Duration = Duration::from_millis(700);
 
 fn plan(seed: u64) -> Plan {

@@ -36,7 +36,7 @@ const SCHEMA: [&str; 3] = [
 const BEFORE: Duration = Duration::from_millis(300);
 const DURING: Duration = Duration::from_millis(1500);
 
-/// Long enough for leaders to return to their places.
+/// Long enough for leaders to return to their preferred nodes.
 const CALM: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy)]

@@ -27,7 +27,7 @@ const SPLITS_MAX: usize = 3;
 
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// How long the last gather may take once all is well.
+/// How long the last gather may take after the last fault.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 
 fn plan(seed: u64) -> Plan {

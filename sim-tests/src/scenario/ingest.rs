@@ -1,4 +1,4 @@
-//! A table is loaded in sorted batches while a node crashes, and is indexed beside a writer. Then all nodes lose power.
+//! A table is loaded in sorted batches while a node crashes, and is indexed concurrently with a writer. Then all nodes lose power.
 //!
 //! Finds `index-keeps-outdated-entries` and `ingested-blocks-lost`.
 
@@ -41,7 +41,7 @@ const ATTEMPTS_MAX: usize = 50;
 
 const SUMS: &str = "SELECT count(*), sum(id), sum(v) FROM";
 
-/// The planner uses the index for a range of so many values.
+/// The planner uses the index for a range of this many values.
 const RANGE_VALUES: u64 = 40;
 
 fn plan(seed: u64) -> Plan {

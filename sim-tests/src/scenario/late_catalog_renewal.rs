@@ -1,5 +1,5 @@
-//! The response to a node's catalog renewal is delayed until a schema change has returned. The node must not use its old catalog afterwards.
-//! Before that, statements after pauses must not wait for the catalog.
+//! The response to a node's catalog renewal is delayed until a schema change has returned. The node must not use its old catalog
+//! afterwards. Before that, statements after pauses must not wait for the catalog.
 //!
 //! Finds `renewal-overwrites-invalidation` and `catalog-log-omits-changes`.
 

@@ -1,8 +1,7 @@
-//! The disk of a node that leads fills up; it hands over, and is the last to know.
+//! A leader's disk fills up. It transfers its leadership, and is the last node to learn of the new term.
 //!
-//! Storms found so, as soon as their disks took time, that a leader whose log waited for room counted its lease on when another
-//! one led already: Raft cannot note the new term without room, and who is told of a transfer waits for no lease. Its timestamps
-//! were below what had been acknowledged, so that transactions and scans did not see it.
+//! Raft cannot record the new term without free space, and the target of a transfer waits for no lease. The old leader must therefore stop
+//! relying on its lease. Otherwise it issues timestamps below those of acknowledged writes, which transactions and scans then miss.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -27,13 +26,13 @@ const NODES: usize = 3;
 /// How often a disk fills up.
 const ROUNDS: usize = 6;
 
-/// How long it takes to sync at the most.
+/// The maximum duration of a sync.
 const SYNC: Duration = Duration::from_millis(4);
 
-/// How long there is no room.
+/// How long the disk stays full.
 const FULL: Duration = Duration::from_millis(1_500);
 
-/// Between two.
+/// The pause between two rounds.
 const CALM: Duration = Duration::from_millis(700);
 
 fn plan(seed: u64) -> Plan {
@@ -50,7 +49,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     liveness.whole("after forming").await?;
     for round in 0..ROUNDS {
         sleep(CALM).await;
-        // Of the system group, which issues timestamps, every other time.
+        // Every other round targets the system group, which issues timestamps.
         let group = if round % 2 == 0 { 0 } else { round };
         let Some(leader) = cluster.leader_of(group).await else { continue };
         let disk = cluster.host(leader).disk();

@@ -1,4 +1,4 @@
-//! A node restarts, so that leadership is transferred back to it. The old leader then hears nothing more.
+//! A node restarts, so that leadership is transferred back to it. The old leader then receives no more messages.
 //!
 //! Its successor waits for no lease, so it must give up its own when the transfer begins.
 
@@ -33,7 +33,7 @@ const KEYS: usize = 12;
 /// A leader holds its reads for a little less than this during a transfer. The lease of this scenario is longer.
 const READS_HELD: Duration = Duration::from_millis(850);
 
-/// How long those keys are waited for.
+/// The timeout of requests for those keys.
 const PATIENCE: Duration = Duration::from_millis(300);
 
 /// How long the node is down: more than a lease.
@@ -66,14 +66,14 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             transferred = board.observer.take_transfer();
         }
         if let Some(leader) = transferred.and_then(|group| groups.get(group)?.leader) {
-            // Its request to take over may have left by then, and no answer has arrived.
+            // By then it may have sent its transfer request, but no response has arrived.
             sleep(random.random_range(Duration::ZERO..=plan.latency_max / 2)).await;
             (0..NODES).filter(|&other| other != leader).for_each(|other| cluster.silence(other, leader));
             sleep(READS_HELD).await;
             let client = |node| cluster.client(node, plan.seed).map(|client| client.with_timeout(PATIENCE));
             let (writer, reader, board) = (&client(node)?, &client(leader)?, &board);
             let probe = |number| async move {
-                // The history judges the answers.
+                // The history check validates the responses.
                 let key = format!("transfer-{round}-{number}");
                 let _ = board.put(writer, &key, key.clone().into(), Condition::Any).await;
                 let _ = board.get(reader, &key).await;

@@ -1,5 +1,5 @@
-//! Three nodes that nothing disturbs, and every workload at once through each of them: how fast simulated time passes where
-//! clients are busy. What is judged of storms is judged here, too.
+//! Three nodes without faults, with every workload running through each of them. It measures the speed of the simulation under load, and
+//! checks the same invariants as storms.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -20,10 +20,10 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// As long as a disk takes that is no bad one.
+/// The sync time of a good disk.
 const SYNC: Duration = Duration::from_millis(4);
 
-/// Long enough that forming the cluster and the last look at it are little of the run.
+/// Long enough that cluster formation and the final checks are a small part of the run.
 const LASTS: Duration = Duration::from_secs(30);
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {

@@ -1,10 +1,8 @@
-//! Nodes whose elections take different times, other ones after every restart: a node that leads is cut off, and another one has
-//! just lost its power.
+//! Nodes have different election timeouts, which change at every restart. A leader is cut off just after another node has restarted.
 //!
-//! A leader counted on its own settings for how long its followers vote for nobody else, and a node that was started with other
-//! settings on these for how long it had promised that before. So an operator who shortened `raft.election_max_ms` node by node
-//! had leaders that were deposed while they still answered reads from their own state (`lease-of-own`; two of sixty storms of
-//! nodes that are cut off, with such settings). Nodes tell each other what they promise, and remember the longest now.
+//! Finds `lease-of-own`, where a leader derives its followers' promise not to vote from its own settings, and a restarted node derives its
+//! earlier promise from its new settings. Shortening `raft.election_max_ms` node by node then deposes leaders that still serve local reads.
+//! To prevent this, nodes report their promises to each other and remember the longest.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -28,10 +26,10 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How often.
+/// The number of times that a node is cut off.
 const ROUNDS: usize = 5;
 
-/// How long the workload runs undisturbed before each: leaders are spread by then.
+/// How long the workload runs undisturbed before each round. Leaders are spread by then.
 const CALM: Duration = Duration::from_secs(2);
 
 /// How long a node is cut off.

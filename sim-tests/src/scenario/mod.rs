@@ -1,4 +1,4 @@
-//! Scenarios: what happens to a cluster, and what must hold meanwhile and after.
+//! Scenarios: the events that a cluster undergoes, and the checks during and after them.
 
 mod address_changes;
 mod blackout_with_disk_loss;
@@ -62,9 +62,9 @@ pub type Script = Pin<Box<dyn Future<Output = turmoil::Result>>>;
 pub struct Scenario {
     /// Its name on the command line.
     pub name: &'static str,
-    /// What it does, for people.
+    /// Its description in `--list`.
     pub about: &'static str,
-    /// What a seed decides for it.
+    /// Draws its plan from a seed.
     pub plan: fn(u64) -> Plan,
     /// Runs it, on a simulated host of its own.
     pub script: fn(Cluster, Plan, Board) -> Script,
@@ -166,7 +166,7 @@ pub fn find(name: &str) -> Option<Scenario> {
     SCENARIOS.iter().copied().find(|scenario| scenario.name == name).or_else(by_alias)
 }
 
-/// Who leads the system group, and who leads another one: without timestamps nobody could write what that one should know of.
+/// Returns the system group's leader, and a different node that leads a partition. Isolating the latter leaves timestamps available.
 fn roles(groups: &[Group]) -> Option<(Option<usize>, usize)> {
     let (system, partitions) = groups.split_first()?;
     let leader =

@@ -1,8 +1,8 @@
-//! A node comes back with an older copy of its disk, as when a snapshot of a machine is put back, while the leader that it had
-//! acknowledged writes to is cut off.
+//! A node restarts from an older copy of its disk, as after the restore of a machine snapshot, while the leader to which it had
+//! acknowledged writes is cut off.
 //!
-//! With the third node, which had not seen those, it is a majority that knows nothing of them. It must not take part any more: the
-//! third one has heard how far its log had been durable. To be had back by planting `older-copy-unnoticed`.
+//! With the third node, which never received those writes, it would form a majority that lacks them. It must stop, because the third node
+//! knows up to which index its log was durable. Finds `older-copy-unnoticed`.
 
 use super::{Scenario, Script, roles};
 use crate::cluster::Cluster;
@@ -25,16 +25,16 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How often.
+/// The number of restores.
 const ROUNDS: usize = 3;
 
-/// So short that clients of the leader do not wait for its writes alone, but read.
+/// Short enough that the leader's clients abandon their writes and also send reads.
 const PATIENCE: Duration = Duration::from_millis(60);
 
-/// How long the workload runs on from the copy.
+/// How long the workload continues after the copy is taken.
 const CALM: Duration = Duration::from_millis(700);
 
-/// How long a node with an older copy may run before it knows.
+/// How long a node may take to detect that its disk is an older copy.
 const NOTICED_MAX: Duration = Duration::from_secs(3);
 
 fn plan(seed: u64) -> Plan {
@@ -48,7 +48,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     for _ in 0..ROUNDS {
         let groups = cluster.groups().await.unwrap_or_default();
         let Some((Some(third), leader)) = roles(&groups) else {
-            // One of them leads all, for now.
+            // One node still leads all groups.
             sleep(CALM).await;
             continue;
         };

@@ -1,6 +1,5 @@
-//! A node whose router is stalled still knows a keyspace that others have dropped and created again. It sends its
-//! clients' writes with the number of the old one. Partitions refuse them: nothing is acknowledged that the new keyspace lacks
-//! (`old-map-taken`).
+//! A node with a stalled router still uses a keyspace that has been dropped and recreated, and sends writes with the old keyspace's ID.
+//! Partitions must refuse them, so that no acknowledged write is missing from the new keyspace (`old-map-taken`).
 
 use super::{Scenario, Script, roles};
 use crate::cluster::Cluster;
@@ -34,7 +33,7 @@ const STALL: Duration = Duration::from_secs(5);
 /// How long a change of keyspaces may take while a node does not confirm it.
 const CHANGED_MAX: Duration = Duration::from_secs(10);
 
-/// How long a write is waited for: some partitions cannot be reached by the node that is behind.
+/// The timeout of a write. The node with the old map cannot reach some partitions.
 const WRITE_MAX: Duration = Duration::from_millis(200);
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
@@ -89,13 +88,13 @@ fn make() -> KeyspaceRequest {
     })
 }
 
-/// Changes a keyspace, again until it is done.
+/// Retries a keyspace change until it succeeds.
 async fn change(operator: &Client, request: KeyspaceRequest) -> Result<(), Error> {
     let until = Instant::now() + CHANGED_MAX;
     loop {
         match operator.keyspaces(request.clone()).await {
             Ok(_) => return Ok(()),
-            // Of an earlier attempt that was not answered.
+            // An earlier attempt succeeded without a response.
             Err(error) if error.code == trandb_client::ErrorCode::NotFound => return Ok(()),
             Err(error) if Instant::now() >= until => return Err(error),
             Err(_) => sleep(Duration::from_millis(100)).await,

@@ -1,8 +1,8 @@
-//! All nodes move, one after the other: two of three as soon as everybody knows where the first one is now.
+//! All nodes change their addresses: first one, then the other two as soon as every node knows the first one's new address.
 //!
-//! A restarted node's state begins with its last checkpoint and goes on with what its log is known to have committed, which is not
-//! all of it. Real nodes showed that such a state took the place of the addresses that the log says: a node that had just heard
-//! where another one is looked for it where it had been, for ever, if it had moved itself meanwhile (`log-overlooked` has it back).
+//! A restarted node rebuilds its state from its last checkpoint and the part of its log that is known to be committed. Finds
+//! `log-overlooked`, where that state overrides newer addresses in the log: a node that has just learned a peer's new address, and then
+//! moves itself, dials the peer's old address forever.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -28,7 +28,7 @@ const NODES: usize = 3;
 /// How often all move.
 const ROUNDS: usize = 4;
 
-/// The longest that what a node has heard takes to be on its disk, in milliseconds.
+/// The maximum time until a node has stored an address that it has learned, in milliseconds.
 const HEARD_MS: u64 = 20;
 
 fn plan(seed: u64) -> Plan {
@@ -36,7 +36,7 @@ fn plan(seed: u64) -> Plan {
         sync_max: Duration::from_millis(4),
         workloads: places(&["register", "bank"]),
         clients: 1,
-        // Else they would be told anew at each boot.
+        // Otherwise the seeds would give them the new addresses at each boot.
         keeps_seeds: true,
         ..Plan::calm(seed, NODES)
     }

@@ -1,7 +1,7 @@
 //! Actors of partitions panic while their node starts.
 //!
-//! A storm found so (one seed of 8,000) that the node did not come up: the supervisor waited for Raft to start, Raft for the
-//! partition's next actor, and that one for the supervisor, for two minutes.
+//! A regression test for a deadlock at startup: the supervisor waited for Raft to start, Raft for the partition's restarted actor, and that
+//! actor for the supervisor.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use trandb_cluster::NodeId;
 use trandb_runtime::fault::{Happens, choose};
 
-/// The scenario. In release builds nobody panics.
+/// The scenario. In release builds no actor panics.
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "panic_during_startup",
     about: "actors of partitions panic while their node starts",
@@ -24,7 +24,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// Between two starts.
+/// The pause between two restarts.
 const CALM: Duration = Duration::from_millis(500);
 
 fn plan(seed: u64) -> Plan {
@@ -35,11 +35,11 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board)?;
     liveness.whole("after forming").await?;
     for node in 0..NODES {
-        // The first message of a partition's actor is Raft's, which asks how far it has come.
+        // The first message to a partition's actor is Raft's request for its applied index.
         for panics in 1..=plan.partitions {
             sleep(CALM).await;
             cluster.crash(node).await;
-            // Founders' ids are their places in the list of seeds.
+            // A founder's ID is its position in the list of seeds.
             let id = NodeId(node as u64 + 1);
             (0..panics).for_each(|_| choose(Some(id), "partition", Happens::Panic));
             cluster.bounce(node).await;

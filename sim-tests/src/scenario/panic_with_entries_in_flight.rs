@@ -1,7 +1,7 @@
-//! Actors of partitions panic with entries in flight, and are started again while these are still under way.
+//! Actors of partitions panic with entries in flight, and are restarted before those entries are applied.
 //!
-//! A storm found so (one seed of 2,000) that the next actor did not know of them: it answered a scan at a snapshot above the
-//! timestamp of an entry that was applied, and acknowledged, a moment later. To be had back by planting `forget-in-flight`.
+//! Finds `forget-in-flight`, where the restarted actor ignores those entries. It then serves a scan at a snapshot above the timestamp of an
+//! entry that is applied and acknowledged a moment later.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use trandb_cluster::NodeId;
 use trandb_runtime::fault::{Happens, choose};
 
-/// The scenario. In release builds nobody panics.
+/// The scenario. In release builds no actor panics.
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "panic_with_entries_in_flight",
     about: "actors of partitions panic with entries in flight",
@@ -24,13 +24,13 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How often an actor of each node panics: an actor that does so too often takes its node with it.
+/// The number of panics on each node. Too many would make the node fail.
 const ROUNDS: usize = 4;
 
-/// How long messages take: entries are in flight most of the time.
+/// The maximum message latency, which keeps entries in flight most of the time.
 const LATENCY: Duration = Duration::from_millis(25);
 
-/// Between two panics.
+/// The pause between two panics.
 const CALM: Duration = Duration::from_millis(400);
 
 fn plan(seed: u64) -> Plan {

@@ -1,10 +1,10 @@
 //! One node is cut off from the others and comes back; then one loses its power and comes back.
 //!
-//! Cut off, it refuses writes and linearizable reads; the other two go on. After each fault all replicas are
-//! identical, every register shows its newest acknowledged write, and the history is linearizable.
+//! While cut off, it refuses writes and linearizable reads, and the other two continue. After each fault all replicas are identical, every
+//! register has its newest acknowledged write, and the history is linearizable.
 //!
-//! It found, with one seed of seven, that clients asked again a moment before their deadline: a node that was cut off had
-//! refused, its second refusal came too late, and a write that was surely not done ended as one of unknown outcome.
+//! It also checks that clients do not retry just before their deadline. The second refusal would arrive too late, and a write that had no
+//! effect would be reported with an unknown outcome.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;

@@ -1,6 +1,6 @@
 //! A consumer follows a replication slot through changing nodes, while nodes crash and a table is rewritten and truncated.
 //!
-//! It applies the changes one by one, as a subscriber does. Finds `slot-skips-unconfirmed`, and as it lags `records-stay-behind`.
+//! It applies the changes one by one, as a subscriber does. Finds `slot-skips-unconfirmed` and, when it lags, `records-stay-behind`.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -70,7 +70,7 @@ struct Subscriber {
     /// The end of the last applied transaction.
     lsn: u64,
     commits: usize,
-    /// That of the last change of the present transaction.
+    /// The LSN of the last change in the current transaction.
     change_lsn: u64,
 }
 
@@ -152,7 +152,7 @@ fn statement(random: &mut StdRng) -> String {
 async fn write(mut session: Session, seed: u64, is_done: &Cell<bool>) {
     let mut random = StdRng::seed_from_u64(seed);
     while !is_done.get() {
-        // The table's final rows judge the outcome.
+        // The audit of the table's final rows checks the outcome.
         drop(session.query(&statement(&mut random)).await);
         sleep(Duration::from_millis(random.random_range(50..300))).await;
     }

@@ -36,7 +36,7 @@ const WINDOW: Duration = Duration::from_secs(4);
 /// How long the cluster may take to reach each state.
 const WAIT_MAX: Duration = Duration::from_secs(180);
 
-/// The plan for a number of nodes. Heartbeats and elections are five times slower than by default, which makes the simulation that much faster.
+/// The plan for a number of nodes. Heartbeats and elections are five times slower than by default, which speeds up the simulation as much.
 pub fn plan(seed: u64, nodes: usize) -> Plan {
     Plan {
         partitions: nodes as u32 * PARTITIONS_PER_NODE,
@@ -90,8 +90,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     Ok(())
 }
 
-/// Each `ractor_cluster` session is told of every actor that starts or ends in its process, which here has the actors of all nodes. Sessions need
-/// none of these events once they are open, and with a hundred nodes their number exhausts the memory.
+/// Each `ractor_cluster` session is notified of every actor that starts or ends in its process, which here runs all nodes. Open sessions
+/// need none of these events, and with a hundred nodes their number exhausts the memory.
 async fn unsubscribe_sessions() {
     for _ in 0..50 {
         sleep(Duration::from_millis(10)).await;

@@ -65,7 +65,7 @@ pub(super) const ALL_STALLED: Scenario = Scenario {
 
 const NODES: usize = 3;
 
-/// Long enough for the leaders of a new cluster to reach their places.
+/// Long enough for the leaders of a new cluster to reach their preferred nodes.
 const CALM: Duration = Duration::from_secs(3);
 
 /// From a stall until healthy nodes serve.
@@ -106,7 +106,7 @@ const ROUNDS: usize = 20;
 /// Leaders that may still move among healthy nodes after a recovery. Each move may delay one round of probes.
 const LATE_MOVES_MAX: usize = 2;
 
-/// The phases of a flapping disk. Each is longer than the window in which a node judges its syncs.
+/// The phases of a flapping disk. Each is longer than the window over which a node evaluates its syncs.
 const FLAP_SLOW: Duration = Duration::from_secs(8);
 const FLAP_FAST: Duration = Duration::from_secs(6);
 

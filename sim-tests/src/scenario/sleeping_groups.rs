@@ -1,5 +1,5 @@
-//! An idle cluster with many partitions falls asleep. It must then be silent, keep its leaders, and still expire values. A node is cut
-//! off while its groups sleep, and later one crashes: the partitions that are asked for must fail over within a second.
+//! An idle cluster with many partitions falls asleep. It must then be silent, keep its leaders, and still expire values. A node is cut off
+//! while its groups sleep, and later one crashes: the partitions that receive requests must fail over within a second.
 //!
 //! Finds `waking-renews-lease`: the node that was cut off serves a value that its successor has overwritten.
 
@@ -137,7 +137,7 @@ async fn check_silence(board: &Board) -> Result<(), String> {
     Ok(())
 }
 
-/// The log must expire values although nobody reads them.
+/// Values must expire through the log even if they are never read.
 async fn check_expiry(client: &Client, keys: &[String], board: &Board) -> turmoil::Result {
     let stored = async || -> Result<u64, trandb_client::Error> {
         let partitions = client.cluster_status().await?.partitions;

@@ -1,5 +1,5 @@
-//! Whatever the seed wants: its workloads run while its faults strike, those of machines beside those of the network.
-//! Then everything is healed, and all must be well again.
+//! A randomized run: the plan's workloads run while its machine faults and network faults occur concurrently. Then all faults are healed,
+//! and the cluster must recover.
 
 use crate::cluster::Cluster;
 use crate::fault::Lane;
@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How long the workloads go on after the last fault.
+/// How long the workloads continue after the last fault.
 const CALM: Duration = Duration::from_secs(1);
 
 pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
@@ -47,8 +47,8 @@ pub(super) async fn script_until(
     liveness.ends_well().await
 }
 
-/// The founders become a cluster, in whatever weather there is. Where links are given up before what was lost is sent again, they are
-/// hardly ever all there at once: then it has to clear first.
+/// Waits for the founders to form a cluster under background faults. If links time out before lost segments are retransmitted, they are
+/// rarely all up at once; the faults are then suspended until the cluster has formed.
 async fn form(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::Result {
     let weather = cluster.weather();
     weather.rage(true);
@@ -63,7 +63,7 @@ async fn form(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::R
     Ok(())
 }
 
-/// Everything that changes or disturbs the cluster.
+/// Runs all membership changes and faults.
 async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Board) -> turmoil::Result {
     let changes = async {
         let (changed, (), (), ()) = futures_util::join!(
@@ -83,7 +83,7 @@ async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Bo
     membership::with_crashes(cluster, plan, &board.observer, changes).await
 }
 
-/// Lets clients work and rest in turn, for ever.
+/// Alternates the clients between busy and idle periods, forever.
 async fn pace(plan: &Plan, board: &Board) -> Infallible {
     let Some(Quiet { busy, idle }) = plan.quiet else { return std::future::pending().await };
     loop {
@@ -95,7 +95,7 @@ async fn pace(plan: &Plan, board: &Board) -> Infallible {
     }
 }
 
-/// One fault of a lane after the other.
+/// Injects the faults of one lane in sequence.
 async fn strike(cluster: &Cluster, plan: &Plan, lane: Lane) {
     for planned in plan.lane(lane) {
         sleep(planned.after).await;

@@ -1,9 +1,8 @@
-//! All clocks jump ahead. A moment later they are corrected, and the node that issues timestamps loses its power, with transactions
-//! under way. Its successor's clock is far behind the timestamps that it has to go on from.
+//! All clocks jump ahead. A moment later they are corrected, and the oracle's node crashes with transactions in progress. Its successor's
+//! clock is far behind the timestamps from which it must continue.
 //!
-//! A storm with clocks seven seconds apart found so that timestamps stood still until the clock had caught up,
-//! and with them the leases of transactions whose coordinators were dead; and that partitions compared those leases with
-//! their own clocks, and so looked for abandoned transactions as late. What was prepared was held for that long.
+//! Timestamps must not stall until the clock has caught up, because the leases of dead coordinators' transactions would stall too. Nor may
+//! partitions compare those leases with their own clocks. Either bug leaves prepared transactions unresolved for that long.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -24,10 +23,10 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Nodes of this scenario.
 const NODES: usize = 3;
 
-/// How far the clock jumps: twice as far as the longest time that anything may be held.
+/// How far the clocks jump: twice the longest time for which a transaction may hold keys.
 const JUMP_MS: i64 = 20_000;
 
-/// How long transactions run before, and after.
+/// How long transactions run before and after each step.
 const CALM: Duration = Duration::from_millis(500);
 
 fn plan(seed: u64) -> Plan {

@@ -1,8 +1,8 @@
-//! Nodes that nobody has invited come and go beside a cluster of one and beside a cluster of three: at addresses of their own, and at
-//! that of a member that is off. The cluster serves meanwhile, and lists nobody but its members.
+//! Uninvited nodes start and stop next to a cluster of one or three nodes, at their own addresses and at that of a stopped member. The
+//! cluster keeps serving, and lists only its members.
 //!
-//! Whoever asked was taken in once, and given votes. A database of one node had two that needed each other then, and served no more
-//! when the second one was stopped, which somebody had only tried out (`takes-in-anybody`).
+//! Finds `takes-in-anybody`, where any node that asks is admitted and becomes a voter. A single-node database then depends on a second
+//! node, which may have been started only as a trial, and stops serving when that node stops.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
@@ -22,10 +22,10 @@ pub(super) const SCENARIO: Scenario = Scenario {
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
 
-/// Strangers at addresses of their own.
+/// The number of uninvited nodes at their own addresses.
 const STRANGERS: usize = 2;
 
-/// How often they come and go.
+/// How often they start and stop.
 const ROUNDS: usize = 4;
 
 fn plan(seed: u64) -> Plan {
@@ -74,7 +74,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     liveness.ends_well().await
 }
 
-/// Turns a member off, and a stranger on at its address. Answers what the member has to get back.
+/// Stops a member and starts an uninvited node at its address. Returns the member's disk, to be restored later.
 async fn takes_place(cluster: &Cluster, node: usize) -> crate::host::DiskCopy {
     let host = cluster.host(node);
     cluster.crash(node).await;

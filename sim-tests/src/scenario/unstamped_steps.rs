@@ -25,7 +25,7 @@ const NODES: usize = 3;
 /// Enough to reach several partitions.
 const KEYS: usize = 8;
 
-/// Between a commit and its reads: they meet intents, resolutions in flight, and resolved keys.
+/// The pauses between a commit and its reads, so that the reads encounter intents, resolutions in flight, and resolved keys.
 const PAUSES_MS: [u64; 4] = [0, 55, 100, 400];
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {

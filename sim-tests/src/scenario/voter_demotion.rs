@@ -1,6 +1,6 @@
 //! Seven nodes found a cluster in which five vote, so that some group's leader is soon to lose its vote.
 //!
-//! It must transfer leadership first, and must not issue timestamps beside its successor.
+//! It must transfer leadership first, and must not issue timestamps concurrently with its successor.
 
 use super::{Scenario, Script, storm};
 use crate::draw;
@@ -17,7 +17,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
     script: |cluster, plan, board| -> Script { Box::pin(storm::script(cluster, plan, board)) },
 };
 
-/// Whatever the seed draws, but for the shape. Clients of every node read and write while the cluster is founded.
+/// The seed's storm, with a fixed cluster and no planned faults. Clients of every node read and write while the cluster forms.
 fn plan(seed: u64) -> Plan {
     let drawn = draw::storm(seed);
     let ahead = |node: i64| if node % 2 == 0 { 2_000 } else { -2_000 };

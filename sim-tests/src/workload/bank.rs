@@ -1,5 +1,5 @@
-//! Transfers between accounts in transactions over all partitions, and audits in read-only ones: the total holds in every
-//! snapshot, and no transfer is lost or done twice.
+//! Transfers between accounts in transactions over all partitions, and audits in read-only transactions. Every snapshot has the same total,
+//! and no transfer is lost or applied twice.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -18,7 +18,7 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Bank { board, wrong: RefCell::default() }),
 };
 
-/// Few, so that transfers get into each other's way, and more than partitions often are.
+/// Few enough that transfers conflict, but usually more than there are partitions.
 const ACCOUNTS: u32 = 6;
 const OPENING: u64 = 100;
 const TOTAL: u64 = ACCOUNTS as u64 * OPENING;
@@ -28,7 +28,7 @@ struct Bank {
     wrong: RefCell<Vec<String>>,
 }
 
-/// What a client knows of its own transfers: the last that is surely done, and those after it that may be.
+/// A client's own transfers: the last one known to have committed, and later ones with an unknown outcome.
 #[derive(Default)]
 struct Ledger {
     done: u64,
@@ -51,7 +51,7 @@ impl Workload for Bank {
                 let seen = RefCell::new(0);
                 let result =
                     client.transact(|txn| transfer(txn, from, to, amount, name.clone(), nth, &seen)).await;
-                // What was read of a transfer that did not commit may be old, or never have been read.
+                // If the transfer did not commit, the value that it read may be stale or missing.
                 if result.is_ok() {
                     let seen = seen.into_inner();
                     if seen != ledger.done && !ledger.open.contains(&seen) {
@@ -97,7 +97,7 @@ async fn accounts(client: &Client) -> Result<Vec<u64>, Error> {
     Ok(page.entries.iter().map(|entry| number(&entry.value)).collect())
 }
 
-/// Opens the accounts if nobody has, moves money, and writes the ledger; what that said before is put into `seen`.
+/// Opens the accounts if necessary, moves money, and writes the ledger key. Stores that key's previous value in `seen`.
 async fn transfer(
     txn: Txn,
     from: u32,
@@ -124,7 +124,7 @@ async fn transfer(
     txn.put(ledger, nth.to_string()).await
 }
 
-/// A number as it is stored; one that is none shows in the total.
+/// Parses a stored number. An invalid one becomes a huge value, which breaks the total.
 fn number(value: &[u8]) -> u64 {
     String::from_utf8_lossy(value).parse().unwrap_or(u64::from(u32::MAX))
 }

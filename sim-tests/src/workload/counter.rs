@@ -1,5 +1,5 @@
-//! Counters that go up by one, by compare-and-set: no step is done twice, none is skipped, and none that was
-//! acknowledged is lost. A retry that should not have been, or an entry applied twice, shows here.
+//! Counters incremented by compare-and-set. No increment is applied twice or skipped, and no acknowledged one is lost. This detects unsafe
+//! retries and entries that are applied twice.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -19,10 +19,10 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Counter { board, steps: RefCell::default() }),
 };
 
-/// Few, so that clients get into each other's way.
+/// Few, so that clients conflict.
 const COUNTERS: usize = 3;
 
-/// Acknowledged steps: the counter and the number that was set, with who did it.
+/// Acknowledged increments: for each counter and new value, the clients that set it.
 type Steps = BTreeMap<(usize, u64), Vec<usize>>;
 
 struct Counter {

@@ -1,5 +1,5 @@
-//! A ring of keys, each naming the next one, that transactions rewire: whoever reads all of it in one snapshot finds one
-//! ring through all keys. One write of three that is lost, or seen without the others, breaks it for good.
+//! A ring of keys, each pointing to the next, that transactions reorder. Every snapshot must contain one ring through all keys. If one of a
+//! transaction's three writes is lost or visible without the others, the ring breaks permanently.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -20,7 +20,7 @@ pub(super) const KIND: Kind = Kind {
 /// Keys of the ring.
 const KEYS: usize = 8;
 
-/// Broken rings that are told.
+/// The maximum number of broken rings reported.
 const TOLD_MAX: usize = 3;
 
 struct Cycle {
@@ -37,7 +37,7 @@ impl Workload for Cycle {
                     self.look(&client).await;
                 } else {
                     let from = random.random_range(0..KEYS);
-                    // That it may be done, and done once, is for others to judge; a ring it must remain.
+                    // Other workloads check progress and exactly-once effects. This one only checks the ring.
                     let _ = client.transact(|txn| rewire(txn, from)).await;
                 }
             }
@@ -62,7 +62,7 @@ impl Cycle {
     }
 }
 
-/// Why this is no ring through all keys.
+/// Returns the reason why this is not a ring through all keys, if there is one.
 fn broken(ring: &[usize]) -> Option<String> {
     let mut at = 0;
     for step in 1..=ring.len() {
@@ -81,7 +81,7 @@ fn key(nth: usize) -> String {
     format!("cycle-{nth}")
 }
 
-/// The next of a key; of one that nobody has rewired yet, its neighbour.
+/// The successor of a key. For a key that was never written, it is the next number.
 async fn next(txn: &Txn, nth: usize) -> Result<usize, Error> {
     let found = txn.get(key(nth)).await?;
     let number = |found: trandb_client::Versioned| String::from_utf8_lossy(&found.value).parse();
@@ -98,7 +98,7 @@ async fn read(client: &Client) -> Result<Vec<usize>, Error> {
     Ok(ring)
 }
 
-/// Takes the key after the next one to the place before it.
+/// Swaps the two keys that follow `from`.
 async fn rewire(txn: Txn, from: usize) -> Result<(), Error> {
     let one = next(&txn, from).await?;
     let two = next(&txn, one).await?;

@@ -1,7 +1,7 @@
-//! Values that end by themselves: each is there until its end and not from then on, whoever looks, in whatever way.
+//! Key expiry (TTL): every kind of read finds a value before its expiry time, and none finds it afterwards.
 //!
-//! Every client has a key of its own, so it knows what that has at any time: from the version of its last write on, up to its end. After a
-//! write that was perhaps done it takes another key, since it may still be done after the next one.
+//! Each client has its own key, so it knows when the value exists: from the version of its last write until its expiry. After a write with
+//! an unknown outcome it switches keys, because that write may still take effect after the next one.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -20,7 +20,7 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Ends { board, wrong: RefCell::default() }),
 };
 
-/// Values that are written beside each one that is read.
+/// The number of values that are written and never read, for each one that is read.
 const UNREAD_PER_VALUE: usize = 2;
 
 struct Ends {
@@ -28,7 +28,7 @@ struct Ends {
     wrong: RefCell<Vec<String>>,
 }
 
-/// What a key surely has.
+/// The interval during which a key is known to have a value.
 struct Value {
     key: String,
     from: Timestamp,
@@ -36,7 +36,7 @@ struct Value {
 }
 
 impl Value {
-    /// What is wrong if somebody `saw` it, or not, at a time from `first` to `last`.
+    /// Checks a read between `first` and `last` that found the value (`saw`) or did not. Returns the violation, if any.
     fn judge(&self, how: &str, saw: bool, first: Timestamp, last: Timestamp) -> Option<String> {
         let Self { key, from, until } = self;
         let is_wrong = if saw { first >= *until } else { last < *until };
@@ -44,7 +44,7 @@ impl Value {
         is_wrong.then(|| format!("{key}, from {from} until {until}, {what} for {how} at {first} to {last}"))
     }
 
-    /// Looks at it in one of all ways.
+    /// Reads the value with a randomly chosen kind of read.
     async fn look(&self, client: &Client, random: &mut StdRng) -> Result<Option<String>, Error> {
         let page = || client.scan(ScanRequest { prefix: self.key.clone().into(), ..Default::default() });
         let now = page().await?;
@@ -65,7 +65,7 @@ impl Value {
         })
     }
 
-    /// Reads it in a transaction that writes elsewhere some time later: what it has read must hold when it commits.
+    /// Reads the value in a transaction that later writes another key. The read must still be valid at the commit.
     async fn rely_on(&self, client: &Client, random: &mut StdRng) -> Result<Option<String>, Error> {
         let txn = client.begin().await?;
         let saw = txn.get(&self.key).await?.is_some();
@@ -85,7 +85,7 @@ impl Workload for Ends {
             let mut value = None;
             while self.board.goes_on(&mut random).await {
                 let Some(known) = value.take() else {
-                    // Nobody reads these, so they expire or are overwritten while evicted. The replicas' digests judge them.
+                    // These are never read, so they expire or are overwritten while evicted. The replicas' digests check them.
                     for _ in 0..UNREAD_PER_VALUE {
                         let (unread, ttl) = (random.random_range(0..200), random.random_range(500..4_000));
                         let _ = client

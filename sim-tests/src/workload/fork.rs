@@ -1,6 +1,5 @@
-//! Registers that transactions under snapshot isolation read together and write one at a time. Two snapshots must not
-//! disagree on which of two writes came first (a long fork), and must hold all that was committed before them. Others are
-//! written all together ([`Mirrors`]).
+//! Registers that transactions under snapshot isolation read together and write one at a time. Two snapshots must not disagree on the order
+//! of two writes (a long fork), and must include all earlier commits. Other registers are written together ([`Mirrors`]).
 
 use super::mirrors::Mirrors;
 use super::txns::{Record, Step};

@@ -51,7 +51,7 @@ struct Keyspace {
     is_reusable: bool,
 }
 
-/// What is known of the transactions that wrote to two keyspaces.
+/// The outcomes of the transactions that wrote to two keyspaces.
 #[derive(Default)]
 struct Writes {
     /// The acknowledged ones, by the key that they wrote.
@@ -127,7 +127,7 @@ impl Keyspaces {
         let dropped = self.board.eventually(async || {
             attempts += 1;
             match operator.keyspaces(KeyspaceRequest::Drop { name: name.clone() }).await {
-                // An attempt whose answer was lost has dropped it.
+                // An attempt whose response was lost has dropped it.
                 Err(error) if error.code == ErrorCode::NotFound => Ok(false),
                 answer => answer.map(|_| true),
             }
@@ -165,7 +165,7 @@ impl Keyspaces {
     }
 }
 
-/// Commits `count` transactions that write to both keyspaces. Stops at the first failure, so that the drop meets the same fault.
+/// Commits `count` transactions that write to both keyspaces. Stops at the first failure, so that the drop runs into the same fault.
 async fn write(user: &Client, names: &[String; 2], count: u32, seed: u64) -> Writes {
     let (mut writes, mut random) = (Writes::default(), StdRng::seed_from_u64(seed));
     for _ in 0..count {

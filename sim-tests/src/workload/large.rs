@@ -1,5 +1,4 @@
-//! Values that are too large for one message between nodes, beside the small ones of other clients: they come
-//! back whole, and as they were written.
+//! Values that exceed one message between nodes, mixed with the small values of other clients. They must be read back intact.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -14,7 +13,7 @@ use trandb_client::Condition;
 pub(super) const KIND: Kind =
     Kind { name: "large", about: "reads and writes of large values", make: |board| Rc::new(Large { board }) };
 
-/// Few keys: what they hold is copied often.
+/// Few keys, because their values are copied often.
 const KEYS: usize = 3;
 
 /// From below one chunk of a message to several.
@@ -30,7 +29,7 @@ impl Workload for Large {
             let client = cluster.user(node, random.random()).await?;
             let mut writes = 0u32;
             while self.board.goes_on(&mut random).await {
-                // Large values are rare: what matters is what they do to others.
+                // Large values are infrequent, because their effect on other requests is what matters.
                 tokio::time::sleep(std::time::Duration::from_millis(random.random_range(50..200))).await;
                 let key = format!("large-{}", random.random_range(0..KEYS));
                 if random.random_bool(0.5) {

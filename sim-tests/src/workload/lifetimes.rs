@@ -42,7 +42,7 @@ struct Value {
 }
 
 impl Value {
-    /// What is wrong with a read during `read` that found the value or not, if clocks are wrong by up to `clock_error`.
+    /// Checks a read during `read` that found the value or not, if clocks are wrong by up to `clock_error`. Returns the violation, if any.
     fn judge(&self, is_present: bool, read: &Range<Duration>, clock_error: Duration) -> Option<String> {
         let Self { key, ttl, written } = self;
         if is_present {

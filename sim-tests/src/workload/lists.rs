@@ -1,5 +1,5 @@
-//! Transactions that read lists and add to them, over all partitions. A list shows the order of all that was added to it, so
-//! that nothing of who saw what stays hidden: strictly serializable, or what is wrong has a name.
+//! Transactions that read and append to lists, over all partitions. A list reveals the order of its appends, so all dependencies are known.
+//! The history must be strictly serializable, and any anomaly is reported by name.
 
 use super::txns::{Record, Step};
 use super::{Kind, Work, Workload};
@@ -17,10 +17,10 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Lists { record: Record::new(board, Isolation::Serializable) }),
 };
 
-/// Few at a time, so that transactions meet.
+/// Few at a time, so that transactions conflict.
 const LISTS: usize = 5;
 
-/// A list is left alone after about so many of a client's transactions, before it is too long to copy.
+/// A client switches to new lists after this many transactions, before they become expensive to copy.
 const TRANSACTIONS_PER_LIST: usize = 40;
 
 struct Lists {

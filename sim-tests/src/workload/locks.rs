@@ -1,5 +1,5 @@
-//! Counters that go up in transactions that lock them first, both in whatever order, and at times do not let go for long: they
-//! wait for each other, in circles too. No number is reached twice, whatever becomes of the locks.
+//! Transactions lock both counters in either order and then increment one, sometimes holding the locks for long. They wait for each other
+//! and deadlock. No value is produced twice, even if locks are lost.
 
 use super::steps::{COUNTERS, Tally, number};
 use super::{Board, Kind, Work, Workload};
@@ -18,7 +18,7 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Locks { board, tally: Tally::default() }),
 };
 
-/// How long a transaction may hold its locks and do nothing, once in a while: longer than most others wait.
+/// How long a transaction occasionally idles with its locks: longer than most others wait.
 const HELD: Duration = Duration::from_millis(1_500);
 
 struct Locks {
@@ -49,7 +49,7 @@ fn key(counter: usize) -> String {
     format!("locks-{counter}")
 }
 
-/// One step of a counter, with the other one locked as well.
+/// Increments a counter while also locking the other one.
 async fn step(txn: Txn, counter: usize, rests: Duration) -> Result<u64, Error> {
     let before = txn.get_for_update(key(counter)).await?;
     txn.lock(key((counter + 1) % COUNTERS)).await?;

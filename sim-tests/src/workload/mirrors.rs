@@ -1,5 +1,5 @@
-//! Registers that batches write all at once, without reading any: every snapshot shows the same in all of them, and
-//! nothing older than what was committed, or seen, before it began. Part of [`super::fork`].
+//! Registers that batches overwrite together, without reading them. In every snapshot they are equal, and no older than any version that
+//! was committed or read before it began. Part of [`super::fork`].
 
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -12,7 +12,7 @@ const MIRRORS: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Mirrors {
-    /// What everyone must see by now.
+    /// The newest version committed or read so far, which every later snapshot must include.
     known: Cell<Timestamp>,
     numbers: Cell<u64>,
     wrong: RefCell<Vec<String>>,
@@ -25,7 +25,7 @@ fn keys(random: &mut StdRng) -> Vec<String> {
 }
 
 impl Mirrors {
-    /// Writes all, or looks at all.
+    /// Writes or reads all registers.
     pub(super) async fn run(&self, client: &Client, random: &mut StdRng) {
         let keys = keys(random);
         let known = self.known.get();
@@ -44,7 +44,7 @@ impl Mirrors {
         }
     }
 
-    /// What a snapshot shows, that began when `known` was known.
+    /// Checks the values of a snapshot that began when `known` was the newest known version.
     fn judge(&self, known: Timestamp, seen: &[Option<Versioned>]) {
         if seen.windows(2).any(|pair| pair[0] != pair[1]) {
             self.wrong.borrow_mut().push(format!("a snapshot shows what no batch wrote: {seen:?}"));
@@ -52,7 +52,7 @@ impl Mirrors {
         self.check(known, seen[0].as_ref().map(|found| found.version), "a snapshot");
     }
 
-    /// Something is as of `at`, or of before there was anything, and began when `known` was known.
+    /// Checks that the version `at` (`None`: before any write) is not older than `known`, the newest version when the operation began.
     fn check(&self, known: Timestamp, at: Option<Timestamp>, what: &str) {
         let at = at.unwrap_or(Timestamp::ZERO);
         if at < known {
@@ -63,7 +63,7 @@ impl Mirrors {
         self.known.set(self.known.get().max(at));
     }
 
-    /// What must not be.
+    /// The violations found.
     pub(super) fn violations(&self) -> Vec<String> {
         self.wrong.borrow().clone()
     }

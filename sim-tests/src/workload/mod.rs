@@ -1,5 +1,4 @@
-//! What clients do meanwhile, one file each: a kind of load, and what must hold of it beyond what the history
-//! says of every key.
+//! The workloads, one per file. Each generates a kind of client load, and has its own checks beyond the linearizability of each key.
 
 mod bank;
 mod counter;
@@ -52,8 +51,9 @@ pub const SQL: [&str; 5] = [
     sql::mutexes::KIND.name,
 ];
 
-/// The places in [`WORKLOADS`] of those that run without being requested. `models` does not, because its setup takes much of a short run.
-/// `deadlocks` does not, because it writes no data for the storm's checks. The default scenario adds `rows`, `mutexes` and `imports` without a random draw.
+/// The indexes in [`WORKLOADS`] of the default workloads. `models` is excluded, because its setup takes much of a short run, and
+/// `deadlocks`, because it writes no data for the storm's checks. The default scenario adds `rows`, `mutexes` and `imports` without a
+/// random draw.
 pub fn default_places() -> impl Iterator<Item = usize> {
     (0..WORKLOADS.len()).filter(|place| {
         ![
@@ -67,18 +67,18 @@ pub fn default_places() -> impl Iterator<Item = usize> {
     })
 }
 
-/// How long after [`Board::stop`] a client may need for its last checks: the cluster becomes whole, and transactions are resolved.
+/// How long after [`Board::stop`] a client may need for its last checks, while the cluster recovers and transactions are resolved.
 const LAST_CHECKS_MAX: Duration = Duration::from_secs(30);
 
-/// A client at work; it ends after [`Board::stop`].
+/// A running client. It ends after [`Board::stop`].
 pub type Work = Pin<Box<dyn Future<Output = turmoil::Result>>>;
 
-/// One of the things that clients do.
+/// A kind of client load, with its checks.
 pub trait Workload {
     /// One client, connected to this node.
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, random: StdRng) -> Work;
 
-    /// What must not be, once all clients have ended.
+    /// Returns the violations found. Called once all clients have ended.
     fn violations(&self, history: &History) -> Vec<String>;
 }
 
@@ -86,9 +86,9 @@ pub trait Workload {
 pub struct Kind {
     /// Its name in plans.
     pub name: &'static str,
-    /// What it does, for people.
+    /// Its description in `--list`.
     pub about: &'static str,
-    /// A new one for a run.
+    /// Creates an instance for a run.
     pub make: fn(Board) -> Rc<dyn Workload>,
 }
 
@@ -118,10 +118,10 @@ pub const WORKLOADS: &[Kind] = &[
     sql::mutexes::KIND,
 ];
 
-/// Where the workloads of these names are in [`WORKLOADS`].
+/// The indexes of the named workloads in [`WORKLOADS`].
 ///
 /// # Panics
-/// When one is not.
+/// If a name is unknown.
 pub fn places(names: &[impl AsRef<str>]) -> Vec<usize> {
     let place = |name: &str| WORKLOADS.iter().position(|kind| kind.name == name).expect("is one of them");
     let mut places = Vec::new();
@@ -134,14 +134,14 @@ pub fn places(names: &[impl AsRef<str>]) -> Vec<usize> {
     places
 }
 
-/// What the clients and the scenario share. Clones are the same.
+/// The state that the clients and the scenario share. Clones refer to the same state.
 #[derive(Clone, Default)]
 pub struct Board {
-    /// What was asked and answered.
+    /// The requests and responses of clients.
     pub history: Rc<RefCell<History>>,
-    /// What replicas go through meanwhile.
+    /// The entries that replicas append and apply.
     pub entries: Entries,
-    /// What nodes log meanwhile.
+    /// The logs of nodes.
     pub observer: Observer,
     /// The nodes' metrics.
     pub coverage: Coverage,
@@ -152,12 +152,12 @@ pub struct Board {
 }
 
 impl Board {
-    /// With nothing on it.
+    /// Creates a board with an empty history.
     pub fn new(entries: Entries, observer: Observer, coverage: Coverage) -> Self {
         Self { entries, observer, coverage, ..Self::default() }
     }
 
-    /// Ends the clients after the operation that each is at.
+    /// Stops the clients after their current operations.
     pub fn stop(&self) {
         self.stopped_at.set(Some(now()));
         self.rest(false);
@@ -182,18 +182,18 @@ impl Board {
         }
     }
 
-    /// Whether clients go on, after up to 30 ms and any quiet period.
+    /// Waits up to 30 ms and for the end of any quiet period, then returns whether clients should continue.
     pub async fn goes_on(&self, random: &mut StdRng) -> bool {
         tokio::time::sleep(Duration::from_millis(random.random_range(1..30))).await;
-        // The sender is our own.
+        // The board owns the sender, so waiting cannot fail.
         let _ = self.is_resting.subscribe().wait_for(|is_resting| !is_resting).await;
         self.stopped_at.get().is_none()
     }
 
-    /// Writes, and notes what came of it.
+    /// Writes a key, and records the result in the history.
     ///
     /// # Errors
-    /// The client's.
+    /// The client's error.
     pub async fn put(
         &self,
         client: &Client,
@@ -214,10 +214,10 @@ impl Board {
         self.history.borrow_mut().read(key, began, &answer);
     }
 
-    /// Reads, and notes what came of it.
+    /// Reads a key, and records the result in the history.
     ///
     /// # Errors
-    /// The client's.
+    /// The client's error.
     pub async fn get(&self, client: &Client, key: &str) -> Result<Option<Versioned>, Error> {
         let began = now();
         let answer = client.get(key).await;

@@ -1,4 +1,4 @@
-//! Reads and writes of a few keys: what the history says of them is all that must hold.
+//! Reads and writes of a few keys. The only check is the linearizability of the history.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -16,7 +16,7 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Register { board }),
 };
 
-/// Few enough that clients meet on them, enough that every partition has some.
+/// Few enough that clients conflict, and enough that every partition has some.
 pub const REGISTERS: usize = 16;
 
 /// The name of a register.
@@ -24,8 +24,7 @@ pub fn register(index: usize) -> String {
     format!("register-{index}")
 }
 
-/// Operations that a client has under way at once: one that waits for a partition without a leader must not keep it
-/// from the others.
+/// The number of concurrent operations per client, so that one waiting for a leaderless partition does not block the others.
 const AT_ONCE: usize = 4;
 
 struct Register {
@@ -33,13 +32,13 @@ struct Register {
 }
 
 impl Register {
-    /// One operation after the other.
+    /// Runs operations in sequence.
     async fn one(&self, client: &Client, node: usize, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut writes = 0u64;
         while self.board.goes_on(&mut random).await {
             let key = register(random.random_range(0..REGISTERS));
-            // How each ends is in the history.
+            // The history records each outcome.
             if random.random_bool(0.5) {
                 writes += 1;
                 let value = Bytes::from(format!("c{}-{:04x}-{writes}", node + 1, seed as u16));

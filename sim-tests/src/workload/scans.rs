@@ -1,5 +1,5 @@
-//! Scans against inserts. A scan shows one point in time: of the keys whose insertion was acknowledged, exactly
-//! those with a version up to that point, each once and in order; and that point is not before the scan began.
+//! Scans concurrent with inserts. A scan reads one snapshot: of the acknowledged inserts, it returns exactly those up to its timestamp,
+//! each once and in order. The snapshot is no older than the start of the scan.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -27,7 +27,7 @@ struct Scans {
     scans: RefCell<Vec<Seen>>,
 }
 
-/// A whole scan, all its pages.
+/// The result of a complete scan, over all its pages.
 struct Seen {
     began: Duration,
     at: Timestamp,
@@ -52,7 +52,7 @@ impl Workload for Scans {
                 let is_reverse = limit % 2 == 1;
                 let mut pages = client.pages(if is_reverse { scan.reversed() } else { scan });
                 let mut seen = Seen { began, at: Timestamp(0), keys: Vec::new() };
-                // One that ends with an error has shown nothing that could be judged as a whole.
+                // A scan that ends with an error is incomplete, and is not checked.
                 while let Ok(page) = pages.next().await {
                     let Some(page) = page else {
                         if is_reverse {
@@ -77,7 +77,7 @@ impl Workload for Scans {
 }
 
 impl Seen {
-    /// What is wrong with it, given all acknowledged insertions with their versions and ends.
+    /// Checks the scan against all acknowledged inserts, with their versions and end times. Returns the violation, if any.
     fn wrong(&self, inserted: &[(&str, Timestamp, Duration)]) -> Option<String> {
         let of = format!("a scan begun at {:?} that shows {}", self.began, self.at);
         if let Some(pair) = self.keys.windows(2).find(|pair| pair[0] >= pair[1]) {

@@ -1,5 +1,5 @@
-//! Pairs of registers: a transaction reads both and writes one. Under snapshot isolation two of them could each miss what
-//! the other writes; serializable ones must not.
+//! Pairs of registers: a transaction reads both and writes one. Under snapshot isolation two of them could each miss the other's write
+//! (write skew); serializable ones must not.
 
 use super::txns::{Record, Step};
 use super::{Kind, Work, Workload};
@@ -17,7 +17,7 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Skew { record: Record::new(board, Isolation::Serializable) }),
 };
 
-/// The two of a pair are often in different partitions.
+/// The two registers of a pair are often in different partitions.
 const PAIRS: usize = 3;
 
 struct Skew {
@@ -36,7 +36,7 @@ impl Workload for Skew {
                     keys.reverse();
                 }
                 let mut steps = keys.clone().map(Step::Register).into_iter().collect::<Vec<_>>();
-                // Some only look: what both of two skewed ones did shows to them, or nowhere.
+                // Some transactions only read, because write skew is detected through reads that see both writes.
                 if random.random_ratio(3, 4) {
                     let [key, _] = keys;
                     steps.push(Step::Write(key));

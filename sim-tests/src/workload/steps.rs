@@ -1,5 +1,5 @@
-//! Counters that go up by one in transactions that are run until they are done, over lost answers and dead coordinators:
-//! no number is reached twice, and none that nobody can have reached.
+//! Counters incremented in transactions that are retried until they commit, despite lost responses and dead coordinators. No value is
+//! produced twice, and none exceeds the number of increments that may have committed.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
@@ -18,7 +18,7 @@ pub(super) const KIND: Kind = Kind {
     make: |board| Rc::new(Steps { board, tally: Tally::default() }),
 };
 
-/// Few, so that transactions meet.
+/// Few, so that transactions conflict.
 pub(super) const COUNTERS: usize = 2;
 
 struct Steps {
@@ -26,17 +26,17 @@ struct Steps {
     tally: Tally,
 }
 
-/// What is known of all counters.
+/// The known increments of all counters.
 #[derive(Default)]
 pub(super) struct Tally {
-    /// Acknowledged steps, each with how many were told of it.
+    /// For each counter and value, the number of acknowledged increments that produced it.
     told: RefCell<BTreeMap<(usize, u64), usize>>,
-    /// Steps that may be done, of every counter.
+    /// For each counter, the number of increments with an unknown outcome.
     perhaps: [Cell<u64>; COUNTERS],
 }
 
 impl Tally {
-    /// One more transaction took this counter to that number, or ended so that nobody knows.
+    /// Records the outcome of an increment.
     pub(super) fn ended(&self, counter: usize, result: &Result<u64, Error>) {
         match result {
             Ok(to) => *self.told.borrow_mut().entry((counter, *to)).or_default() += 1,
@@ -85,7 +85,7 @@ impl Workload for Steps {
     }
 }
 
-/// One step of a counter, and a second key, so that two partitions take part more often than not.
+/// Increments a counter and writes a second key, so that two partitions usually participate.
 async fn step(txn: Txn, counter: usize, mine: String) -> Result<u64, Error> {
     let key = format!("steps-{counter}");
     let before = txn.get(&key).await?;
@@ -95,7 +95,7 @@ async fn step(txn: Txn, counter: usize, mine: String) -> Result<u64, Error> {
     Ok(to)
 }
 
-/// A number as it is stored; one that is none is above all.
+/// Parses a stored number. An invalid one becomes a huge value.
 pub(super) fn number(value: &[u8]) -> u64 {
     String::from_utf8_lossy(value).parse().unwrap_or(u64::from(u32::MAX))
 }

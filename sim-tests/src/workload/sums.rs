@@ -1,5 +1,5 @@
-//! Counters that go up where they are, by one log entry each and without a read before: no number is reached twice, none for nothing,
-//! and whoever asks later is told a higher one.
+//! Counters incremented atomically at their partition, with one log entry and no prior read. No value is produced twice or without an
+//! increment, and results follow real-time order.
 
 use super::steps::{COUNTERS, Tally};
 use super::{Board, Kind, Work, Workload};
@@ -24,14 +24,14 @@ struct Sums {
     answers: RefCell<Vec<Answer>>,
 }
 
-/// What somebody was told.
+/// The result of an increment or a read.
 #[derive(Debug, Clone, Copy)]
 struct Answer {
     counter: usize,
     began: Duration,
     ended: Duration,
     number: u64,
-    /// It had been reached before.
+    /// Whether it was a read, which may repeat an earlier value.
     is_read: bool,
 }
 
@@ -65,7 +65,7 @@ impl Workload for Sums {
     }
 }
 
-/// An answer that is lower than one that had been given before it was asked for.
+/// Finds a result that is too low, given a result that was returned before it was requested.
 fn disorder(answers: &[Answer]) -> Option<String> {
     answers.iter().find_map(|later| {
         let before =

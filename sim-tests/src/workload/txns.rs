@@ -1,4 +1,4 @@
-//! Transactions as a history for the judges: what each read and wrote, and how it ended. What its workloads share.
+//! Records the reads, writes and outcomes of transactions for the isolation checker. Shared by several workloads.
 
 use super::Board;
 use crate::history::now;
@@ -6,10 +6,10 @@ use std::cell::RefCell;
 use trandb_client::{Client, Error, ErrorCode, Isolation, Txn, TxnOptions};
 use trandb_judge::{Event, History, Kind, Level, Micro, Seen, judge};
 
-/// Violations that are told; one cause shows in many.
+/// The maximum number of violations reported. One cause usually produces many.
 const TOLD_MAX: usize = 5;
 
-/// A history under way.
+/// A history being recorded.
 pub(super) struct Record {
     board: Board,
     isolation: Isolation,
@@ -25,14 +25,14 @@ pub(super) enum Step {
     List(String),
     /// Reads a register.
     Register(String),
-    /// Adds a number that is nowhere else to a list.
+    /// Appends a unique number to a list.
     Append(String),
     /// Writes such a number to a register.
     Write(String),
 }
 
 impl Record {
-    /// Of transactions of this level, whatever the database calls what it promises for it.
+    /// Creates a record for transactions at `isolation`, which are checked against the level that TranDB guarantees for it.
     pub(super) fn new(board: Board, isolation: Isolation) -> Self {
         let level = match isolation {
             Isolation::Serializable => Level::StrictSerializable,
@@ -55,13 +55,13 @@ impl Record {
         *self.numbers.borrow()
     }
 
-    /// A process that has nothing under way. One whose last transaction has an unknown end may still have.
+    /// Allocates a new process. A process whose last transaction has an unknown outcome cannot be reused, because that may still run.
     pub(super) fn process(&self) -> u64 {
         *self.processes.borrow_mut() += 1;
         *self.processes.borrow()
     }
 
-    /// Runs one transaction; answers the process for the next one.
+    /// Runs one transaction, and returns the process for the next one.
     pub(super) async fn run(&self, client: &Client, process: u64, steps: Vec<Step>) -> u64 {
         let begun: Vec<Micro> = steps.into_iter().map(|step| self.plan(step)).collect();
         let read_only = begun.iter().all(|micro| matches!(micro, Micro::Read(..)));
@@ -80,7 +80,7 @@ impl Record {
         process
     }
 
-    /// What a step will be; reads do not know yet what they will show, but which kind of thing.
+    /// Converts a step to its history form. The placeholder result of a read says whether it expects a list or a register.
     fn plan(&self, step: Step) -> Micro {
         match step {
             Step::List(key) => Micro::Read(key, Seen::List(Vec::new())),
@@ -95,19 +95,19 @@ impl Record {
         self.history.borrow_mut().push(event).expect("each client runs one transaction at a time");
     }
 
-    /// What the level forbids and is there all the same.
+    /// The anomalies in the history that the level forbids.
     pub(super) fn violations(&self, name: &str) -> Vec<String> {
         let found = judge(&self.history.borrow(), self.level);
         found.iter().take(TOLD_MAX).map(|anomaly| format!("{name}: {anomaly}")).collect()
     }
 
-    /// What the client and the scenario share.
+    /// The state shared with the scenario.
     pub(super) fn board(&self) -> &Board {
         &self.board
     }
 }
 
-/// A step as it stands where it has shown nothing yet.
+/// A step without its read result.
 fn blank(micro: &Micro) -> Micro {
     match micro {
         Micro::Read(key, _) => Micro::Read(key.clone(), Seen::Nothing),
@@ -121,7 +121,7 @@ async fn attempt(
     steps: &[Micro],
     done: &mut Vec<Micro>,
 ) -> Result<(), Error> {
-    // What was not sent to commit surely never does: an error before that says nothing about the outcome.
+    // An error before the commit is sent always means an abort, even if its code says that the outcome is unknown.
     let before = |error: Error| Error { code: ErrorCode::Unavailable, ..error };
     let txn = client.begin_with(options).await.map_err(before)?;
     for step in steps {
@@ -152,7 +152,7 @@ async fn take(txn: &Txn, step: &Micro) -> Result<Micro, Error> {
     Ok(step.clone())
 }
 
-/// What a key holds; what is no number is none that anybody wrote.
+/// Parses a stored list. An invalid element becomes a number that no transaction writes.
 fn numbers(value: &[u8]) -> Vec<i64> {
     let text = String::from_utf8_lossy(value);
     text.split(',').map(|number| number.parse().unwrap_or(i64::MIN)).collect()

@@ -1,4 +1,4 @@
-//! Scenarios with three regions that are a round trip of 60 ms apart. Clients are beside their node.
+//! Scenarios with three regions that are a round trip of 60 ms apart. Clients are colocated with their node.
 
 mod bank;
 mod latency;

@@ -1,6 +1,6 @@
-//! Stale reads through every node, beside transfers and puts. First the disks are slow and then the links, so that writes and prepared
-//! transactions stay in flight for longer than a leader takes to close a timestamp. Then faults strike, while an operator splits a partition,
-//! moves the leaders to another region, and relocates the keyspace or the table.
+//! Stale reads through every node, concurrent with transfers and puts. First the disks are slow and then the links, so that writes and
+//! prepared transactions stay in flight for longer than a leader takes to close a timestamp. Then faults occur, while an operator splits a
+//! partition, moves the leaders to another region, and relocates the keyspace or the table.
 //!
 //! Beyond the checks of [`super::reader`], each scan must contain all writes up to its timestamp, and equal a later scan at the leaders.
 //!

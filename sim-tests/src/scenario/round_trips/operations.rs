@@ -168,7 +168,7 @@ const JOIN: &str = "SELECT price, sales FROM goods JOIN shops ON shops.id = shop
 pub(super) const OPERATIONS: &[Operation] = &[
     write("kv-put", Work::Put, 2.7),
     read("kv-get", Work::Get, ONE_KEY),
-    // The client library gives each batch an ID. Such a batch is not forwarded, so both phases of its commit start at the client's node.
+    // The client library gives each batch an ID. Such a batch is not forwarded, so both commit phases start at the client's node.
     Operation { traffic: Some((28, 3)), ..operation("kv-batch", Work::Batch, (2, 4), 4.4) },
     // Autocommit statements.
     read("point-read", Work::Sql(&[READ]), ONE_KEY),

@@ -1,4 +1,4 @@
-//! A stand-in for PostgreSQL, with one slot. Its transaction `n` inserts `n` into `debits` and into `credits`.
+//! A mock of PostgreSQL, with one slot. Its transaction `n` inserts `n` into `debits` and into `credits`.
 //!
 //! Unlike PostgreSQL, it streams to several workers at once, so only the subscriber keeps them apart.
 

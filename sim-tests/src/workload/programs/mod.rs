@@ -146,7 +146,7 @@ impl Programs {
         let outcome = self.board.eventually(async || match client.outcome(id).await {
             Ok(TxnOutcome::Committed(at)) => Ok(Some(at)),
             Ok(TxnOutcome::Aborted(_)) => Ok(None),
-            // No partition has a record, and the cluster cannot rule out a dropped one. These keys were never there; the replay checks that.
+            // No partition has a record, and the cluster cannot rule out a dropped one. It never held these keys; the replay checks that.
             Ok(TxnOutcome::Unknown) if self.board.drops_partitions.get() => Ok(None),
             other => Err(format!("the outcome of {id} stays unknown: {other:?}")),
         });

@@ -1,4 +1,4 @@
-//! Judges committed transactions against the states that their own writes produce, in the order of their commit timestamps.
+//! Checks committed transactions against the states that their own writes produce, in the order of their commit timestamps.
 //!
 //! A transaction sees its own writes at every level. Its other observations must be true at these times:
 //!
@@ -8,8 +8,8 @@
 //! | snapshot | locking reads, and all of a key that it writes | all of a key that it had not locked |
 //! | read committed | locking reads, and conditions that held | |
 //!
-//! A transaction without writes has no position among the commits: any one time from its snapshot on will do. At `snapshot`, nobody else
-//! may have written a key that it wrote without locking it first. Every observation must have been true at some time.
+//! A transaction without writes has no position among the commits: any single time from its snapshot on is valid. At `snapshot`, no other
+//! transaction may have written a key that it wrote without locking it first. Every observation must have been true at some time.
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ use trandb_client::{Condition, Isolation, Timestamp};
 /// Violations that are reported; one cause shows in many transactions.
 const REPORTED_MAX: usize = 3;
 
-/// What a transaction learned about a key.
+/// A transaction's observation of a key.
 #[derive(Debug, Clone)]
 pub(super) enum Observation {
     /// Its value, or that it has none.

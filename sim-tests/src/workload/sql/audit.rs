@@ -1,4 +1,4 @@
-//! Reads all tables in one snapshot, and checks them against each other, against their indexes, and against what clients were told.
+//! Reads all tables in one snapshot, and checks them against each other, their indexes, and the outcomes reported to clients.
 
 use super::session::{Failure, Session};
 use super::{ACCOUNTS, OPENING_BALANCE};
@@ -10,7 +10,7 @@ const ACCOUNTS_BY_BALANCE: &str = "SELECT id, balance FROM accounts WHERE balanc
 const ORDERS_BY_AMOUNT: &str = "SELECT id, customer, amount FROM orders WHERE amount BETWEEN 0 AND 100";
 const ORDERS_BY_CUSTOMER: &str = "SELECT id, customer, amount FROM orders WHERE customer BETWEEN 0 AND 100";
 
-/// What clients were told about transfers.
+/// The outcomes of transfers, as reported to clients.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Ledger {
     last_id: i64,
@@ -81,7 +81,7 @@ async fn sorted<const N: usize>(session: &mut Session, sql: &str) -> Result<Vec<
 }
 
 impl Snapshot {
-    /// `ledger` is what clients had been told before the snapshot was taken.
+    /// `ledger` holds the outcomes that were reported before the snapshot was taken.
     fn check(&self, ledger: &Ledger) -> Result<(), String> {
         let ids: BTreeSet<i64> = self.transfers.iter().map(|[id, ..]| *id).collect();
         if let Some(id) = ledger.committed.difference(&ids).next() {

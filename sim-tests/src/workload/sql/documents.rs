@@ -1,5 +1,5 @@
-//! Documents with a GIN index, a row security policy, and a trigger that copies them to a second table. Audits compare each with a plain scan.
-//! Their bodies are stored out of line.
+//! Documents with a GIN index, a row security policy, and a trigger that copies them to a second table. Audits compare each with a plain
+//! scan. Their bodies are stored out of line.
 
 use super::session::{Failure, Session};
 use super::{Board, tolerate};

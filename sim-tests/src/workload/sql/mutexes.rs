@@ -1,4 +1,4 @@
-//! Counters whose only protection is a lock on something else, which nobody writes. There is one counter for each kind of lock.
+//! Counters whose only protection is a lock on another object, which is never written. There is one counter for each kind of lock.
 //!
 //! A writer takes the lock, reads the counter and stores the next number, at a level that validates neither. No two writers that commit may
 //! store the same number. A reader takes a conflicting lock, writes nothing, and must see the same number twice if it commits.

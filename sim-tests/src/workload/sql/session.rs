@@ -26,7 +26,7 @@ impl Failure {
         Self { state: None, message: why.to_string() }
     }
 
-    /// Whether the statement surely had no effect.
+    /// Whether the statement certainly had no effect.
     pub(super) fn is_definite(&self) -> bool {
         let unknown = [SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN, SqlState::TRANSACTION_RESOLUTION_UNKNOWN];
         self.state.as_ref().is_some_and(|state| !unknown.contains(state))

@@ -4,7 +4,7 @@ use super::{Problem, Session, expect_rows};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-/// Only so many rows and codes are used, so that searches meet changed rows.
+/// The number of rows and codes in use. It is small, so that searches find changed rows.
 const HOT: i64 = 6;
 
 pub(super) const SCHEMA: &str = "

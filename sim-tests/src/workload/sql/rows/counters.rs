@@ -140,7 +140,7 @@ impl Counters {
             self.commit(session, counter, "COMMIT").await?;
         }
 
-        // A transaction that has lost a lock may see anything, so only one that has committed is judged.
+        // A transaction that has lost a lock may see anything, so only one that has committed is checked.
         if twin != value {
             return Err(Problem::Violation(format!(
                 "lost update: counter {counter} became {value}, and its twin {twin}"

@@ -17,7 +17,7 @@ const BACKLOG: usize = 4;
 
 const READY: &str = "SELECT id FROM jobs WHERE takes = 0 ORDER BY id";
 
-/// What clients were told.
+/// The outcomes reported to clients.
 #[derive(Debug, Default)]
 struct Ledger {
     last_id: i64,
