@@ -91,7 +91,7 @@ fn worst(edges: &[Edge<'_>], vertices: usize) -> Option<(usize, Vec<usize>)> {
     if let Some(cycle) = through(Wr, &written) {
         return Some((1, cycle));
     }
-    if let Some(cycle) = apart(edges, vertices) {
+    if let Some(cycle) = nonadjacent_cycle(edges, vertices) {
         let anywhere = vec![0; vertices];
         let reads = edges.iter().enumerate().filter(|(_, edge)| edge.kind == Rw).take(SINGLE_TRIES);
         let single = reads.filter_map(|(label, edge)| {
@@ -105,7 +105,7 @@ fn worst(edges: &[Edge<'_>], vertices: usize) -> Option<(usize, Vec<usize>)> {
 
 /// Finds a cycle without adjacent anti-dependencies. Each vertex has a copy, which only anti-dependencies enter and no anti-dependency
 /// leaves.
-fn apart(edges: &[Edge<'_>], vertices: usize) -> Option<Vec<usize>> {
+fn nonadjacent_cycle(edges: &[Edge<'_>], vertices: usize) -> Option<Vec<usize>> {
     let mut graph = Graph::new(2 * vertices);
     for (label, edge) in edges.iter().enumerate() {
         if edge.kind == EdgeKind::Rw {
@@ -125,7 +125,7 @@ fn apart(edges: &[Edge<'_>], vertices: usize) -> Option<Vec<usize>> {
 }
 
 fn describe(run: &Run<'_>, edges: &[Edge<'_>], cycle: &[usize]) -> String {
-    let mut told = String::new();
+    let mut description = String::new();
     for label in cycle {
         let Edge { from, kind, key, .. } = edges[*label];
         // Vertices after the last transaction are points in time.
@@ -136,8 +136,8 @@ fn describe(run: &Run<'_>, edges: &[Edge<'_>], cycle: &[usize]) -> String {
             EdgeKind::Rw => format!("did not see what to {key} was written by"),
             EdgeKind::Time => "had ended before there began".to_owned(),
         };
-        told.push_str(&format!("{transaction} {why} "));
+        description.push_str(&format!("{transaction} {why} "));
     }
-    told.push_str("the first of these");
-    told
+    description.push_str("the first of these");
+    description
 }

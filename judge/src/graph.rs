@@ -93,22 +93,22 @@ impl Graph {
 
     /// The labels along a shortest path that stays among the vertices of one component.
     pub(crate) fn path(&self, from: usize, to: usize, components: &[usize]) -> Option<Vec<usize>> {
-        let mut came: Vec<Option<(usize, usize)>> = vec![None; self.out.len()];
+        let mut predecessors: Vec<Option<(usize, usize)>> = vec![None; self.out.len()];
         let mut queue = VecDeque::from([from]);
         while let Some(vertex) = queue.pop_front() {
             if vertex == to {
                 break;
             }
             for (next, label) in &self.out[vertex] {
-                if components[*next] == components[from] && *next != from && came[*next].is_none() {
-                    came[*next] = Some((vertex, *label));
+                if components[*next] == components[from] && *next != from && predecessors[*next].is_none() {
+                    predecessors[*next] = Some((vertex, *label));
                     queue.push_back(*next);
                 }
             }
         }
         let (mut labels, mut at) = (Vec::new(), to);
         while at != from {
-            let (before, label) = came[at]?;
+            let (before, label) = predecessors[at]?;
             labels.push(label);
             at = before;
         }
@@ -131,16 +131,16 @@ mod tests {
     }
 
     #[test]
-    fn a_path_names_its_edges() {
+    fn path_returns_edge_labels() {
         let graph = graph(4, &[(0, 1), (1, 2), (2, 0), (1, 3)]);
         let components = graph.components();
         assert_eq!(graph.path(1, 0, &components), Some(vec![1, 2]));
-        assert_eq!(graph.path(1, 3, &components), None, "it is no part of the circle");
+        assert_eq!(graph.path(1, 3, &components), None, "vertex 3 is not on the cycle");
     }
 
     proptest! {
         #[test]
-        fn two_are_in_one_component_if_each_is_reached_from_the_other(
+        fn components_match_mutual_reachability(
             edges in prop::collection::vec((0_usize..12, 0_usize..12), 0..40),
         ) {
             let mut reached = [[false; 12]; 12];

@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_written_the_same() {
+    fn history_round_trips() {
         let history = History::read(LINES.as_bytes()).expect("a history");
         assert_eq!(history.events().len(), 4);
         assert_eq!(history.events()[2].value[0], Micro::Read("x".into(), Seen::List(vec![1, 2])));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_may_be_integers_and_other_lines_are_passed_over() {
+    fn accepts_integer_keys_and_skips_other_lines() {
         let lines = r#"
 {"type":"info","f":"kill","process":"nemesis","value":"n1"}
 
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_its_line() {
+    fn malformed_input_reports_its_line() {
         assert!(refused("{\"type\":\"invoke\",\"process\":0,\"value\":[]}\nx").starts_with("line 2: "));
         let twice = r#"{"type":"invoke","process":0,"value":[]}"#;
         assert_eq!(refused(&format!("{twice}\n{twice}")), "line 2: process 0 has a transaction under way");

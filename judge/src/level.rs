@@ -50,7 +50,7 @@ impl Level {
                 "internal" | "lost-update" | "G-single" | "G-nonadjacent" => self != Self::ReadCommitted,
                 "G2" => matches!(self, Self::Serializable | Self::StrictSerializable),
                 "not-linearizable" => self == Self::StrictSerializable,
-                _ => unreachable!("no judge names {plain}"),
+                _ => unreachable!("unknown anomaly {plain}"),
             }
     }
 }

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_ended_in_the_unknown_goes_on_under_another_name() {
+    fn unknown_outcome_starts_new_process() {
         let mut recorder = Recorder::default();
         let steps = [Micro::Read("x".into(), Seen::Number(1)), Micro::Write("x".into(), 2)];
         recorder.begin(0, 1, &steps);

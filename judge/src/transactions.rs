@@ -109,11 +109,11 @@ pub(crate) struct Run<'h> {
 impl<'h> Run<'h> {
     pub(crate) fn of(history: &'h History) -> Self {
         let mut all: Vec<Transaction<'_>> = Vec::new();
-        let mut under_way: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut in_progress: BTreeMap<u64, usize> = BTreeMap::new();
         for (line, event) in history.events().iter().enumerate() {
             let outcome = match event.kind {
                 Kind::Invoke => {
-                    under_way.insert(event.process, all.len());
+                    in_progress.insert(event.process, all.len());
                     all.push(Transaction {
                         process: event.process,
                         began: line,
@@ -128,7 +128,7 @@ impl<'h> Run<'h> {
                 Kind::Fail => Outcome::Failed,
                 Kind::Info => Outcome::Unknown,
             };
-            if let Some(at) = under_way.remove(&event.process) {
+            if let Some(at) = in_progress.remove(&event.process) {
                 let ended = &mut all[at];
                 // If the outcome is unknown, the end line does not bound the time at which the transaction takes effect.
                 ended.ended = (outcome != Outcome::Unknown).then_some(line);
@@ -140,12 +140,12 @@ impl<'h> Run<'h> {
             }
         }
         let mut run = Self { all, writers: HashMap::new(), rewritten: Vec::new() };
-        run.note_writers();
-        run.note_done();
+        run.index_writers();
+        run.mark_done();
         run
     }
 
-    fn note_writers(&mut self) {
+    fn index_writers(&mut self) {
         for (at, transaction) in self.all.iter().enumerate() {
             let mut last: BTreeMap<&str, i64> = BTreeMap::new();
             for step in transaction.steps {
@@ -162,7 +162,7 @@ impl<'h> Run<'h> {
         }
     }
 
-    fn note_done(&mut self) {
+    fn mark_done(&mut self) {
         let mut done = Vec::new();
         for (at, transaction) in self.committed() {
             done.push(at);

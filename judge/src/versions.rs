@@ -157,7 +157,7 @@ impl<'h> Out<'_, 'h> {
                 after_nothing.entry(key).or_default().insert(*number);
             }
         }
-        self.branches(&next);
+        self.lost_updates(&next);
         for (key, numbers) in &after_nothing {
             next.entry((key, None)).or_default().extend(numbers);
         }
@@ -179,11 +179,11 @@ impl<'h> Out<'_, 'h> {
                 }
             }
         }
-        self.anomalies.extend(circles(&next));
+        self.anomalies.extend(version_cycles(&next));
     }
 
     /// Reports lost updates: two committed transactions that read and overwrote the same version.
-    fn branches(&mut self, next: &BTreeMap<(&str, Option<i64>), BTreeSet<i64>>) {
+    fn lost_updates(&mut self, next: &BTreeMap<(&str, Option<i64>), BTreeSet<i64>>) {
         for ((key, before), numbers) in next {
             let writers: BTreeSet<usize> =
                 numbers.iter().filter_map(|number| self.writer(key, *number)).collect();
@@ -197,7 +197,7 @@ impl<'h> Out<'_, 'h> {
 }
 
 /// Reports keys whose version order has a cycle.
-fn circles(next: &BTreeMap<(&str, Option<i64>), BTreeSet<i64>>) -> Vec<Anomaly> {
+fn version_cycles(next: &BTreeMap<(&str, Option<i64>), BTreeSet<i64>>) -> Vec<Anomaly> {
     let mut waiting: BTreeMap<(&str, i64), usize> = BTreeMap::new();
     for ((key, before), numbers) in next {
         waiting.extend(before.map(|number| ((*key, number), 0)));

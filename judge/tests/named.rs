@@ -53,7 +53,7 @@ fn check(text: &str, names: &[&str], levels: &[&str]) {
 }
 
 #[test]
-fn nothing_is_found_where_nothing_is_wrong() {
+fn valid_histories_have_no_anomalies() {
     check("0 ok append x 1\n-\n1 ok r x 1,; append x 2\n-\n2 ok r x 1,2", &[], &ALL);
     check("0 ok r a; w a 1; r b; w b 2\n-\n1 ok r a 1; r b 2\n2 fail r a 1; w a 9", &[], &ALL);
     check("0 info append x 1\n1 ok r x 1,\n2 ok r x", &[], &ALL);
@@ -65,18 +65,18 @@ fn dirty_write() {
 }
 
 #[test]
-fn read_of_what_was_refused() {
+fn aborted_read() {
     check("0 fail append x 1\n1 ok r x 1,", &["G1a"], &[]);
     check("0 fail w x 1\n1 ok r x 1", &["G1a"], &[]);
 }
 
 #[test]
-fn read_of_the_middle_of_a_transaction() {
+fn intermediate_read() {
     check("0 ok append x 1; append x 2\n1 ok r x 1,", &["G1b", "G-single"], &[]);
 }
 
 #[test]
-fn read_of_what_came_later() {
+fn circular_information_flow() {
     check("0 ok append x 1; r y 1,\n1 ok append y 1; r x 1,", &["G1c"], &[]);
     check("0 ok r x 1\n-\n1 ok w x 1", &["G1c-realtime"], &["read_committed", "serializable"]);
 }
@@ -88,7 +88,7 @@ fn contradictions_within_a_transaction() {
 }
 
 #[test]
-fn numbers_out_of_nowhere_and_twice() {
+fn garbage_duplicates_and_incompatible_orders() {
     check("0 ok r x 1,", &["garbage"], &[]);
     check("0 ok append x 1\n1 ok r x 1,1", &["duplicate"], &[]);
     check("0 ok append x 1\n1 ok append x 1", &["duplicate"], &[]);
@@ -128,7 +128,7 @@ fn write_skew() {
 }
 
 #[test]
-fn a_read_from_the_past() {
+fn stale_read() {
     check(
         "0 ok append x 1\n-\n1 ok r x\n2 ok r x 1,",
         &["G-single-realtime"],
@@ -137,7 +137,7 @@ fn a_read_from_the_past() {
 }
 
 #[test]
-fn registers_of_single_steps() {
+fn single_step_register_linearizability() {
     // Both writes are blind, but real time orders them.
     check("0 ok w x 1\n-\n1 ok w x 2\n-\n2 ok r x 1", &["not-linearizable"], &ALL[..3]);
     check("0 ok w x 1\n1 ok w x 2\n-\n2 ok r x 1\n-\n3 ok r x 2", &["not-linearizable"], &ALL[..3]);

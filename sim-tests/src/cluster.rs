@@ -75,10 +75,12 @@ impl Cluster {
             .rng_seed(plan.seed)
             .build();
         let names: Vec<String> = (1..=plan.nodes).map(|id| format!("n{id}")).collect();
-        let doors = PeerPorts::new(&names);
+        let peer_ports = PeerPorts::new(&names);
         let weather = Weather::new(plan);
         let hosts: Vec<Arc<Host>> = (0..plan.nodes)
-            .map(|index| Arc::new(Host::new(plan, index, doors.clone(), &weather, park::of(park, index))))
+            .map(|index| {
+                Arc::new(Host::new(plan, index, peer_ports.clone(), &weather, park::of(park, index)))
+            })
             .collect();
         for host in &hosts {
             let software = host.clone();
@@ -276,16 +278,16 @@ impl Cluster {
 
     /// The first half of [`Cluster::fails_and_restarts`]. Returns after `lasts`, with the power still off.
     pub async fn fails(&self, node: usize, lasts: Duration) {
-        const LOOK: Duration = Duration::from_millis(5);
+        const POLL_INTERVAL: Duration = Duration::from_millis(5);
         let host = &self.hosts[node];
         host.may_fail(true);
         let mut left = lasts;
         while !host.has_failed() && !left.is_zero() {
-            tokio::time::sleep(LOOK).await;
-            left = left.saturating_sub(LOOK);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            left = left.saturating_sub(POLL_INTERVAL);
         }
         self.crash(node).await;
-        tokio::time::sleep(left.max(LOOK)).await;
+        tokio::time::sleep(left.max(POLL_INTERVAL)).await;
     }
 
     /// Boots a crashed node, which must not fail again.
@@ -344,9 +346,9 @@ impl Cluster {
     }
 
     async fn order(&self, order: Order) {
-        let (done, told) = oneshot::channel();
+        let (done, completion) = oneshot::channel();
         self.orders.borrow_mut().push_back((order, done));
-        told.await.expect("the crew outlives every simulated host");
+        completion.await.expect("the crew outlives every simulated host");
     }
 }
 

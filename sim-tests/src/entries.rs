@@ -14,7 +14,7 @@ use tracing::Event;
 use tracing::field::{Field, Visit};
 
 /// The maximum number of violations reported. One violation usually repeats for every later entry.
-const TOLD_MAX: usize = 8;
+const REPORTED_MAX: usize = 8;
 
 /// Receives the entry events of all replicas. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -122,7 +122,7 @@ impl Seen {
         known.before = known.before.or(before);
         if differs {
             let known = (known.content, known.before);
-            self.tell(format!(
+            self.report(format!(
                 "logs differ: entry {index} of p{group} in term {term} is {known:?} here and {:?} there",
                 (content, before)
             ));
@@ -132,12 +132,12 @@ impl Seen {
     fn applied(&mut self, group: u64, index: u64, term: u64) {
         let known = *self.applied.entry((group, index)).or_insert(term);
         if known != term {
-            self.tell(format!(
+            self.report(format!(
                 "applied prefixes differ: entry {index} of p{group} is of term {known} here and {term} there"
             ));
         }
         if !self.appended.contains_key(&(group, index, term)) {
-            self.tell(format!("entry {index} of p{group} in term {term} was applied, and is in no log"));
+            self.report(format!("entry {index} of p{group} in term {term} was applied, and is in no log"));
         }
     }
 
@@ -150,15 +150,15 @@ impl Seen {
         let known = *self.decided.entry(txn).or_insert(decided);
         if known != decided {
             let (begin, node) = txn;
-            self.tell(format!(
+            self.report(format!(
                 "two decisions: {begin}-{node} was committed at {known} and, as entry {index} of p{group} has it, at {decided} \
                  (zero: aborted)"
             ));
         }
     }
 
-    fn tell(&mut self, violation: String) {
-        if self.violations.len() < TOLD_MAX {
+    fn report(&mut self, violation: String) {
+        if self.violations.len() < REPORTED_MAX {
             self.violations.push(violation);
         }
     }
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replicas_that_agree_are_fine() {
+    fn matching_replicas_pass() {
         let mut seen = Seen::default();
         for _replica in 0..3 {
             seen.appended((1, 5, 2), 77, Some(1), None);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn other_content_and_another_predecessor_are_found() {
+    fn detects_different_content_or_predecessor() {
         let mut seen = Seen::default();
         seen.appended((1, 5, 2), 77, Some(1), None);
         seen.appended((1, 5, 2), 70, Some(1), None);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_decision_is_found_and_what_is_held_is_known() {
+    fn detects_second_decision_and_tracks_held_keys() {
         let mut seen = Seen::default();
         let txn = (77, 1);
         seen.stepped(1, 5, txn, true, None);
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn states_that_part_and_entries_from_nowhere_are_found() {
+    fn detects_diverging_states_and_unlogged_entries() {
         let mut seen = Seen::default();
         seen.appended((1, 5, 2), 77, Some(1), None);
         seen.appended((1, 5, 3), 78, Some(1), None);

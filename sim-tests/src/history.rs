@@ -65,27 +65,27 @@ impl History {
     pub fn read(&mut self, key: &str, began: Duration, answer: &Result<Option<Versioned>, Error>) {
         let what = match answer {
             Ok(None) => What::Read { version: Timestamp(0), value: None },
-            Ok(Some(found)) => What::Read { version: found.version, value: Some(brief(&found.value)) },
+            Ok(Some(found)) => What::Read { version: found.version, value: Some(abbreviate(&found.value)) },
             Err(_) => {
                 self.failed_reads += 1;
                 return;
             }
         };
-        self.note(key, began, what);
+        self.record(key, began, what);
     }
 
     /// Records a write that started at `began` and has just ended.
     pub fn wrote(&mut self, key: &str, value: Bytes, began: Duration, answer: &Result<Written, Error>) {
-        let value = brief(&value);
+        let value = abbreviate(&value);
         let what = match answer {
             Ok(written) => What::Wrote { version: written.version, value },
-            Err(error) if surely_not_done(error) => What::Refused,
+            Err(error) if had_no_effect(error) => What::Refused,
             Err(_) => What::Unknown { value },
         };
-        self.note(key, began, what);
+        self.record(key, began, what);
     }
 
-    fn note(&mut self, key: &str, began: Duration, what: What) {
+    fn record(&mut self, key: &str, began: Duration, what: What) {
         self.operations.push(Operation { key: key.to_owned(), began, ended: now(), what });
     }
 
@@ -143,7 +143,7 @@ pub fn reset_time() {
 }
 
 /// Returns the value, or its length and hash if it is large.
-fn brief(value: &Bytes) -> Bytes {
+fn abbreviate(value: &Bytes) -> Bytes {
     if value.len() <= KEPT_BYTES_MAX {
         return value.clone();
     }
@@ -151,7 +151,7 @@ fn brief(value: &Bytes) -> Bytes {
 }
 
 /// Whether a failed write certainly had no effect and never will. Only the error code determines this.
-fn surely_not_done(error: &Error) -> bool {
+fn had_no_effect(error: &Error) -> bool {
     !matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal)
 }
 
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_goes_back_behind_another_read_is_found() {
+    fn detects_non_monotonic_reads() {
         let unknown = What::Unknown { value: "b".into() };
         let back = [(0, 1, wrote(1, "a")), (0, 9, unknown), (2, 3, read(2, "b")), (4, 5, read(1, "a"))];
         assert_eq!(history(&back).len(), 1);

@@ -100,7 +100,7 @@ pub fn run(sweep: &Sweep, only: Option<&str>, seeds: &Range<u64>) -> Result<Exit
         let arguments = vec![format!("--scenario={scenario}"), format!("--plant={name}")];
         let (found, tried) = Sweep { arguments, ..sweep.clone() }.violating(seeds.clone())?;
         all &= !found.is_empty();
-        println!("planted    {name}, {scenario}: {}", told(&found, &(seeds.start..seeds.start + tried)));
+        println!("planted    {name}, {scenario}: {}", summary(&found, &(seeds.start..seeds.start + tried)));
     }
     Ok(ExitCode::from(u8::from(!all)))
 }
@@ -109,7 +109,7 @@ fn scenario(fault: Planted) -> &'static str {
     SCENARIOS.iter().find(|(of, _)| *of == fault).map_or(SPREAD, |(_, scenario)| scenario)
 }
 
-fn told(found: &[u64], seeds: &Range<u64>) -> String {
+fn summary(found: &[u64], seeds: &Range<u64>) -> String {
     let tried = seeds.end - seeds.start;
     match found.first() {
         Some(first) => {
@@ -147,10 +147,10 @@ mod tests {
     }
 
     #[test]
-    fn seeds_are_counted_from_one_find_to_the_next() {
+    fn median_counts_seeds_between_detections() {
         assert_eq!(median(&[3], 1), 3);
         assert_eq!(median(&[2, 3, 9], 1), 2);
-        assert_eq!(told(&[], &(1..6)), "not found by 5 seeds");
-        assert_eq!(told(&[2, 3], &(1..6)), "found by 2 of 5 seeds, first by 2, after 2 at the median");
+        assert_eq!(summary(&[], &(1..6)), "not found by 5 seeds");
+        assert_eq!(summary(&[2, 3], &(1..6)), "found by 2 of 5 seeds, first by 2, after 2 at the median");
     }
 }

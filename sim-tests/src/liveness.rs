@@ -100,8 +100,8 @@ impl Liveness {
         if let Some(down) = members(&view).find(|node| node.state != "up") {
             return Some(format!("{} is {}", down.id, down.state));
         }
-        if let Some(headless) = view.partitions.iter().find(|partition| partition.leader.is_none()) {
-            return Some(format!("{} has no leader", headless.id));
+        if let Some(leaderless) = view.partitions.iter().find(|partition| partition.leader.is_none()) {
+            return Some(format!("{} has no leader", leaderless.id));
         }
         match self.clients[node].verify().await {
             Ok(report) if report.identical => None,

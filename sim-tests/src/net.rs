@@ -67,7 +67,7 @@ impl Listener for SimListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.listener.accept().await?;
-            Ok((Box::new(Exposed::new(stream, self.weather.clone())) as BoxedStream, from))
+            Ok((Box::new(FaultyStream::new(stream, self.weather.clone())) as BoxedStream, from))
         })
     }
 
@@ -76,13 +76,13 @@ impl Listener for SimListener {
     }
 }
 
-async fn connect(addr: &str, weather: &Weather) -> io::Result<Exposed> {
+async fn connect(addr: &str, weather: &Weather) -> io::Result<FaultyStream> {
     let (host, port) = split(addr)?;
-    Ok(Exposed::new(TcpStream::connect((host, port)).await?, weather.clone()))
+    Ok(FaultyStream::new(TcpStream::connect((host, port)).await?, weather.clone()))
 }
 
 /// A stream that is subject to background faults. The bytes read from it are part of the trace.
-struct Exposed {
+struct FaultyStream {
     stream: TcpStream,
     weather: Weather,
     /// Expires when the next segment has been retransmitted.
@@ -90,7 +90,7 @@ struct Exposed {
     broken: bool,
 }
 
-impl Exposed {
+impl FaultyStream {
     fn new(stream: TcpStream, weather: Weather) -> Self {
         Self { stream, weather, late: None, broken: false }
     }
@@ -118,7 +118,7 @@ impl Exposed {
     }
 }
 
-impl AsyncRead for Exposed {
+impl AsyncRead for FaultyStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -136,7 +136,7 @@ impl AsyncRead for Exposed {
     }
 }
 
-impl AsyncWrite for Exposed {
+impl AsyncWrite for FaultyStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -192,7 +192,7 @@ mod tests {
             let start = Instant::now();
             let got = take(&mut stream).await;
             if got.is_err() {
-                let left = stream.write_u8(0).await.expect_err("a broken connection takes nothing");
+                let left = stream.write_u8(0).await.expect_err("a broken connection accepts no writes");
                 assert_eq!(left.kind(), io::ErrorKind::ConnectionReset);
             }
             *found.borrow_mut() = Some(got.map(|bytes| (bytes, start.elapsed())));
@@ -202,7 +202,7 @@ mod tests {
         read.take().expect("the reader has read")
     }
 
-    async fn take(stream: &mut Exposed) -> io::Result<Vec<u8>> {
+    async fn take(stream: &mut FaultyStream) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         for _ in 0..2 {
             bytes.push(stream.read_u8().await?);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_segment_is_late_and_whole() {
+    fn lost_segment_arrives_late_and_intact() {
         let (fair, fast) = read_in(Weather::raging(0, 0)).expect("nothing goes wrong");
         let (rough, slow) = read_in(Weather::raging(1_000_000, 0)).expect("nothing breaks");
         assert_eq!((fair, rough), (vec![1, 2], vec![1, 2]));

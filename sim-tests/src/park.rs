@@ -66,16 +66,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_that_is_taken_is_passed_over() {
-        let first = address().expect("some place is free");
+    fn skips_address_in_use() {
+        let first = address().expect("an address is free");
         let _taken = TcpListener::bind(of(first, NODES_MAX - 1)).expect("it was free");
-        let second = address().expect("another place is free");
+        let second = address().expect("another address is free");
         assert_ne!(first, second);
     }
 
     #[test]
     #[cfg(target_os = "linux")]
     fn the_ports_are_always_the_same() {
-        assert_eq!(address().expect("some place is free").port(), PORT);
+        assert_eq!(address().expect("an address is free").port(), PORT);
     }
 }

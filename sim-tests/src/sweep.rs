@@ -12,7 +12,7 @@ use crate::plan::{Part, Plan};
 use crate::weather::Climate;
 
 /// The interval between polls of the running processes.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The prefix of the output lines in which a run reports how often it took a rare path.
 pub const COVERED: &str = "covered    ";
@@ -154,9 +154,9 @@ impl Sweep {
         mut ended: impl FnMut(Ended) -> bool,
     ) -> Result<(), String> {
         let mut running: Vec<(u64, Child, std::fs::File)> = Vec::new();
-        let (mut seeds, mut goes_on, mut error) = (seeds.into_iter(), true, None);
+        let (mut seeds, mut continues, mut error) = (seeds.into_iter(), true, None);
         loop {
-            while goes_on
+            while continues
                 && error.is_none()
                 && running.len() < self.jobs
                 && let Some(seed) = seeds.next()
@@ -173,8 +173,8 @@ impl Sweep {
                 Some(Ended { seed, verdict: Verdict::Refused, output }) => {
                     error = Some(format!("{} did not start: {}", self.command(seed), output.trim()));
                 }
-                Some(one) => goes_on &= ended(one),
-                None => std::thread::sleep(LOOK),
+                Some(one) => continues &= ended(one),
+                None => std::thread::sleep(POLL_INTERVAL),
             }
         }
     }

@@ -62,16 +62,16 @@ impl Trace {
             (mem::take(&mut state.text), state.file.is_some())
         };
         text.clear();
-        let mut line = Line { text, content: shows.then(String::new), dull: false, fate: Fate::None };
+        let mut line = Line { text, content: shows.then(String::new), is_redundant: false, fate: Fate::None };
         event.record(&mut line);
-        let Line { text, content, dull, fate } = line;
+        let Line { text, content, is_redundant, fate } = line;
         let mut state = self.state();
         match fate {
             Fate::Delivered => state.delivered += 1,
             Fate::Withheld => state.withheld += 1,
             Fate::None => {}
         }
-        if !dull {
+        if !is_redundant {
             state.take(event.metadata().target(), &text, content);
         }
         state.text = text;
@@ -132,14 +132,14 @@ const FIELD_BYTES_MAX: usize = 256;
 const SENT: &str = "protocol";
 
 /// A writer that accepts a limited number of bytes and then fails.
-struct Beginning<'a> {
+struct Truncating<'a> {
     text: &'a mut String,
-    room: usize,
+    remaining: usize,
 }
 
-impl fmt::Write for Beginning<'_> {
+impl fmt::Write for Truncating<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.room = self.room.checked_sub(text.len()).ok_or(fmt::Error)?;
+        self.remaining = self.remaining.checked_sub(text.len()).ok_or(fmt::Error)?;
         self.text.push_str(text);
         Ok(())
     }
@@ -163,7 +163,7 @@ struct Line {
     /// ([`crate::net::READS`]), because formatting them as text would take a tenth of a run's time.
     content: Option<String>,
     /// Whether the event is redundant: a step of the simulation, or the sending or reading of a message, which is traced on delivery.
-    dull: bool,
+    is_redundant: bool,
     /// The fate of a message, if the event reports one.
     fate: Fate,
 }
@@ -181,7 +181,7 @@ enum Fate {
 
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        if self.dull {
+        if self.is_redundant {
             return;
         }
         let from = self.text.len();
@@ -190,14 +190,14 @@ impl Visit for Line {
         if field.name() == SENT {
             let _ = write!(Kind(&mut self.text), "{value:?}");
             if let Some(content) = &mut self.content {
-                let _ = write!(Beginning { text: content, room: FIELD_BYTES_MAX }, " {value:?}");
+                let _ = write!(Truncating { text: content, remaining: FIELD_BYTES_MAX }, " {value:?}");
             }
             return;
         }
-        let _ = write!(Beginning { text: &mut self.text, room: FIELD_BYTES_MAX }, "{value:?}");
+        let _ = write!(Truncating { text: &mut self.text, remaining: FIELD_BYTES_MAX }, "{value:?}");
         if field.name() == "message" {
             let message = &self.text[from + " message=".len()..];
-            self.dull = message.starts_with("step ") || ["Send", "Recv", "Peek"].contains(&message);
+            self.is_redundant = message.starts_with("step ") || ["Send", "Recv", "Peek"].contains(&message);
             self.fate = match message {
                 "Delivered" => Fate::Delivered,
                 "Drop" | "Hold" => Fate::Withheld,

@@ -24,7 +24,7 @@ pub fn alive(elapsed: Duration) {
 }
 
 /// Watches this process from a thread of its own, which takes no part in the simulation.
-#[allow(clippy::disallowed_methods, reason = "what it watches has stopped scheduling anything else")]
+#[allow(clippy::disallowed_methods, reason = "a hung simulation schedules no other task")]
 pub fn watch(observer: Observer, nodes: usize) {
     let limit = STILL_MAX * nodes.div_ceil(NODES_MAX) as u32;
     std::thread::spawn(move || {

@@ -16,10 +16,10 @@ use trandb_runtime::random::Random;
 const RETRANSMIT: Duration = Duration::from_millis(200);
 
 /// One in this many losses is only detected after [`RETRANSMIT`]. Later segments reveal the others.
-const UNNOTICED: u64 = 8;
+const TIMEOUT_PERIOD: u64 = 8;
 
 /// The duration of a slow sync, as a multiple of the normal maximum.
-const STUCK: u32 = 10;
+const SLOW_SYNC_FACTOR: u32 = 10;
 
 /// The maximum delay of a message to an actor.
 const LATE_MAX: Duration = Duration::from_millis(10);
@@ -130,7 +130,7 @@ impl Weather {
             return Fate::Arrives;
         }
         tracing::debug!("a segment is lost and sent again");
-        if random.between(1, UNNOTICED) == 1 {
+        if random.between(1, TIMEOUT_PERIOD) == 1 {
             return Fate::Late(RETRANSMIT + *latency_max);
         }
         // Fast retransmit: later segments revealed the loss.
@@ -156,7 +156,7 @@ impl Weather {
             return usual;
         }
         tracing::debug!("a sync takes long");
-        most * STUCK
+        most * SLOW_SYNC_FACTOR
     }
 }
 
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn as_much_goes_wrong_as_the_plan_wants() {
+    fn fault_rates_match_plan() {
         let weather = Weather::raging(100_000, 10_000);
         let fates: Vec<Fate> = (0..100_000).map(|_| weather.segment()).collect();
         let broken = fates.iter().filter(|fate| **fate == Fate::Broken).count();
@@ -184,18 +184,18 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_takes_long_only_while_it_rages() {
+    fn syncs_are_slow_only_while_enabled() {
         let weather = weather(1_000_000);
         let most = Duration::from_millis(4);
         assert!(weather.sync(most) <= most);
         weather.rage(true);
-        assert_eq!(weather.sync(most), most * STUCK);
+        assert_eq!(weather.sync(most), most * SLOW_SYNC_FACTOR);
         weather.rage(false);
         assert!(weather.sync(most) <= most);
     }
 
     #[test]
-    fn where_nothing_is_to_go_wrong_it_never_rages() {
+    fn zero_rates_keep_faults_disabled() {
         let weather = weather(0);
         weather.rage(true);
         assert!(!weather.rages());

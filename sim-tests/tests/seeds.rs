@@ -42,7 +42,7 @@ fn covered(report: &str, path: &str) -> u64 {
 }
 
 #[test]
-fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
+fn partition_scenario_passes_and_is_deterministic() {
     replay(&["--scenario", "partition", "--seed", "7"]);
 }
 

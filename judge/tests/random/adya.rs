@@ -46,7 +46,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
 
     #[test]
-    fn both_say_the_same(
+    fn verdicts_match_adya(
         plan in plans(40, prop::sample::select(vec![Holds::Lists, Holds::Registers])),
     ) {
         agree(plan)?;

@@ -15,15 +15,15 @@ struct Transaction<'h> {
 
 fn transactions(history: &History) -> Vec<Transaction<'_>> {
     let mut found = Vec::new();
-    let mut under_way = BTreeMap::new();
+    let mut in_progress = BTreeMap::new();
     for (line, Event { kind, process, value, .. }) in history.events().iter().enumerate() {
         match kind {
-            Kind::Invoke => drop(under_way.insert(process, line)),
-            Kind::Fail => drop(under_way.remove(process)),
+            Kind::Invoke => drop(in_progress.insert(process, line)),
+            Kind::Fail => drop(in_progress.remove(process)),
             Kind::Ok | Kind::Info => {
                 let unknown = *kind == Kind::Info;
                 let ended = if unknown { usize::MAX } else { line };
-                let began = under_way.remove(process).expect("it began");
+                let began = in_progress.remove(process).expect("it began");
                 found.push(Transaction { began, ended, steps: value, unknown });
             }
         }
@@ -153,14 +153,14 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn lists_and_registers_that_are_read_first_hide_nothing(
+    fn list_and_register_verdicts_match_brute_force(
         plan in plans(5, prop::sample::select(vec![Holds::Lists, Holds::Registers])),
     ) {
         agree(plan, &[Level::Snapshot, Level::Serializable, Level::StrictSerializable])?;
     }
 
     #[test]
-    fn registers_of_single_steps_hide_nothing(plan in plans(7, Just(Holds::SingleRegisters))) {
+    fn single_step_register_verdicts_match_brute_force(plan in plans(7, Just(Holds::SingleRegisters))) {
         agree(plan, &[Level::StrictSerializable])?;
     }
 }

@@ -30,8 +30,8 @@ async fn once(cluster: &Cluster, strike: Strike) {
     let places = others.len();
     others.rotate_left((strike.random >> 32) as usize % places);
     // The leader and those that restart are a majority, and so are all but the leader.
-    let (blind, restarted) = others.split_at(places / 2);
-    for &node in blind {
+    let (disconnected, restarted) = others.split_at(places / 2);
+    for &node in disconnected {
         cluster.part(leader, node);
     }
     // They request votes once their own lease has expired, at increasing intervals.

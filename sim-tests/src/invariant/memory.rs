@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_much_is_found() {
+    fn detects_excessive_memory() {
         assert_eq!(highest_bytes("VmPeak:  9 kB\nVmHWM:\t    2048 kB\n"), Some(2 << 20));
         assert!(check(highest_bytes("VmHWM: 2048 kB"), 7).is_empty());
         assert_eq!(check(highest_bytes("VmHWM: 1048577 kB"), 7).len(), 1);

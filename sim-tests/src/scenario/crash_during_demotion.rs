@@ -22,7 +22,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
 };
 
 /// The interval between checks for a membership change.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A joint membership ends with the leader's next heartbeat, at most this long after it began.
 const JOINT_MAX: Duration = Duration::from_millis(270);
@@ -43,7 +43,7 @@ fn plan(seed: u64) -> Plan {
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board.clone())?;
     while !board.observer.has_changed("p0") {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     let delay = StdRng::seed_from_u64(!plan.seed).random_range(Duration::ZERO..JOINT_MAX);
     let (leader, ()) = futures_util::join!(cluster.leader_of(0), sleep(delay));

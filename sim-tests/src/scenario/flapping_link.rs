@@ -35,19 +35,19 @@ const ROUNDS: usize = 3;
 const CALM: Duration = Duration::from_secs(2);
 
 /// How long the failed node is down: more than two leases.
-const AWAY: Duration = Duration::from_secs(4);
+const DOWNTIME: Duration = Duration::from_secs(4);
 
 /// How long each cut lasts: just long enough for the link to time out.
 const CUT: Duration = Duration::from_millis(230);
 
 /// How long the link is up between cuts: many round trips, but less than an election timeout.
-const WHOLE_MS: std::ops::Range<u64> = 300..800;
+const LINK_UP_MS: std::ops::Range<u64> = 300..800;
 
 /// The maximum number of cuts before a write must succeed.
 const CUTS_MAX: usize = 15;
 
 /// How long a write may take.
-const PATIENCE: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 fn plan(seed: u64) -> Plan {
     Plan {
@@ -67,21 +67,21 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         sleep(CALM).await;
         let Some(leader) = cluster.leader_of(1).await else { continue };
         cluster.host(leader).disk().fail_call_after(Call::Write, 0);
-        cluster.fails_and_restarts(leader, AWAY).await;
-        let flickers = async {
+        cluster.fails_and_restarts(leader, DOWNTIME).await;
+        let flapping = async {
             for _ in 0..CUTS_MAX {
                 cluster.part(0, 1);
                 sleep(CUT).await;
                 cluster.heal_all();
-                sleep(Duration::from_millis(random.random_range(WHOLE_MS))).await;
+                sleep(Duration::from_millis(random.random_range(LINK_UP_MS))).await;
             }
         };
-        let heir = cluster.client((leader + 1) % NODES, plan.seed)?.with_timeout(PATIENCE);
-        let serves = async { while heir.put("flicker", "").await.is_err() {} };
+        let successor = cluster.client((leader + 1) % NODES, plan.seed)?.with_timeout(REQUEST_TIMEOUT);
+        let serves = async { while successor.put("flicker", "").await.is_err() {} };
         tokio::select! {
             biased;
             () = serves => {}
-            () = flickers => return Err("nobody leads while the link flickers".into()),
+            () = flapping => return Err("nobody leads while the link flickers".into()),
         }
         cluster.heal_all();
         liveness.whole("with the link back").await?;

@@ -33,7 +33,7 @@ const ROUNDS: usize = 8;
 const CALM: Duration = Duration::from_millis(500);
 
 /// The leader's maximum latency before the crash.
-const FAR: Duration = Duration::from_millis(60);
+const LEADER_LATENCY: Duration = Duration::from_millis(60);
 
 /// The time that the followers get to recover.
 const RETURN: Duration = Duration::from_secs(1);
@@ -60,8 +60,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         let followers: Vec<usize> =
             partitions[0].replicas.iter().copied().filter(|&node| node != leader).collect();
         // Some entry is always in flight then.
-        cluster.slow(leader, Some(FAR)).await;
-        sleep(FAR * 3).await;
+        cluster.slow(leader, Some(LEADER_LATENCY)).await;
+        sleep(LEADER_LATENCY * 3).await;
         for &node in &followers {
             cluster.crash(node).await;
         }

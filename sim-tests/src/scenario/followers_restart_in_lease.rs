@@ -28,13 +28,18 @@ const NODES: usize = 3;
 const ROUNDS: usize = 8;
 
 /// Short enough that the leader's clients abandon their writes and also send reads.
-const PATIENCE: Duration = Duration::from_millis(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(60);
 
 /// How long the workload runs undisturbed before each round.
 const CALM: Duration = Duration::from_millis(700);
 
 fn plan(seed: u64) -> Plan {
-    Plan { partitions: 1, workloads: places(&["register"]), patience: PATIENCE, ..Plan::calm(seed, NODES) }
+    Plan {
+        partitions: 1,
+        workloads: places(&["register"]),
+        patience: REQUEST_TIMEOUT,
+        ..Plan::calm(seed, NODES)
+    }
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
@@ -44,14 +49,14 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     for _ in 0..ROUNDS {
         sleep(CALM).await;
         let groups = cluster.groups().await.unwrap_or_default();
-        let Some((Some(blind), leader)) = roles(&groups) else { continue };
-        let Some(lender) = (0..NODES).find(|node| ![blind, leader].contains(node)) else { continue };
+        let Some((Some(disconnected), leader)) = roles(&groups) else { continue };
+        let Some(grantor) = (0..NODES).find(|node| ![disconnected, leader].contains(node)) else { continue };
         let lease = cluster.host(leader).lease();
-        cluster.part(leader, blind);
+        cluster.part(leader, disconnected);
         sleep(lease.mul_f64(random.random_range(1.0..1.4))).await;
-        cluster.crash(lender).await;
+        cluster.crash(grantor).await;
         cluster.isolate(leader);
-        cluster.bounce(lender).await;
+        cluster.bounce(grantor).await;
         sleep(lease * 3).await;
         cluster.heal(leader);
         liveness.whole("with the leader back").await?;

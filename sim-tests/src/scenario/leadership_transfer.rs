@@ -34,7 +34,7 @@ const KEYS: usize = 12;
 const READS_HELD: Duration = Duration::from_millis(850);
 
 /// The timeout of requests for those keys.
-const PATIENCE: Duration = Duration::from_millis(300);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How long the node is down: more than a lease.
 const OUTAGE: Duration = Duration::from_millis(2_500);
@@ -70,7 +70,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             sleep(random.random_range(Duration::ZERO..=plan.latency_max / 2)).await;
             (0..NODES).filter(|&other| other != leader).for_each(|other| cluster.silence(other, leader));
             sleep(READS_HELD).await;
-            let client = |node| cluster.client(node, plan.seed).map(|client| client.with_timeout(PATIENCE));
+            let client =
+                |node| cluster.client(node, plan.seed).map(|client| client.with_timeout(REQUEST_TIMEOUT));
             let (writer, reader, board) = (&client(node)?, &client(leader)?, &board);
             let probe = |number| async move {
                 // The history check validates the responses.

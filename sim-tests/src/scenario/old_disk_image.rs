@@ -29,7 +29,7 @@ const NODES: usize = 3;
 const ROUNDS: usize = 3;
 
 /// Short enough that the leader's clients abandon their writes and also send reads.
-const PATIENCE: Duration = Duration::from_millis(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(60);
 
 /// How long the workload continues after the copy is taken.
 const CALM: Duration = Duration::from_millis(700);
@@ -38,7 +38,7 @@ const CALM: Duration = Duration::from_millis(700);
 const NOTICED_MAX: Duration = Duration::from_secs(3);
 
 fn plan(seed: u64) -> Plan {
-    Plan { workloads: places(&["register", "bank"]), patience: PATIENCE, ..Plan::calm(seed, NODES) }
+    Plan { workloads: places(&["register", "bank"]), patience: REQUEST_TIMEOUT, ..Plan::calm(seed, NODES) }
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {

@@ -54,7 +54,7 @@ const TTL: Duration = Duration::from_secs(6);
 const FAILOVER_MAX: Duration = Duration::from_secs(1);
 
 /// How long a client waits for one attempt.
-const PATIENCE: Duration = Duration::from_millis(150);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(150);
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board.clone())?;
@@ -71,7 +71,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     // Timestamps stay available, so that only the partitions' own failover counts.
     let oracle = cluster.leader_of(0).await.ok_or("the system group has no leader")?;
     let lost = (oracle + 1) % NODES;
-    let [writer, reader] = [oracle, lost].map(|node| clients[node].with_timeout(PATIENCE));
+    let [writer, reader] = [oracle, lost].map(|node| clients[node].with_timeout(REQUEST_TIMEOUT));
     until_asleep(&board).await?;
     cluster.isolate(lost);
     let failed = Instant::now();

@@ -29,7 +29,7 @@ const SETTLE_MAX: Duration = Duration::from_secs(40);
 const OBSERVED: Duration = Duration::from_secs(20);
 
 /// How long a request may take: it needs up to seven round trips.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn plan(seed: u64) -> Plan {
     Plan {
@@ -43,7 +43,8 @@ fn plan(seed: u64) -> Plan {
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
-    let client = |node| Ok::<_, Error>(cluster.client(node, plan.seed + node as u64)?.with_timeout(PATIENCE));
+    let client =
+        |node| Ok::<_, Error>(cluster.client(node, plan.seed + node as u64)?.with_timeout(REQUEST_TIMEOUT));
     let clients: Vec<Client> = (0..NODES).map(client).collect::<Result<_, _>>()?;
 
     let deadline = Instant::now() + SETTLE_MAX;

@@ -23,7 +23,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
 };
 
 /// The number of uninvited nodes at their own addresses.
-const STRANGERS: usize = 2;
+const UNINVITED: usize = 2;
 
 /// How often they start and stop.
 const ROUNDS: usize = 4;
@@ -31,11 +31,11 @@ const ROUNDS: usize = 4;
 fn plan(seed: u64) -> Plan {
     let members = if seed.is_multiple_of(2) { 1 } else { 3 };
     Plan {
-        strangers: STRANGERS,
+        strangers: UNINVITED,
         sync_max: Duration::from_millis(4),
         workloads: places(&["register", "bank"]),
         clients: 1,
-        ..Plan::calm(seed, members + STRANGERS)
+        ..Plan::calm(seed, members + UNINVITED)
     }
 }
 
@@ -44,22 +44,22 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let mut random = StdRng::seed_from_u64(!plan.seed);
     let members = plan.founders();
     liveness.whole("after forming").await?;
-    for stranger in members..plan.nodes {
-        cluster.host(stranger).arrive();
+    for uninvited in members..plan.nodes {
+        cluster.host(uninvited).arrive();
     }
     for _ in 0..ROUNDS {
         // Not the first one, which clients are connected to.
         let off = (members > 1 && random.random_bool(0.5)).then(|| random.random_range(1..members));
         let kept = match off {
-            Some(node) => Some((node, takes_place(&cluster, node).await)),
+            Some(node) => Some((node, replace_member(&cluster, node).await)),
             None => None,
         };
-        let there = (0..members).filter(|node| Some(*node) != off).collect();
+        let running = (0..members).filter(|node| Some(*node) != off).collect();
         sleep(Duration::from_millis(random.random_range(100..4_000))).await;
-        for stranger in members..plan.nodes {
-            cluster.crash(stranger).await;
+        for uninvited in members..plan.nodes {
+            cluster.crash(uninvited).await;
         }
-        liveness.serves(there, "without the strangers").await?;
+        liveness.serves(running, "without the strangers").await?;
         if let Some((node, disk)) = kept {
             cluster.crash(node).await;
             cluster.host(node).put_back(disk);
@@ -67,15 +67,15 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             cluster.bounce(node).await;
         }
         liveness.whole("without the strangers").await?;
-        for stranger in members..plan.nodes {
-            cluster.bounce(stranger).await;
+        for uninvited in members..plan.nodes {
+            cluster.bounce(uninvited).await;
         }
     }
     liveness.ends_well().await
 }
 
 /// Stops a member and starts an uninvited node at its address. Returns the member's disk, to be restored later.
-async fn takes_place(cluster: &Cluster, node: usize) -> crate::host::DiskCopy {
+async fn replace_member(cluster: &Cluster, node: usize) -> crate::host::DiskCopy {
     let host = cluster.host(node);
     cluster.crash(node).await;
     let disk = host.copy_disk();

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_that_two_were_told_of_is_found() {
+    fn detects_increment_acknowledged_twice() {
         let counter = Counter { board: Board::default(), steps: RefCell::default() };
         counter.steps.borrow_mut().insert((0, 1), vec![0]);
         assert!(counter.violations(&History::default()).is_empty());

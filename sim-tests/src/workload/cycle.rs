@@ -21,7 +21,7 @@ pub(super) const KIND: Kind = Kind {
 const KEYS: usize = 8;
 
 /// The maximum number of broken rings reported.
-const TOLD_MAX: usize = 3;
+const REPORTED_MAX: usize = 3;
 
 struct Cycle {
     board: Board,
@@ -34,7 +34,7 @@ impl Workload for Cycle {
             let client = cluster.user(node, random.random()).await?;
             while self.board.goes_on(&mut random).await {
                 if random.random_ratio(1, 3) {
-                    self.look(&client).await;
+                    self.audit(&client).await;
                 } else {
                     let from = random.random_range(0..KEYS);
                     // Other workloads check progress and exactly-once effects. This one only checks the ring.
@@ -51,11 +51,11 @@ impl Workload for Cycle {
 }
 
 impl Cycle {
-    async fn look(&self, client: &Client) {
+    async fn audit(&self, client: &Client) {
         let Ok(ring) = read(client).await else { return };
         let mut wrong = self.wrong.borrow_mut();
         if let Some(why) = broken(&ring)
-            && wrong.len() < TOLD_MAX
+            && wrong.len() < REPORTED_MAX
         {
             wrong.push(format!("a snapshot of the ring {ring:?} {why}"));
         }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_ring_is_found() {
+    fn detects_broken_ring() {
         assert_eq!(broken(&[1, 2, 3, 0]), None);
         assert_eq!(broken(&[2, 3, 1, 0]), None);
         assert!(broken(&[1, 0, 3, 2]).is_some());

@@ -37,7 +37,7 @@ struct Value {
 
 impl Value {
     /// Checks a read between `first` and `last` that found the value (`saw`) or did not. Returns the violation, if any.
-    fn judge(&self, how: &str, saw: bool, first: Timestamp, last: Timestamp) -> Option<String> {
+    fn check(&self, how: &str, saw: bool, first: Timestamp, last: Timestamp) -> Option<String> {
         let Self { key, from, until } = self;
         let is_wrong = if saw { first >= *until } else { last < *until };
         let what = if saw { "was there" } else { "was not there" };
@@ -45,34 +45,34 @@ impl Value {
     }
 
     /// Reads the value with a randomly chosen kind of read.
-    async fn look(&self, client: &Client, random: &mut StdRng) -> Result<Option<String>, Error> {
+    async fn check_read(&self, client: &Client, random: &mut StdRng) -> Result<Option<String>, Error> {
         let page = || client.scan(ScanRequest { prefix: self.key.clone().into(), ..Default::default() });
         let now = page().await?;
         Ok(match random.random_range(0..4) {
-            0 => self.judge("a scan", !now.entries.is_empty(), now.at, now.at),
+            0 => self.check("a scan", !now.entries.is_empty(), now.at, now.at),
             1 => {
                 let saw = client.get(&self.key).await?.is_some();
-                self.judge("a get", saw, now.at, page().await?.at)
+                self.check("a get", saw, now.at, page().await?.at)
             }
             2 => {
                 let saw = client.exists(&self.key).await?.is_some();
-                self.judge("a look", saw, now.at, page().await?.at)
+                self.check("a look", saw, now.at, page().await?.at)
             }
             _ => {
                 let at = Timestamp(random.random_range(self.from.0..=now.at.0));
-                self.judge("a get of the past", client.get_at(&self.key, at).await?.is_some(), at, at)
+                self.check("a get of the past", client.get_at(&self.key, at).await?.is_some(), at, at)
             }
         })
     }
 
     /// Reads the value in a transaction that later writes another key. The read must still be valid at the commit.
-    async fn rely_on(&self, client: &Client, random: &mut StdRng) -> Result<Option<String>, Error> {
+    async fn check_transaction(&self, client: &Client, random: &mut StdRng) -> Result<Option<String>, Error> {
         let txn = client.begin().await?;
         let saw = txn.get(&self.key).await?.is_some();
         tokio::time::sleep(Duration::from_millis(random.random_range(0..300))).await;
         txn.put(format!("after-{}", self.key), "seen").await?;
         let at = txn.commit().await?;
-        Ok(self.judge("a transaction", saw, at, at))
+        Ok(self.check("a transaction", saw, at, at))
     }
 }
 
@@ -102,11 +102,11 @@ impl Workload for Ends {
                     }
                     continue;
                 };
-                let looked = match random.random_ratio(1, 3) {
-                    true => known.rely_on(&client, &mut random).await,
-                    false => known.look(&client, &mut random).await,
+                let checked = match random.random_ratio(1, 3) {
+                    true => known.check_transaction(&client, &mut random).await,
+                    false => known.check_read(&client, &mut random).await,
                 };
-                self.wrong.borrow_mut().extend(looked.ok().flatten());
+                self.wrong.borrow_mut().extend(checked.ok().flatten());
                 value = Some(known).filter(|_| random.random_ratio(5, 6));
             }
             Ok(())
@@ -123,10 +123,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_sees_too_much_or_too_little_is_found() {
+    fn detects_early_and_late_expiry() {
         let value = Value { key: "k".to_owned(), from: Timestamp(10), until: Timestamp(20) };
         let is_wrong =
-            |saw, first, last| value.judge("a test", saw, Timestamp(first), Timestamp(last)).is_some();
+            |saw, first, last| value.check("a test", saw, Timestamp(first), Timestamp(last)).is_some();
         assert!(!is_wrong(true, 19, 25) && !is_wrong(false, 19, 20) && !is_wrong(false, 25, 30));
         assert!(is_wrong(true, 20, 25) && is_wrong(false, 10, 19));
     }

@@ -43,7 +43,7 @@ struct Value {
 
 impl Value {
     /// Checks a read during `read` that found the value or not, if clocks are wrong by up to `clock_error`. Returns the violation, if any.
-    fn judge(&self, is_present: bool, read: &Range<Duration>, clock_error: Duration) -> Option<String> {
+    fn check(&self, is_present: bool, read: &Range<Duration>, clock_error: Duration) -> Option<String> {
         let Self { key, ttl, written } = self;
         if is_present {
             let age = read.start - written.end;
@@ -74,7 +74,7 @@ impl Workload for Lifetimes {
 
                 let Ok(found) = client.get(&value.key).await else { continue };
                 if let Some(clock_error) = cluster.clock_error() {
-                    self.wrong.borrow_mut().extend(value.judge(
+                    self.wrong.borrow_mut().extend(value.check(
                         found.is_some(),
                         &(began..now()),
                         clock_error,
@@ -105,7 +105,7 @@ mod tests {
         let seconds = Duration::from_secs;
         let value = Value { key: "k".to_owned(), ttl: seconds(12), written: seconds(1)..seconds(2) };
         let is_wrong = |is_present, at, error| {
-            value.judge(is_present, &(seconds(at)..seconds(at)), seconds(error)).is_some()
+            value.check(is_present, &(seconds(at)..seconds(at)), seconds(error)).is_some()
         };
         assert!(is_wrong(false, 10, 0) && !is_wrong(false, 10, 3) && !is_wrong(false, 13, 0));
         assert!(is_wrong(true, 60, 0) && !is_wrong(true, 14, 0));

@@ -39,13 +39,13 @@ impl Mirrors {
             if let Ok(committed) = client.batch(batch).await {
                 self.check(known, Some(committed.at), "a batch");
             }
-        } else if let Ok(seen) = look(client, &keys).await {
-            self.judge(known, &seen);
+        } else if let Ok(seen) = read_all(client, &keys).await {
+            self.check_snapshot(known, &seen);
         }
     }
 
     /// Checks the values of a snapshot that began when `known` was the newest known version.
-    fn judge(&self, known: Timestamp, seen: &[Option<Versioned>]) {
+    fn check_snapshot(&self, known: Timestamp, seen: &[Option<Versioned>]) {
         if seen.windows(2).any(|pair| pair[0] != pair[1]) {
             self.wrong.borrow_mut().push(format!("a snapshot shows what no batch wrote: {seen:?}"));
         }
@@ -69,7 +69,7 @@ impl Mirrors {
     }
 }
 
-async fn look(client: &Client, keys: &[String]) -> Result<Vec<Option<Versioned>>, Error> {
+async fn read_all(client: &Client, keys: &[String]) -> Result<Vec<Option<Versioned>>, Error> {
     let options = TxnOptions { read_only: true, ..TxnOptions::default() };
     let txn = client.begin_with(options).await?;
     let mut seen = Vec::new();
@@ -89,16 +89,16 @@ mod tests {
     }
 
     #[test]
-    fn halves_and_old_snapshots_are_found() {
+    fn detects_partial_batches_and_stale_snapshots() {
         let mirrors = Mirrors::default();
-        mirrors.judge(Timestamp(0), &[None, None]);
-        mirrors.judge(Timestamp(0), &[found("1", 5), found("1", 5)]);
-        mirrors.judge(Timestamp(4), &[found("1", 5), found("1", 5)]);
+        mirrors.check_snapshot(Timestamp(0), &[None, None]);
+        mirrors.check_snapshot(Timestamp(0), &[found("1", 5), found("1", 5)]);
+        mirrors.check_snapshot(Timestamp(4), &[found("1", 5), found("1", 5)]);
         assert!(mirrors.violations().is_empty());
-        mirrors.judge(Timestamp(0), &[found("1", 5), None]);
-        mirrors.judge(Timestamp(0), &[found("1", 5), found("1", 6)]);
+        mirrors.check_snapshot(Timestamp(0), &[found("1", 5), None]);
+        mirrors.check_snapshot(Timestamp(0), &[found("1", 5), found("1", 6)]);
         assert_eq!(mirrors.violations().len(), 2);
-        mirrors.judge(Timestamp(6), &[found("1", 5), found("1", 5)]);
+        mirrors.check_snapshot(Timestamp(6), &[found("1", 5), found("1", 5)]);
         mirrors.check(Timestamp(8), Some(Timestamp(7)), "a batch");
         assert_eq!(mirrors.violations().len(), 4);
     }

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_shows_exactly_its_point_in_time() {
+    fn scan_must_match_its_snapshot() {
         let inserted = [("a", 1, 5), ("b", 2, 20), ("c", 9, 30)];
         assert!(!wrong(5, &["a", "b"], &inserted));
         assert!(!wrong(5, &["a", "b", "unknown"], &inserted));

@@ -30,34 +30,34 @@ struct Steps {
 #[derive(Default)]
 pub(super) struct Tally {
     /// For each counter and value, the number of acknowledged increments that produced it.
-    told: RefCell<BTreeMap<(usize, u64), usize>>,
+    counts: RefCell<BTreeMap<(usize, u64), usize>>,
     /// For each counter, the number of increments with an unknown outcome.
-    perhaps: [Cell<u64>; COUNTERS],
+    in_doubt: [Cell<u64>; COUNTERS],
 }
 
 impl Tally {
     /// Records the outcome of an increment.
     pub(super) fn ended(&self, counter: usize, result: &Result<u64, Error>) {
         match result {
-            Ok(to) => *self.told.borrow_mut().entry((counter, *to)).or_default() += 1,
+            Ok(to) => *self.counts.borrow_mut().entry((counter, *to)).or_default() += 1,
             Err(error) if matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal) => {
-                let perhaps = &self.perhaps[counter];
-                perhaps.set(perhaps.get() + 1);
+                let in_doubt = &self.in_doubt[counter];
+                in_doubt.set(in_doubt.get() + 1);
             }
             Err(_) => {}
         }
     }
 
     pub(super) fn violations(&self) -> Vec<String> {
-        let told = self.told.borrow();
-        let twice = told.iter().filter(|(_, times)| **times > 1);
+        let counts = self.counts.borrow();
+        let twice = counts.iter().filter(|(_, times)| **times > 1);
         let mut violations: Vec<String> = twice
             .map(|((counter, step), times)| format!("{times} transactions took counter {counter} to {step}"))
             .collect();
         for counter in 0..COUNTERS {
-            let of = told.range((counter, 0)..=(counter, u64::MAX));
+            let of = counts.range((counter, 0)..=(counter, u64::MAX));
             let (acknowledged, highest) = of.fold((0, 0), |(count, _), ((_, step), _)| (count + 1, *step));
-            let most = acknowledged + self.perhaps[counter].get();
+            let most = acknowledged + self.in_doubt[counter].get();
             if highest > most {
                 violations.push(format!("counter {counter} is at {highest}, after {most} steps at the most"));
             }
@@ -105,15 +105,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_done_twice_and_one_for_nothing_are_found() {
+    fn detects_duplicate_and_unexplained_increments() {
         let tally = Tally::default();
-        tally.told.borrow_mut().extend([((0, 1), 1), ((0, 2), 1), ((1, 1), 1)]);
+        tally.counts.borrow_mut().extend([((0, 1), 1), ((0, 2), 1), ((1, 1), 1)]);
         assert!(tally.violations().is_empty());
-        tally.told.borrow_mut().insert((0, 4), 1);
+        tally.counts.borrow_mut().insert((0, 4), 1);
         assert_eq!(tally.violations().len(), 1);
-        tally.perhaps[0].set(1);
+        tally.in_doubt[0].set(1);
         assert!(tally.violations().is_empty());
-        tally.told.borrow_mut().insert((1, 1), 2);
+        tally.counts.borrow_mut().insert((1, 1), 2);
         assert_eq!(tally.violations().len(), 1);
     }
 }

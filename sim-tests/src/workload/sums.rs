@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_that_go_back_are_found() {
+    fn detects_decreasing_results() {
         let answer = |began, ended, number, is_read| {
             let [began, ended] = [began, ended].map(Duration::from_millis);
             Answer { counter: 0, began, ended, number, is_read }

@@ -7,7 +7,7 @@ use trandb_client::{Client, Error, ErrorCode, Isolation, Txn, TxnOptions};
 use trandb_judge::{Event, History, Kind, Level, Micro, Seen, judge};
 
 /// The maximum number of violations reported. One cause usually produces many.
-const TOLD_MAX: usize = 5;
+const REPORTED_MAX: usize = 5;
 
 /// A history being recorded.
 pub(super) struct Record {
@@ -66,16 +66,16 @@ impl Record {
         let begun: Vec<Micro> = steps.into_iter().map(|step| self.plan(step)).collect();
         let read_only = begun.iter().all(|micro| matches!(micro, Micro::Read(..)));
         let options = TxnOptions { isolation: self.isolation, read_only, ..TxnOptions::default() };
-        self.note(Kind::Invoke, process, begun.iter().map(blank).collect());
+        self.record(Kind::Invoke, process, begun.iter().map(blank).collect());
         let mut done = Vec::new();
         let result = attempt(client, options, &begun, &mut done).await;
         match result {
-            Ok(()) => self.note(Kind::Ok, process, done),
+            Ok(()) => self.record(Kind::Ok, process, done),
             Err(error) if matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal) => {
-                self.note(Kind::Info, process, begun.iter().map(blank).collect());
+                self.record(Kind::Info, process, begun.iter().map(blank).collect());
                 return self.process();
             }
-            Err(_) => self.note(Kind::Fail, process, begun.iter().map(blank).collect()),
+            Err(_) => self.record(Kind::Fail, process, begun.iter().map(blank).collect()),
         }
         process
     }
@@ -90,7 +90,7 @@ impl Record {
         }
     }
 
-    fn note(&self, kind: Kind, process: u64, value: Vec<Micro>) {
+    fn record(&self, kind: Kind, process: u64, value: Vec<Micro>) {
         let event = Event::new(kind, process, now().as_nanos() as u64, value);
         self.history.borrow_mut().push(event).expect("each client runs one transaction at a time");
     }
@@ -98,7 +98,7 @@ impl Record {
     /// The anomalies in the history that the level forbids.
     pub(super) fn violations(&self, name: &str) -> Vec<String> {
         let found = judge(&self.history.borrow(), self.level);
-        found.iter().take(TOLD_MAX).map(|anomaly| format!("{name}: {anomaly}")).collect()
+        found.iter().take(REPORTED_MAX).map(|anomaly| format!("{name}: {anomaly}")).collect()
     }
 
     /// The state shared with the scenario.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use trandb_client::{Client, Error, ErrorCode, Page, Pages, ScanRequest};
 
 /// A read that falls back to a stalled leader must not keep its reader from the next one for long.
-const PATIENCE: Duration = Duration::from_millis(400);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Read {
@@ -104,7 +104,7 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub(super) fn new(world: &World, bank: &'a Bank<'a>, node: usize) -> Self {
         let (client, session) =
-            (bank.client(node).with_timeout(PATIENCE), Session::new(&world.cluster, node));
+            (bank.client(node).with_timeout(REQUEST_TIMEOUT), Session::new(&world.cluster, node));
         Self { bank, node, client, session, setting: None, number: node, pages: Vec::new() }
     }
 

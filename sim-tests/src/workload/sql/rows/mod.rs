@@ -99,7 +99,7 @@ impl Rows {
                 3..8 => self.counters.increment(session, &mut random).await,
                 _ => self.queue.step(session, &mut random).await,
             };
-            judge(result).await?;
+            check(result).await?;
         }
         Ok(())
     }
@@ -110,7 +110,7 @@ impl Rows {
             sleep(Duration::from_millis(random.random_range(0..RACE_PAUSE_MS_MAX))).await;
             if self.is_ready.get() {
                 self.races.set(self.races.get() + 1);
-                judge(races::run(self.races.get(), &mut sessions, &mut random).await).await?;
+                check(races::run(self.races.get(), &mut sessions, &mut random).await).await?;
             }
         }
         Ok(())
@@ -135,7 +135,7 @@ impl Rows {
     }
 }
 
-async fn judge(result: Result<(), Problem>) -> Result<(), String> {
+async fn check(result: Result<(), Problem>) -> Result<(), String> {
     match result {
         Ok(()) => Ok(()),
         Err(Problem::Failed(failure)) => tolerate(Err(failure)).await,
