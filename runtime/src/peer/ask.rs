@@ -1,5 +1,5 @@
-//! One question and one answer on a connection of its own, between nodes that have no link yet: how a
-//! starting node finds out who is there and how it becomes a member.
+//! A single request and response on a dedicated connection, between nodes that have no link yet. A starting node uses it to discover the
+//! cluster and to join it.
 
 use super::Token;
 use futures_util::future::BoxFuture;
@@ -9,44 +9,44 @@ use std::sync::Arc;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId};
 use trandb_cluster::system::NodeAddresses;
 
-/// Largest question or answer: [`trandb_cluster::limits::NODES_MAX`] members with three addresses of up to
-/// 300 bytes each. At the limit: the connection is closed.
+/// Maximum size of a request or response: [`trandb_cluster::limits::NODES_MAX`] members with three addresses of up to 300 bytes each. A
+/// larger one closes the connection.
 pub(super) const ASK_BYTES_MAX: usize = 128 << 10;
 
-/// What a node asks another one.
+/// A discovery or join request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ask {
-    /// Who are you, and whom do you know? Answered with [`Answer::Discovered`].
+    /// Requests the receiver's identity and the members that it knows. The response is [`Answer::Discovered`].
     Discover,
-    /// Take me in, or note where I am now. Answered with any of the others.
+    /// Requests to join the cluster, or updates a member's addresses. The response is any [`Answer`] other than `Discovered`.
     Join {
-        /// The asker's data directory.
+        /// The sender's data directory.
         instance: InstanceId,
-        /// The id that it believes it has; zero asks for one.
+        /// The sender's node ID; zero requests a new one.
         node: NodeId,
-        /// Where it is.
+        /// The sender's addresses.
         addresses: NodeAddresses,
-        /// The token of an invitation, if it was started with one.
+        /// The invitation token, if the sender was started with one.
         #[serde(default)]
         token: Option<Token>,
-        /// The data directory that its own was before its data was put aside, if it was.
+        /// The sender's previous instance ID, if its data was moved aside.
         #[serde(default)]
         was: Option<InstanceId>,
     },
 }
 
-/// What the other one answers.
+/// The response to an [`Ask`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Who answers and whom it knows.
+    /// The responder's identity and the members that it knows.
     Discovered {
         /// Its data directory.
         instance: InstanceId,
-        /// None until it has been given one.
+        /// Its node ID, once assigned.
         node: Option<NodeId>,
-        /// None until it knows of one.
+        /// Its cluster, once known.
         cluster: Option<ClusterId>,
-        /// The cluster that it belongs to: it is starting, or waits to be taken in again.
+        /// The cluster that it belongs to, while it is starting or waiting to rejoin.
         #[serde(default)]
         rejoins: Option<ClusterId>,
         /// The seed list that it was started with.
@@ -56,30 +56,29 @@ pub enum Answer {
         /// The system group's leader, as far as it knows.
         system_leader: Option<NodeId>,
     },
-    /// The asker is a member.
+    /// The requesting node is a member.
     Joined {
         /// Its id.
         node: NodeId,
-        /// The cluster's name.
+        /// The cluster's ID.
         cluster: ClusterId,
         /// All members.
         members: BTreeMap<NodeId, NodeAddresses>,
     },
-    /// Ask the system group's leader.
+    /// The request must be sent to the system group's leader.
     NotLeader {
         /// Its peer address, where known.
         leader_addr: Option<String>,
     },
-    /// There is no cluster here yet.
+    /// The cluster has not been formed yet.
     NotFormed,
-    /// No, and why.
+    /// The request was refused, with the reason.
     Refused(String),
-    /// Nobody has asked the asker in. Why not, and what to do.
+    /// The requesting node has no valid invitation. The text gives the reason and the remedy.
     Uninvited(String),
-    /// The asker was a member of this cluster, and was removed.
+    /// The requesting node has been removed from this cluster.
     Removed,
 }
 
-/// Answers questions of others. Runs at most as many at a time as there are handshake slots, each for at
-/// most [`super::HANDSHAKE_MAX`].
+/// Handles an [`Ask`] from another node. Each call holds a handshake slot and runs for at most [`super::HANDSHAKE_MAX`].
 pub type AskHandler = Arc<dyn Fn(Ask) -> BoxFuture<'static, Answer> + Send + Sync>;

@@ -1,10 +1,10 @@
-//! Heartbeats: each node beats on each of its links at its own pace, and counts how many of its own beats
-//! went by since it heard anything on that link.
+//! Heartbeats and failure detection. Each node sends heartbeats on all its links at its own interval, and counts how many it has sent on a
+//! link since it last received anything there.
 //!
-//! Counting beats instead of time means that a node which was itself frozen or starved does not suspect
-//! everybody when it wakes: it wakes to one more beat, and to what its peers have sent meanwhile.
+//! Counting heartbeats instead of time keeps a node that was itself frozen or starved from suspecting all its peers when it resumes: it
+//! counts only one more heartbeat, and then reads the messages that arrived in the meantime.
 //!
-//! A link may be silent for its measured round trip longer than configured, since delay and jitter grow together.
+//! The allowed silence is extended by the link's measured round trip, since delay and jitter grow together.
 
 use super::envelope::Kind;
 use super::handshake::HANDSHAKE_MAX;
@@ -16,18 +16,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::{Instant, MissedTickBehavior};
 
-/// Largest gossip: it travels whole with a heartbeat so it must fit a frame of the session. That is enough for a node that leads
-/// all partitions of the largest cluster. At the limit: not sent, and logged.
+/// Maximum gossip size. Gossip is sent whole with a heartbeat, so it must fit in one session frame. This suffices for a node that leads all
+/// partitions of the largest cluster. Larger gossip is not sent, and an error is logged.
 pub const GOSSIP_BYTES_MAX: usize = 960 << 10;
 
-/// How long a peer is suspected before it counts as down: what a frozen one that comes back would need to
-/// get through a handshake that was under way.
+/// How long a peer is suspected before it is considered down: the time that a resumed peer may need to finish a pending handshake.
 const SUSPECT_MAX: std::time::Duration = HANDSHAKE_MAX;
 
 /// The pause after expedited gossip, for each peer. It bounds the additional messages of a node to 1,000 per second.
 const EXPEDITED_PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
 
-/// Beats until the hub stops.
+/// Sends heartbeats until the hub stops.
 pub(super) async fn run(hub: Arc<Hub>) {
     let mut every = tokio::time::interval(hub.heartbeat);
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -56,7 +55,7 @@ pub(super) async fn run(hub: Arc<Hub>) {
     }
 }
 
-/// What to send, and how often that has changed.
+/// The current gossip, and a counter of its changes.
 struct Gossip {
     version: u64,
     body: Bytes,
@@ -78,7 +77,7 @@ impl Gossip {
         self.version += 1;
     }
 
-    /// The body, if the link has yet to carry it.
+    /// Returns the body unless this version was already sent on the link.
     fn take_for(&self, link: &Link) -> Option<&[u8]> {
         let is_new = link.gossip_sent.swap(self.version, Ordering::Relaxed) != self.version;
         (is_new && self.body.len() <= GOSSIP_BYTES_MAX).then_some(&self.body)

@@ -1,11 +1,10 @@
-//! The bulk lane: a second connection beside a link, for messages above one chunk.
+//! The bulk lane: a link's second connection, for messages larger than one chunk.
 //!
-//! ractor_cluster keeps one session per pair of nodes and writes whole frames in order, so whatever is sent
-//! in one piece stands in front of everything behind it; and pieces sent over the session would share its
-//! socket buffers with heartbeats. So large messages have a connection of their own, with credits: a sender
-//! has at most [`WINDOW_CHUNKS`] chunks of a message under way, chunks of different messages take turns, and
-//! the receiver grants the first credit only when there is memory for the whole
-//! ([`super::reassembly`] decides). Whole messages go exactly where those of the session go.
+//! ractor_cluster keeps one session per pair of nodes and writes whole frames in order, so a large frame blocks all later ones, and even
+//! chunks would share the session's socket buffers with heartbeats. Large messages therefore use a separate connection with credit-based
+//! flow control: a sender has at most [`WINDOW_CHUNKS`] chunks of a message in flight, chunks of different messages are interleaved, and
+//! the receiver grants the first credit only when it has memory for the whole message (see [`super::reassembly`]). Reassembled messages are
+//! dispatched like those of the session.
 //!
 //! Frames are length-delimited (`u32`): a kind (`u8`), the transfer (`u64`), then
 //!
@@ -36,13 +35,13 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 use tokio_util::sync::CancellationToken;
 
-/// Largest frame: a chunk, or an opening whose head names an actor and a variant.
+/// Maximum frame size: a chunk, or an `open` frame whose head names an actor and a variant.
 const FRAME_BYTES_MAX: usize = CHUNK_BYTES + (4 << 10);
 
-/// Openings and chunks queued for the writer. Few, so that senders take turns here and not in a queue.
+/// Capacity of the writer's queue of `open` and `chunk` frames. It is small so that concurrent senders are interleaved.
 const QUEUE_FRAMES: usize = 4;
 
-/// How often transfers that stand still are looked for.
+/// The interval between checks for stalled transfers.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 const OPEN: u8 = 1;
@@ -53,13 +52,13 @@ const REFUSE: u8 = 5;
 
 /// One bulk connection.
 pub(super) struct Lane {
-    /// Credits, cancels, refusals: small, overtaking, and at most one per frame received or message sent.
+    /// Credits, cancellations and refusals: small, sent before data, and at most one per frame received or message sent.
     control: mpsc::UnboundedSender<Frame>,
     data: mpsc::Sender<Frame>,
-    /// Credit of each message being sent; closed when refused. The writer drops frames of those not in here.
+    /// The credit of each outgoing message, closed on refusal. The writer drops frames of transfers that are not in this map.
     outgoing: Mutex<BTreeMap<u64, Arc<Semaphore>>>,
     next_transfer: AtomicU64,
-    /// The connection is over.
+    /// Cancelled when the connection ends.
     pub(super) closed: CancellationToken,
 }
 
@@ -111,7 +110,7 @@ impl Lane {
         lane
     }
 
-    /// Sends one message. `Ok` says that its last chunk is queued; an error, that it cannot arrive whole.
+    /// Sends one message. `Ok` means that its last chunk is queued; an error means that it cannot have been delivered.
     pub(super) async fn send(&self, head: Head, body: Bytes) -> Result<(), RpcError> {
         let transfer = self.next_transfer.fetch_add(1, Ordering::Relaxed);
         metrics::counter!("trandb_peer_bulk_messages_total").increment(1);
@@ -141,7 +140,7 @@ impl Lane {
         self.data.send(Frame { transfer, part }).await.map_err(|_| RpcError::Unreachable)
     }
 
-    /// Fails everything that is being sent.
+    /// Closes the lane and fails all outgoing messages.
     fn close(&self, label: &str, error: Option<String>) {
         if let (false, Some(error)) = (self.closed.is_cancelled(), error) {
             tracing::warn!(link = label, %error, "bulk lane closed");
@@ -170,7 +169,7 @@ impl Lane {
             if matches!(part, Part::Open { .. } | Part::Chunk { .. })
                 && !lock(&self.outgoing).contains_key(&transfer)
             {
-                // Cancelled while it stood in the queue, which its cancel may have overtaken.
+                // The transfer was cancelled while this frame was queued, and its `cancel` frame may already have been sent.
                 continue;
             }
             header.clear();
@@ -217,8 +216,10 @@ impl Lane {
             };
             for effect in effects {
                 match effect {
-                    Effect::Credit { transfer, chunks } => self.tell(transfer, Part::Credit { chunks }),
-                    Effect::Refuse { transfer } => self.tell(transfer, Part::Refuse),
+                    Effect::Credit { transfer, chunks } => {
+                        self.send_control(transfer, Part::Credit { chunks })
+                    }
+                    Effect::Refuse { transfer } => self.send_control(transfer, Part::Refuse),
                     Effect::Deliver { head, body } => hub.received(head, body.into()),
                 }
             }
@@ -259,13 +260,13 @@ impl Lane {
         }
     }
 
-    fn tell(&self, transfer: u64, part: Part) {
+    fn send_control(&self, transfer: u64, part: Part) {
         // Fails only when the writer has ended, and the lane with it.
         let _ = self.control.send(Frame { transfer, part });
     }
 }
 
-/// A message being sent; taken back when dropped before its last chunk is queued.
+/// Cancels an outgoing message if dropped before the last chunk is queued.
 struct Sending<'a> {
     lane: &'a Lane,
     transfer: u64,
@@ -275,7 +276,7 @@ struct Sending<'a> {
 impl Drop for Sending<'_> {
     fn drop(&mut self) {
         if !self.done && lock(&self.lane.outgoing).remove(&self.transfer).is_some() {
-            self.lane.tell(self.transfer, Part::Cancel);
+            self.lane.send_control(self.transfer, Part::Cancel);
         }
     }
 }

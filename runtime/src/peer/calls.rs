@@ -1,4 +1,4 @@
-//! Calls, both ways.
+//! Outgoing and incoming calls.
 
 use super::envelope::{self, Envelope, Head, Kind, Status};
 use super::hub::Hub;
@@ -22,10 +22,10 @@ use trandb_cluster::wire;
 /// The target of the trace events for calls to other nodes. The simulation lists them beside its counts of round trips.
 pub const CALLS: &str = "trandb_calls";
 
-/// Longest that an incoming call is kept, whatever its sender says.
+/// Upper bound on the deadline of an incoming call.
 const DEADLINE_MAX: Duration = Duration::from_secs(600);
 
-/// How long the answer to a large message may take after the connection that brought it has ended.
+/// How long to wait for the response to a large request after its bulk lane has closed.
 const LATE_MAX: Duration = Duration::from_millis(500);
 
 impl Hub {
@@ -40,11 +40,11 @@ impl Hub {
     ) -> Result<T, RpcError> {
         let me = self.node().ok_or(RpcError::Unreachable)?;
         if node == me {
-            return self.call_here(actor, deadline, make).await;
+            return self.call_local(actor, deadline, make).await;
         }
         let peer = self.peer(node).ok_or(RpcError::Unreachable)?;
         let started = Instant::now();
-        let called = call_there(&peer, actor, started + deadline, weight_bytes, make).await;
+        let called = call_remote(&peer, actor, started + deadline, weight_bytes, make).await;
         match called {
             Ok(_) => peer.metrics.answered(started.elapsed()),
             Err(error) => peer.metrics.failed(error),
@@ -52,7 +52,7 @@ impl Hub {
         called
     }
 
-    async fn call_here<M: WireMessage, T: Send + 'static>(
+    async fn call_local<M: WireMessage, T: Send + 'static>(
         &self,
         actor: &str,
         deadline: Duration,
@@ -70,29 +70,29 @@ impl Hub {
         }
     }
 
-    /// A frame of a peer.
+    /// Handles a frame received from a peer.
     pub(super) fn received_frame(self: &Arc<Self>, path: Path, Envelope { from, link, frame }: Envelope) {
         let Some(peer) = self.peer(from) else { return };
         let Some(link) = peer.link().filter(|current| current.id == link) else { return };
         link.heard();
         let mut frame = Bytes::from(frame);
         while let Some((kind, body)) = envelope::pop(&mut frame) {
-            self.take(&peer, &link, path, kind, body);
+            self.dispatch(&peer, &link, path, kind, body);
         }
     }
 
-    /// A large message of a peer, which came on the bulk lane.
+    /// Handles a large message received on the bulk lane.
     pub(super) fn received(self: &Arc<Self>, head: Head, body: Bytes) {
         let Some(peer) = self.peer(head.from) else { return };
         let Some(link) = peer.link().filter(|link| link.id == head.link) else { return };
         link.heard();
-        self.take(&peer, &link, Path::Session, head.kind, body);
+        self.dispatch(&peer, &link, Path::Session, head.kind, body);
     }
 
-    fn take(self: &Arc<Self>, peer: &Peer, link: &Arc<Link>, path: Path, kind: Kind, body: Bytes) {
+    fn dispatch(self: &Arc<Self>, peer: &Peer, link: &Arc<Link>, path: Path, kind: Kind, body: Bytes) {
         match kind {
             Kind::Beat { gossip, batch } => {
-                self.hear_log(peer.id, LogExtent { batch, ..link.them.log() });
+                self.record_log(peer.id, LogExtent { batch, ..link.them.log() });
                 if gossip {
                     self.heard.send_if_modified(|heard| {
                         heard.insert(peer.id, body.clone()).is_none_or(|before| before != body)
@@ -105,7 +105,7 @@ impl Hub {
                 let frame = link.assemble(offset, total, &body);
                 match frame.and_then(|mut frame| envelope::pop(&mut frame)) {
                     None | Some((Kind::Part { .. }, _)) => {}
-                    Some((kind, body)) => self.take(peer, link, path, kind, body),
+                    Some((kind, body)) => self.dispatch(peer, link, path, kind, body),
                 }
             }
             Kind::Post { group } => {
@@ -121,7 +121,7 @@ impl Hub {
         }
     }
 
-    /// Hands a request to its actor now, which keeps the order. The actor answers when it can.
+    /// Delivers a request to its actor synchronously, which preserves the order of requests. The actor responds later.
     fn incoming(
         self: &Arc<Self>,
         link: &Arc<Link>,
@@ -163,7 +163,7 @@ impl Hub {
         }
     }
 
-    /// Puts a request into its actor's mailbox, or gives it back.
+    /// Puts a request into its actor's mailbox, or returns it if the actor is unavailable.
     fn deliver(&self, actor: &str, request: Request) -> Result<(), Request> {
         match self.actors.borrow().get(actor) {
             Some(registered) if registered.cell.get_status() < ActorStatus::Draining => {
@@ -174,7 +174,7 @@ impl Hub {
         }
     }
 
-    /// Waits for an actor that is about to appear.
+    /// Waits briefly for the actor to be registered, then delivers the request.
     async fn deliver_later(&self, actor: &str, mut request: Request) -> Result<(), Request> {
         let mut actors = self.actors.subscribe();
         let until = Instant::now() + APPEAR_MAX;
@@ -190,7 +190,7 @@ impl Hub {
     }
 }
 
-/// A request on its way to an actor.
+/// An incoming request, not yet decoded.
 pub(super) struct Request {
     pub(super) variant: String,
     pub(super) body: Bytes,
@@ -216,7 +216,7 @@ impl Registered {
     }
 }
 
-async fn call_there<M: WireMessage, T: wire::Message>(
+async fn call_remote<M: WireMessage, T: wire::Message>(
     peer: &Peer,
     actor: &str,
     until: Instant,
@@ -225,7 +225,7 @@ async fn call_there<M: WireMessage, T: wire::Message>(
 ) -> Result<T, RpcError> {
     let link = peer.open_link().ok_or(RpcError::Unreachable)?;
     let _call = peer.calls.try_acquire().map_err(|_| RpcError::Overloaded)?;
-    // One message that alone is above the whole budget takes all of it, else it could never be sent.
+    // A message larger than the whole budget reserves exactly the budget; otherwise it could never be sent.
     let weight = weight_bytes.min(peer.bytes_budget);
     let _bytes = peer.bytes.try_acquire_many(weight as u32).map_err(|_| RpcError::Overloaded)?;
 

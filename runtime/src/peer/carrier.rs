@@ -1,10 +1,10 @@
-//! One connection for two things: a ractor_cluster session, and frames of messages beside it.
+//! Multiplexes a ractor_cluster session and direct message frames over one connection.
 //!
 //! A frame that travels through the session passes ten mailboxes. By default, Raft messages and forwarded client requests therefore
 //! bypass it. The connection carries parts of both kinds:
 //!
 //! ```text
-//! part    what it is u8 │ bytes u32 │ these bytes of the session, or this frame
+//! part    kind u8 │ length u32 │ session bytes, or one frame
 //! ```
 
 use super::envelope::Envelope;
@@ -17,16 +17,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
 
-/// Largest part: a frame that is just not full, and one message of the largest size more.
+/// Maximum part size: an almost full frame plus one message of the maximum size.
 const PART_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes of frames that wait for a peer. One that leaves more untaken is as good as gone, and its link is cut.
+/// Maximum bytes of frames queued for a peer. Beyond this the peer is considered stalled, and its link is cut.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// Bytes of the session that travel as one part, and that may wait for it on either side.
+/// Maximum session bytes per part, and the size of the session's buffer in each direction.
 const SESSION_BYTES: usize = 64 << 10;
 
-/// Bytes that are written at once, unless a single frame has more.
+/// Target size of one write. A larger frame is still written whole.
 const WRITE_BYTES: usize = 256 << 10;
 
 const SESSION: u8 = 0;
@@ -36,12 +36,12 @@ const FRAME: u8 = 1;
 pub(super) struct Carrier {
     frames: mpsc::UnboundedSender<Vec<u8>>,
     waiting_bytes: Arc<AtomicUsize>,
-    /// Bytes of frames that were given to the session and have not left it. Its own mailboxes have no bound.
+    /// Bytes of frames queued in the session. They are counted here because its mailboxes are unbounded.
     session_bytes: watch::Sender<usize>,
 }
 
 impl Carrier {
-    /// Shares the connection of a link until that is cut, and gives the session its stream.
+    /// Multiplexes a link's connection until the link is cut. Also returns the stream for the session.
     pub(super) fn start(hub: &Arc<Hub>, link: &Arc<Link>, stream: BoxedStream) -> (Self, BoxedStream) {
         let (frames, to_send) = mpsc::unbounded_channel();
         let waiting_bytes = Arc::new(AtomicUsize::new(0));
@@ -51,8 +51,8 @@ impl Carrier {
         let (hub, reader) = (hub.clone(), link.clone());
         tokio::spawn(async move {
             let kill = reader.kill.clone();
-            // However it ends, the link ends with it.
-            let _ = kill.run_until_cancelled(take_parts(&hub, &reader, read, to_session)).await;
+            // The link is cut regardless of the result.
+            let _ = kill.run_until_cancelled(receive_parts(&hub, &reader, read, to_session)).await;
             reader.cut();
         });
         let session_bytes = watch::Sender::new(0);
@@ -66,7 +66,7 @@ impl Carrier {
         (Self { frames, waiting_bytes, session_bytes }, Box::new(session))
     }
 
-    /// Sends a frame, unless the peer leaves too much untaken.
+    /// Queues a frame. Returns false if the backlog is over the limit or the writer has stopped.
     pub(super) fn send(&self, frame: Vec<u8>) -> bool {
         let waiting = self.waiting_bytes.fetch_add(frame.len(), Ordering::Relaxed);
         waiting <= WAITING_BYTES_MAX && self.frames.send(frame).is_ok()
@@ -93,16 +93,16 @@ async fn send_parts(
     mut stream: WriteHalf<BoxedStream>,
 ) -> io::Result<()> {
     let mut out = Vec::new();
-    let mut said = vec![0; SESSION_BYTES];
+    let mut session_buffer = vec![0; SESSION_BYTES];
     loop {
         tokio::select! {
             biased;
-            read = session.read(&mut said) => match read? {
+            read = session.read(&mut session_buffer) => match read? {
                 0 => return Ok(()),
                 bytes => {
                     // The session adds bytes of its own.
                     session_bytes.send_modify(|backlog| *backlog = backlog.saturating_sub(bytes));
-                    put(&mut out, SESSION, &said[..bytes]);
+                    put(&mut out, SESSION, &session_buffer[..bytes]);
                 }
             },
             frame = frames.recv() => {
@@ -121,13 +121,13 @@ async fn send_parts(
     }
 }
 
-fn put(out: &mut Vec<u8>, what: u8, content: &[u8]) {
-    out.push(what);
+fn put(out: &mut Vec<u8>, kind: u8, content: &[u8]) {
+    out.push(kind);
     out.extend_from_slice(&(content.len() as u32).to_le_bytes());
     out.extend_from_slice(content);
 }
 
-async fn take_parts(
+async fn receive_parts(
     hub: &Arc<Hub>,
     link: &Link,
     stream: ReadHalf<BoxedStream>,
@@ -137,19 +137,19 @@ async fn take_parts(
     loop {
         let mut head = [0; 5];
         stream.read_exact(&mut head).await?;
-        let [what, bytes @ ..] = head;
+        let [kind, bytes @ ..] = head;
         let bytes = u32::from_le_bytes(bytes) as usize;
         if bytes > PART_BYTES_MAX {
             return Err(refused(link, format!("a part of {bytes} bytes, and {PART_BYTES_MAX} are allowed")));
         }
         let mut part = vec![0; bytes];
         stream.read_exact(&mut part).await?;
-        match what {
+        match kind {
             SESSION => session.write_all(&part).await?,
             FRAME => {
                 hub.received_frame(Path::Direct, Envelope { from: link.peer.id, link: link.id, frame: part })
             }
-            _ => return Err(refused(link, format!("a part of the unknown kind {what}"))),
+            _ => return Err(refused(link, format!("a part of the unknown kind {kind}"))),
         }
     }
 }

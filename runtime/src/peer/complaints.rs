@@ -1,20 +1,19 @@
-//! Remembers what has been complained about, so that a peer that keeps failing in the same way is logged
-//! once and not at every try.
+//! Deduplicates log messages, so that a peer that keeps failing in the same way is logged once instead of on every attempt.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Sources remembered. Anyone can connect and claim to be anyone, so this must have an end; at the limit the
-/// memory starts afresh, which costs a repeated line per source.
+/// Maximum number of tracked sources. A bound is needed because unauthenticated clients can claim any identity. At the limit the map is
+/// cleared, which costs one repeated log line per source.
 const SOURCES_MAX: usize = 1024;
 
-/// Last complaint by source.
+/// The last failure reason of each source.
 #[derive(Debug, Default)]
 pub(super) struct Complaints(Mutex<BTreeMap<String, &'static str>>);
 
 impl Complaints {
-    /// Whether this is news: the first complaint about `source`, or another one than last time.
-    pub(super) fn is_news(&self, source: &str, reason: &'static str) -> bool {
+    /// Records a failure, and returns whether to log it: it is the first from `source`, or its reason has changed.
+    pub(super) fn should_log(&self, source: &str, reason: &'static str) -> bool {
         let mut seen = self.lock();
         if seen.get(source) == Some(&reason) {
             return false;
@@ -26,8 +25,8 @@ impl Complaints {
         true
     }
 
-    /// All is well with `source` (again): its next complaint is news.
-    pub(super) fn settled(&self, source: &str) {
+    /// Forgets `source` after a success, so that its next failure is logged.
+    pub(super) fn reset(&self, source: &str) {
         self.lock().remove(source);
     }
 
@@ -41,21 +40,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_complaint_is_news_once_until_settled() {
+    fn repeated_failure_is_logged_once_until_reset() {
         let complaints = Complaints::default();
-        assert!(complaints.is_news("a", "secret"));
-        assert!(!complaints.is_news("a", "secret"));
-        assert!(complaints.is_news("b", "secret"));
-        assert!(complaints.is_news("a", "timeout"));
-        complaints.settled("a");
-        assert!(complaints.is_news("a", "timeout"));
+        assert!(complaints.should_log("a", "secret"));
+        assert!(!complaints.should_log("a", "secret"));
+        assert!(complaints.should_log("b", "secret"));
+        assert!(complaints.should_log("a", "timeout"));
+        complaints.reset("a");
+        assert!(complaints.should_log("a", "timeout"));
     }
 
     #[test]
     fn memory_is_bounded() {
         let complaints = Complaints::default();
         for source in 0..SOURCES_MAX * 3 {
-            complaints.is_news(&source.to_string(), "garbage");
+            complaints.should_log(&source.to_string(), "garbage");
         }
         assert!(complaints.lock().len() <= SOURCES_MAX);
     }

@@ -1,4 +1,4 @@
-//! Dialing and listening: how connections come to be and are told apart.
+//! Dials and accepts peer connections, and dispatches them by purpose.
 
 use super::ask::{ASK_BYTES_MAX, Answer, Ask};
 use super::bulk::Lane;
@@ -18,22 +18,22 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use trandb_cluster::ids::NodeId;
 
-/// Strangers being talked to at a time. At the limit: new connections wait in the kernel's queue until one
-/// is done, which takes at most [`HANDSHAKE_MAX`].
+/// Maximum concurrent incoming handshakes. Further connections wait in the kernel's queue until a handshake ends, which takes at most
+/// [`HANDSHAKE_MAX`].
 const HANDSHAKES_MAX: usize = 128;
 
-/// Longest that connecting may take, and then the handshake on a fast network. Well below what a kernel would wait, so
-/// that a peer whose packets were dropped for a while is found soon after.
+/// Timeout for connecting, and again for the handshake on a fast network. It is well below the kernel's timeout, so that a peer is reached
+/// soon after a period of packet loss.
 pub(super) const DIAL_MAX: Duration = Duration::from_secs(2);
 
-/// Round trips that a handshake may take on top of that.
+/// Round trips added to the handshake timeout.
 pub(super) const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
-/// First and longest wait between two attempts; the real one is drawn from its upper half.
+/// Initial and maximum backoff between attempts. The actual delay is random, between half the backoff and all of it.
 const BACKOFF_MS: (u64, u64) = (50, 500);
 
-/// Rest after a failed accept, which mostly means too many open files: trying at once would only spin.
-const ACCEPT_REST: Duration = Duration::from_millis(100);
+/// Pause after a failed accept. The usual cause is too many open files, so an immediate retry would spin.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Accepts connections until the hub stops.
 pub(super) async fn listen(hub: Arc<Hub>, listener: Box<dyn Listener>) {
@@ -43,27 +43,27 @@ pub(super) async fn listen(hub: Arc<Hub>, listener: Box<dyn Listener>) {
             biased;
             () = hub.stop.cancelled() => return,
             accepted = async {
-                let slot = slots.clone().acquire_owned().await.expect("nobody closes it");
+                let slot = slots.clone().acquire_owned().await.expect("the semaphore is never closed");
                 (slot, for_peers(listener.accept()).await)
             } => accepted,
         };
         match accepted {
             (slot, Ok((stream, from))) => {
-                tokio::spawn(answer_stranger(hub.clone(), slot, stream, from));
+                tokio::spawn(handle_incoming(hub.clone(), slot, stream, from));
             }
             (slot, Err(error)) => {
                 drop(slot);
-                if hub.complaints.is_news("listener", "accept") {
+                if hub.complaints.should_log("listener", "accept") {
                     tracing::error!(%error, "cannot accept peer connections");
                 }
-                tokio::time::sleep(ACCEPT_REST).await;
+                tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
     }
 }
 
-/// Finds out who connects and what for, and complains once if that leads nowhere.
-pub(super) async fn answer_stranger(
+/// Runs the handshake of an incoming connection and serves it. Repeated failures are logged once.
+pub(super) async fn handle_incoming(
     hub: Arc<Hub>,
     slot: OwnedSemaphorePermit,
     mut stream: BoxedStream,
@@ -87,15 +87,15 @@ pub(super) async fn answer_stranger(
     let source = source(from, claimed);
     match done {
         Ok(hello) => {
-            hub.complaints.settled(&source);
-            welcome(&hub, slot, stream, &hello, greeted.elapsed()).await;
+            hub.complaints.reset(&source);
+            serve(&hub, slot, stream, &hello, greeted.elapsed()).await;
         }
         // Both are routine: the target of a relay is down, or founders dial each other before they all have their ids.
         Err(HandshakeError::Refused(Refusal::NoLink)) if is_relay => {}
         Err(HandshakeError::Refused(Refusal::NotMember)) if hub.node().is_none() => {}
         Err(error) => {
             handshake_failed(error.kind());
-            if hub.complaints.is_news(&source, error.kind()) {
+            if hub.complaints.should_log(&source, error.kind()) {
                 let claimed = claimed.map(tracing::field::display);
                 tracing::warn!(from = %from.ip(), claimed, reason = %error, "peer connection refused");
             }
@@ -106,7 +106,7 @@ pub(super) async fn answer_stranger(
     }
 }
 
-/// Who complains are remembered by: the port changes with every try.
+/// The key for deduplicating log messages. It omits the port, which changes with every attempt.
 fn source(from: SocketAddr, claimed: Option<NodeId>) -> String {
     match claimed {
         Some(node) => format!("{} {node}", from.ip()),
@@ -114,7 +114,7 @@ fn source(from: SocketAddr, claimed: Option<NodeId>) -> String {
     }
 }
 
-/// Whether we want what a proven dialer wants, and with which peer.
+/// Checks whether an authenticated dialer's request is allowed. Returns the peer for a link or bulk lane.
 fn admit(hub: &Hub, hello: &Hello) -> Result<Option<Arc<Peer>>, Refusal> {
     if matches!(hello.purpose, Purpose::Ask | Purpose::CallBack { .. }) {
         return Ok(None);
@@ -127,30 +127,31 @@ fn admit(hub: &Hub, hello: &Hello) -> Result<Option<Arc<Peer>>, Refusal> {
         return Err(Refusal::WrongDirection);
     }
     let peer = hub.peer(them).ok_or(Refusal::NotMember)?;
-    if !hub.may_be(them, hello.me.instance) {
+    if !hub.instance_matches(them, hello.me.instance) {
         return Err(Refusal::OtherInstance);
     }
     if let Some(batch) = hub.lost_by(them, hello.me.log()) {
         return Err(Refusal::OlderCopy(batch));
     }
     if let Some(batch) = lost(hub.me().log(), hello.knows) {
-        hub.has_reverted(them, batch);
+        hub.mark_reverted(them, batch);
     }
-    // Be it that this one knows of nothing: it has forgotten that, too.
+    // Refuse even a dialer that knows nothing of our log: the lost batches may have included promises to it.
     if hub.reverted.borrow().is_some() {
         return Err(Refusal::HasOlderCopy);
     }
     if let Purpose::Bulk { link: wanted } = hello.purpose {
-        let there = peer.link().is_some_and(|link| link.id == wanted && link.them.boot == hello.me.boot);
-        if !there {
+        let link_exists =
+            peer.link().is_some_and(|link| link.id == wanted && link.them.boot == hello.me.boot);
+        if !link_exists {
             return Err(Refusal::NoLink);
         }
     }
     Ok(Some(peer))
 }
 
-/// Does what a proven dialer wants.
-async fn welcome(
+/// Serves an authenticated connection according to its purpose.
+async fn serve(
     hub: &Arc<Hub>,
     slot: OwnedSemaphorePermit,
     mut stream: BoxedStream,
@@ -194,12 +195,12 @@ async fn welcome(
                 link.set_lane(Some(Lane::start(hub.clone(), &link, stream)));
             }
         }
-        // It was admitted a moment ago; the peer or the link has just gone.
+        // The peer or the link has disappeared since the handshake admitted it.
         _ => {}
     }
 }
 
-/// Keeps one link to a peer, as the one that dials.
+/// Maintains the link to a peer that this node dials.
 pub(super) async fn keep_linked(hub: Arc<Hub>, peer: Arc<Peer>) {
     let mut backoff_ms = BACKOFF_MS.0;
     let mut outage = Outage::default();
@@ -263,7 +264,7 @@ async fn reach(
         Ok(dialed) => return Some((dialed, None)),
         Err(error) => error,
     };
-    complain(hub, peer, &error);
+    report_failure(hub, peer, &error);
 
     // A peer that has refused this node would do so through a relay, too.
     let is_network = matches!(
@@ -278,7 +279,7 @@ async fn reach(
     Some((dialed, Some(relay)))
 }
 
-/// Keeps one bulk lane beside a link, as the one that dials, until the link ends.
+/// Maintains the bulk lane of a link that this node dialed, until the link ends.
 pub(super) async fn keep_lane(hub: Arc<Hub>, link: Arc<Link>) {
     let peer = link.peer.clone();
     let mut backoff_ms = BACKOFF_MS.0;
@@ -301,7 +302,7 @@ pub(super) async fn keep_lane(hub: Arc<Hub>, link: Arc<Link>) {
                 link.set_lane(Some(lane.clone()));
                 lane.closed.cancelled().await;
             }
-            Err(error) => complain(&hub, &peer, &error),
+            Err(error) => report_failure(&hub, &peer, &error),
         }
         let wait = Duration::from_millis(hub.random.between(backoff_ms / 2, backoff_ms));
         backoff_ms = (backoff_ms * 2).min(BACKOFF_MS.1);
@@ -313,17 +314,17 @@ pub(super) async fn keep_lane(hub: Arc<Hub>, link: Arc<Link>) {
     }
 }
 
-fn complain(hub: &Hub, peer: &Peer, error: &PeerError) {
+fn report_failure(hub: &Hub, peer: &Peer, error: &PeerError) {
     let kind = match error {
         PeerError::Handshake { reason, .. } => reason.kind(),
         _ => "dial",
     };
     handshake_failed(kind);
-    if !hub.complaints.is_news(&peer.id.to_string(), kind) {
+    if !hub.complaints.should_log(&peer.id.to_string(), kind) {
         return;
     }
     match error {
-        // It is starting, or has yet to hear of this node.
+        // The peer is starting, or has not yet learned of this node.
         PeerError::Handshake { reason: HandshakeError::RefusedByPeer(Refusal::NotMember), .. } => {
             tracing::info!(peer = %peer.id, %error, "peer cannot be reached");
         }
@@ -331,7 +332,7 @@ fn complain(hub: &Hub, peer: &Peer, error: &PeerError) {
     }
 }
 
-/// Asks whoever lives at `addr`.
+/// Sends a request to the node at `addr`.
 pub(super) async fn ask(hub: &Hub, addr: &str, ask: &Ask) -> Result<Answer, PeerError> {
     let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
     let asked = timeout(HANDSHAKE_MAX, async {
@@ -352,7 +353,7 @@ pub(super) struct Dialed {
     pub(super) round_trip: Duration,
 }
 
-/// Connects to `addr` and shakes hands.
+/// Connects to `addr` and performs the handshake.
 pub(super) async fn dial(
     hub: &Hub,
     addr: &str,
@@ -365,11 +366,11 @@ pub(super) async fn dial(
         .await
         .map_err(|_| failed(std::io::ErrorKind::TimedOut))?
         .map_err(|error| failed(error.kind()))?;
-    introduce(hub, stream, addr, to, purpose, began.elapsed()).await
+    handshake_as_dialer(hub, stream, addr, to, purpose, began.elapsed()).await
 }
 
-/// Shakes hands on a connection to `addr` whose round trip is about `expected`.
-pub(super) async fn introduce(
+/// Performs the handshake on a connection to `addr` whose round trip is about `expected`.
+pub(super) async fn handshake_as_dialer(
     hub: &Hub,
     mut stream: BoxedStream,
     addr: &str,
@@ -380,17 +381,17 @@ pub(super) async fn introduce(
     let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
     let began = Instant::now();
     let dialed = timeout((DIAL_MAX + expected * HANDSHAKE_ROUND_TRIPS).min(HANDSHAKE_MAX), async {
-        let knows = to.and_then(|to| hub.knows_of(to));
+        let knows = to.and_then(|to| hub.known_log(to));
         let hello =
             Hello::new(purpose, hub.me(), to, hub.nonce()).knowing(knows).requiring(hub.oldest_version());
         let them = handshake::dial(&mut stream, &hub.secret, &hello).await.and_then(|them| match to {
-            Some(to) if !hub.may_be(to, them.instance) => {
+            Some(to) if !hub.instance_matches(to, them.instance) => {
                 Err(HandshakeError::Refused(Refusal::OtherInstance))
             }
             _ => Ok(them),
         });
         if let (Some(to), Err(HandshakeError::RefusedByPeer(Refusal::OlderCopy(known)))) = (to, &them) {
-            hub.has_reverted(to, *known);
+            hub.mark_reverted(to, *known);
         }
         match them {
             // A handshake takes two round trips.

@@ -1,8 +1,8 @@
-//! What travels over a session: frames for the one port actor of a node. A frame holds all messages that were sent since the last one.
+//! The wire format of a session: frames addressed to a node's port actor. A frame batches all messages sent since the previous one.
 //!
 //! ```text
 //! frame    message …                                        its head, in ractor's message metadata: sender and link
-//! message  head bytes u32 │ body bytes u32 │ head │ body    the head says what it is, the body is the target's own encoding
+//! message  head bytes u32 │ body bytes u32 │ head │ body    the head is the message's kind, the body is the target's own encoding
 //! ```
 
 use super::hub::Hub;
@@ -16,36 +16,36 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_cluster::ids::{NodeId, PartitionId};
 
-/// Says what a message is.
+/// The header of a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Head {
     /// The sender.
     pub(super) from: NodeId,
-    /// The link that it was sent on. One that arrives after its link has been replaced is dropped.
+    /// The link that it was sent on. A message that arrives after its link has been replaced is dropped.
     pub(super) link: u64,
-    /// What it is.
+    /// The message's kind.
     pub(super) kind: Kind,
 }
 
-/// What a message is.
+/// The kind of a message, with its routing information.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Kind {
     /// A request to an actor.
     Call {
-        /// The sender's number for it, which the answer repeats.
+        /// The call's ID, which the response repeats.
         id: u64,
         /// The actor's short name, as registered with its hub.
         actor: String,
         /// The variant of the actor's message enum.
         variant: String,
-        /// How long the sender waits; after that nobody needs the answer.
+        /// How long the sender waits for the response.
         deadline_ms: u64,
     },
-    /// An answer; the body is empty unless it succeeded.
+    /// A response; the body is empty unless the call succeeded.
     Answer {
-        /// The call's number.
+        /// The call's ID.
         id: u64,
-        /// Whether there is one.
+        /// The call's outcome.
         status: Status,
     },
     /// A message between replicas of a group, which is not answered.
@@ -53,7 +53,7 @@ pub(super) enum Kind {
         /// The group.
         group: PartitionId,
     },
-    /// The sender is alive.
+    /// A heartbeat.
     Beat {
         /// Whether the body is fresh gossip; otherwise it is empty.
         gossip: bool,
@@ -76,25 +76,25 @@ pub(super) enum Kind {
     },
 }
 
-/// What became of a call.
+/// The outcome of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Status {
     /// The body is the answer.
     Answered,
     /// No such actor; not delivered.
     NoActor,
-    /// Too many calls of this peer under way; not delivered.
+    /// The peer has too many calls in flight; not delivered.
     Overloaded,
     /// Delivered, but dropped without an answer.
     Dropped,
-    /// Delivered, but the actor could not read it.
+    /// Delivered, but could not be decoded.
     Undecodable,
-    /// Done, but the answer is too large to travel.
+    /// Executed, but the response is too large to send.
     TooLarge,
 }
 
 impl Status {
-    /// As the caller sees it.
+    /// Converts the status to the caller's result.
     pub(super) fn outcome(self, body: Bytes) -> Result<Bytes, RpcError> {
         match self {
             Self::Answered => Ok(body),
@@ -107,7 +107,7 @@ impl Status {
     }
 }
 
-/// Bytes that the heads of most messages have room in.
+/// Space reserved for a message's head, which suffices for most messages.
 const HEAD_BYTES: usize = 64;
 
 /// Appends a message to a frame.
@@ -126,7 +126,7 @@ pub(super) fn push(frame: &mut Vec<u8>, kind: &Kind, body: &[u8]) -> Result<(), 
     Ok(())
 }
 
-/// Takes the next message from a frame; none when it is used up, or damaged from there on.
+/// Removes the next message from a frame. Returns `None` if the rest of the frame is empty or corrupt.
 pub(super) fn pop(frame: &mut Bytes) -> Option<(Kind, Bytes)> {
     let (head_bytes, body_bytes) = (frame.try_get_u32_le().ok()?, frame.try_get_u32_le().ok()?);
     if (head_bytes as usize).checked_add(body_bytes as usize)? > frame.len() {
@@ -141,13 +141,13 @@ pub(super) fn pop(frame: &mut Bytes) -> Option<(Kind, Bytes)> {
 #[derive(Debug)]
 pub(super) struct Envelope {
     pub(super) from: NodeId,
-    /// The link that it was sent on. One that arrives after its link has been replaced is dropped.
+    /// The link that it was sent on. A frame that arrives after its link has been replaced is dropped.
     pub(super) link: u64,
     pub(super) frame: Vec<u8>,
 }
 
 impl Envelope {
-    /// As ractor_cluster carries it.
+    /// Converts the envelope to ractor_cluster's wire format.
     pub(super) fn seal(self) -> Result<SerializedMessage, BoxedDowncastErr> {
         Ok(SerializedMessage::Cast {
             variant: String::new(),
@@ -175,8 +175,8 @@ impl Message for Envelope {
     }
 }
 
-/// The actor that peers send everything to. It never waits: it hands calls to their actors, answers to
-/// their callers, and notes heartbeats.
+/// The actor that receives all session messages from peers. It never blocks: it passes calls to their actors and responses to their
+/// callers, and records heartbeats.
 pub(super) struct Port {
     pub(super) hub: Arc<Hub>,
 }
@@ -201,8 +201,8 @@ impl Actor for Port {
     }
 }
 
-/// The name of a node's port actor. The boot number keeps apart what runs after a restart from what a
-/// simulated crash may have left behind in ractor's process-wide tables.
+/// The name of a node's port actor. The boot number distinguishes it from entries that a simulated crash may have left in ractor's
+/// process-wide tables.
 pub(super) fn port_name(node: NodeId, boot: u64) -> String {
     format!("{node}/port/{boot:016x}")
 }

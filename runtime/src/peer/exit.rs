@@ -45,14 +45,14 @@ impl Hub {
     }
 }
 
-/// Finds out whether the process at the other end of a closed link has exited.
+/// Determines whether the process at the other end of a closed link has exited.
 pub(super) async fn investigate(hub: Arc<Hub>, closed: Arc<Link>) {
     let peer = &closed.peer;
     if peer.gone.run_until_cancelled(has_exited(&hub, peer)).await != Some(true) {
         return;
     }
 
-    // Checked under the lock that `note_process` takes, so a new link always has the last word.
+    // Checked under the lock that `note_process` takes, so a new link always takes precedence.
     if hub.exits.send_if_modified(|exits| peer.link().is_none() && exits.refused(peer.id, closed.them.boot)) {
         tracing::warn!(peer = %peer.id, "peer refuses connections; its transactions are considered abandoned");
         metrics::counter!("trandb_peer_exits_total", "evidence" => "refusal").increment(1);

@@ -1,4 +1,4 @@
-//! Bounded frames for what is said before a link exists: a big-endian `u32` length, then that many bytes.
+//! Bounded frames for messages exchanged before a link exists: a big-endian `u32` length, then that many bytes.
 
 use super::handshake::HandshakeError;
 use serde::Serialize;
@@ -6,8 +6,7 @@ use serde::de::DeserializeOwned;
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Reads one frame, never allocating more than `bytes_max`, and exactly to its end, since the stream may be
-/// handed on afterwards.
+/// Reads one frame of at most `bytes_max`. It never reads past the frame's end, since the stream may be passed on afterwards.
 pub(super) async fn read<S: AsyncRead + Unpin>(
     stream: &mut S,
     bytes_max: usize,
@@ -40,13 +39,13 @@ pub(super) fn decode<T: DeserializeOwned>(frame: &[u8]) -> Result<T, HandshakeEr
     rmp_serde::from_slice(frame).map_err(|_| HandshakeError::Malformed)
 }
 
-/// An I/O error as the handshake sees it.
+/// Converts an I/O error to a handshake error.
 pub(super) fn closed(error: io::Error) -> HandshakeError {
     match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset => {
             HandshakeError::Closed
         }
-        // What the system says is a kind; what a layer above it says, like TLS, has a reason.
+        // An operating system error has only a kind; an error from a higher layer, such as TLS, has a message.
         kind => match error.get_ref() {
             Some(why) => HandshakeError::Stream(why.to_string()),
             None => HandshakeError::Io(kind),

@@ -1,17 +1,16 @@
-//! What two nodes say before they trust each other.
+//! The handshake in which two nodes authenticate each other.
 //!
 //! ```text
 //!   dialer                                        acceptor
-//!     | "TRANDB" version, Hello{who, purpose, nonce} -> |
-//!     | <- Challenge{who, nonce}                        |
-//!     | Proof{HMAC(secret, "dialer" hello challenge)} ->|   checks proof, then who and purpose
-//!     | <- Verdict: Accepted{HMAC(secret, "acceptor" …)}|   or Refused{why}
+//!     | "TRANDB" version, Hello{id, purpose, nonce} ->  |
+//!     | <- Challenge{id, nonce}                         |
+//!     | Proof{HMAC(secret, "dialer" hello challenge)} ->|   checks proof, then identity and purpose
+//!     | <- Verdict: Accepted{HMAC(secret, "acceptor" …)}|   or Refused{reason}
 //! ```
 //!
-//! Both prove that they know the peer secret over both nonces and everything said before, so nothing of it
-//! can be replayed, altered, or reflected. The dialer proves first, and only to a proven dialer does the
-//! acceptor say anything about cluster or membership. All frames are at most [`FRAME_BYTES_MAX`], and the
-//! whole takes at most [`HANDSHAKE_MAX`].
+//! Each side proves that it knows the peer secret with an HMAC over both nonces and all preceding frames, so no part can be replayed,
+//! altered or reflected. The dialer authenticates first, and only then does the acceptor give a verdict on its cluster or membership. A
+//! frame is at most [`FRAME_BYTES_MAX`], and the whole handshake takes at most [`HANDSHAKE_MAX`].
 //!
 //! **Caveat**: this authenticates the start of a connection; it does not encrypt or sign what follows.
 //! Networks where others can inject into a TCP stream need TLS beneath, at [`crate::net`].
@@ -27,11 +26,11 @@ use trandb_cluster::ids::{ClusterId, InstanceId, NodeId};
 use trandb_cluster::known_logs::LogExtent;
 use trandb_cluster::version::ClusterVersion;
 
-/// Largest frame of a handshake: identities and nonces take some hundred bytes, so this is ample and still
-/// nothing that strangers could exhaust memory with. At the limit: refused.
+/// Maximum size of a handshake frame; larger ones are refused. Identities and nonces take a few hundred bytes, so this is ample, yet too
+/// small for unauthenticated clients to exhaust memory.
 pub const FRAME_BYTES_MAX: usize = 16 << 10;
 
-/// Longest that a handshake may take, so that slow senders do not hold its slot for longer.
+/// Timeout for a handshake, which bounds how long a slow sender holds a slot.
 pub const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 
 /// First bytes of every peer connection: the name, then the oldest protocol version that the dialer speaks.
@@ -40,7 +39,7 @@ const MAGIC: [u8; 6] = *b"TRANDB";
 /// The first bytes of a TLS handshake.
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 
-/// Counts incompatible changes of what follows a handshake. Two nodes speak the newest version that both know.
+/// The protocol version, incremented for each incompatible change to post-handshake messages. Two nodes use their newest common version.
 pub const VERSION: u16 = 16;
 
 /// The oldest version that this release speaks: that of the previous one.
@@ -51,27 +50,27 @@ pub(super) fn protocol_of(version: ClusterVersion) -> u16 {
     if version > ClusterVersion::PREVIOUS { VERSION } else { VERSION_MIN }
 }
 
-/// What a node says of itself.
+/// The identity that a node presents in a handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Identity {
-    /// None until the node has been given one.
+    /// Its node ID, once assigned.
     pub(super) node: Option<NodeId>,
-    /// None until the node knows of a cluster.
+    /// Its cluster, once known.
     pub(super) cluster: Option<ClusterId>,
     /// The data directory.
     pub(super) instance: InstanceId,
-    /// A random number per start; part of the name under which its port actor is found.
+    /// A random number chosen at each start; part of its port actor's name.
     pub(super) boot: u64,
-    /// For how long after it heard from a leader it votes for nobody else, in milliseconds.
+    /// How long it refuses to vote for another candidate after hearing from a leader, in milliseconds.
     pub(super) lease_ms: u64,
-    /// The last batch that its log had when it started.
+    /// The last batch in its log at startup.
     pub(super) batch: u64,
     /// The newest protocol version that it speaks.
     #[serde(default = "first_version")]
     pub(super) version: u16,
 }
 
-/// That of the releases which did not say it.
+/// The version of releases that did not send one.
 fn first_version() -> u16 {
     4
 }
@@ -86,32 +85,32 @@ impl Identity {
         }
     }
 
-    /// What its log was when it started.
+    /// The extent of the node's log at startup.
     pub(super) fn log(&self) -> LogExtent {
         LogExtent { instance: self.instance, boot: self.boot, batch: self.batch }
     }
 }
 
-/// What a connection is for.
+/// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Purpose {
     /// A ractor_cluster session.
     Link {
-        /// The dialer's random name for it.
+        /// The link's random ID, chosen by the dialer.
         link: u64,
     },
-    /// The bulk lane beside a link.
+    /// The bulk lane of a link.
     Bulk {
         /// The link that it belongs to.
         link: u64,
     },
-    /// One question, one answer.
+    /// A single discovery or join request.
     Ask,
     /// The acceptor connects to another member and copies bytes between the two.
     Relay {
-        /// That member.
+        /// The target member.
         to: NodeId,
-        /// For how long the acceptor must have had its own link to it.
+        /// The minimum age of the acceptor's own link to the target.
         linked_ms: u64,
     },
     /// The second hop of a relayed connection, dialed by its target at the relay's request.
@@ -124,13 +123,13 @@ pub(super) enum Purpose {
 /// The dialer's first frame.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
-    /// What for.
+    /// The purpose of the connection.
     pub(super) purpose: Purpose,
-    /// Who dials.
+    /// The dialer's identity.
     pub(super) me: Identity,
-    /// Whom the dialer means to reach; None takes whoever answers.
+    /// The intended acceptor; `None` accepts any node.
     pub(super) to: Option<NodeId>,
-    /// What the dialer knows of that one's log.
+    /// The extent of the acceptor's log, as known to the dialer.
     pub(super) knows: Option<LogExtent>,
     nonce: [u8; 32],
     /// The oldest protocol version that the dialer accepts. It is sent before the frame.
@@ -152,7 +151,7 @@ impl Hello {
         Self { oldest, ..self }
     }
 
-    /// Says what is known of whom it means to reach.
+    /// Sets the known extent of the acceptor's log.
     pub(super) fn knowing(self, knows: Option<LogExtent>) -> Self {
         Self { knows, ..self }
     }
@@ -170,7 +169,7 @@ enum Verdict {
     Refused(Refusal),
 }
 
-/// Why an acceptor turns a dialer away.
+/// The reason for refusing a handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The dialer does not know the peer secret.
@@ -179,7 +178,7 @@ pub enum Refusal {
     /// The two belong to different clusters.
     #[error("member of another cluster")]
     OtherCluster,
-    /// The dialer means another node than the one at this address.
+    /// The node at this address is not the intended one.
     #[error("another node lives at this address")]
     OtherNode,
     /// The acceptor does not (yet) know the dialer as a member, or is not a member itself.
@@ -188,17 +187,16 @@ pub enum Refusal {
     /// The node with the larger id dials, or a node dials itself.
     #[error("the node with the smaller id must initiate the connection")]
     WrongDirection,
-    /// A bulk lane for a link that is not (or no longer) there.
+    /// The requested link does not exist.
     #[error("no such link")]
     NoLink,
-    /// The member of that number has another data directory: this one has lost it, and with it votes and entries that others
-    /// count on.
+    /// The member with that ID has a different data directory. This node has lost it, along with votes and entries that others rely on.
     #[error("the member of that number has another data directory")]
     OtherInstance,
-    /// The dialer's log ended, when it started, before a batch that was durable once: its data directory was an older copy.
+    /// At startup, the dialer's log ended before a batch that was once durable: its data directory is an older copy.
     #[error("its log had reached batch {0}, but was shorter when it restarted")]
     OlderCopy(u64),
-    /// The acceptor's did.
+    /// The acceptor's data directory is an older copy.
     #[error("it has an older copy of its data directory")]
     HasOlderCopy,
 }
@@ -206,25 +204,25 @@ pub enum Refusal {
 /// Why a handshake failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeError {
-    /// The network.
+    /// A network error.
     #[error("i/o error: {0}")]
     Io(io::ErrorKind),
-    /// What the network is wrapped in.
+    /// An error from a layer above the network, such as TLS.
     #[error("{0}")]
     Stream(String),
-    /// Too slow.
+    /// The handshake timed out.
     #[error("handshake not finished within {} s", HANDSHAKE_MAX.as_secs())]
     Timeout,
-    /// The other side hung up in the middle.
+    /// The other side closed the connection during the handshake.
     #[error("closed during the handshake (check that either all nodes or none use TLS)")]
     Closed,
-    /// The first bytes are not ours.
+    /// The connection does not start with the protocol's magic bytes.
     #[error("{}", if first.starts_with(&TLS_HANDSHAKE) { "the peer uses TLS, and this node does not" } else { "not a trandb peer: wrong first bytes" })]
     NotAPeer {
-        /// These.
+        /// The bytes received instead.
         first: [u8; 6],
     },
-    /// Another protocol version.
+    /// An unsupported protocol version.
     #[error("the peer speaks version {0} of the protocol, this release {VERSION_MIN} to {VERSION}")]
     Version(u16),
     /// A release that cannot run in one cluster with this one.
@@ -241,22 +239,22 @@ pub enum HandshakeError {
     /// A frame above [`FRAME_BYTES_MAX`].
     #[error("handshake frame claims {bytes} bytes")]
     FrameTooLarge {
-        /// As claimed.
+        /// The claimed length.
         bytes: u32,
     },
-    /// A frame that cannot be read.
+    /// A frame that cannot be decoded.
     #[error("malformed handshake frame")]
     Malformed,
-    /// We turned the other side away.
+    /// This node refused the other side.
     #[error("refused: {0}")]
     Refused(Refusal),
-    /// The other side turned us away.
+    /// The other side refused this node.
     #[error("refused by the peer: {0}")]
     RefusedByPeer(Refusal),
 }
 
 impl HandshakeError {
-    /// A short name, the same whatever the values: for metric labels and for telling reasons apart.
+    /// A short name that is independent of the error's values, for metric labels and log deduplication.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Io(_) => "io",
@@ -281,29 +279,28 @@ impl HandshakeError {
     }
 }
 
-/// Dials: proves ourselves and checks the acceptor. Answers who it is; the stream stands right behind the
-/// handshake then.
+/// Runs the dialer's side of the handshake and returns the acceptor's identity. The stream is left just past the handshake.
 pub(super) async fn dial<S>(stream: &mut S, secret: &[u8], hello: &Hello) -> Result<Identity, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let said = frame::encode(hello);
-    let mut opening = Vec::with_capacity(12 + said.len());
+    let sent = frame::encode(hello);
+    let mut opening = Vec::with_capacity(12 + sent.len());
     opening.extend_from_slice(&MAGIC);
     opening.extend_from_slice(&hello.oldest.to_be_bytes());
-    opening.extend_from_slice(&(said.len() as u32).to_be_bytes());
-    opening.extend_from_slice(&said);
+    opening.extend_from_slice(&(sent.len() as u32).to_be_bytes());
+    opening.extend_from_slice(&sent);
     stream.write_all(&opening).await.map_err(frame::closed)?;
     stream.flush().await.map_err(frame::closed)?;
 
-    let heard = frame::read(stream, FRAME_BYTES_MAX).await?;
-    let challenge: Challenge = frame::decode(&heard)?;
+    let received = frame::read(stream, FRAME_BYTES_MAX).await?;
+    let challenge: Challenge = frame::decode(&received)?;
     challenge.me.check_version(hello.oldest)?;
-    let proof = mac(secret, b"dialer", &said, &heard).finalize().into_bytes();
+    let proof = mac(secret, b"dialer", &sent, &received).finalize().into_bytes();
     frame::write(stream, &proof).await?;
 
     match frame::decode(&frame::read(stream, FRAME_BYTES_MAX).await?)? {
-        Verdict::Accepted { mac: theirs } => mac(secret, b"acceptor", &said, &heard)
+        Verdict::Accepted { mac: theirs } => mac(secret, b"acceptor", &sent, &received)
             .verify_slice(&theirs)
             .map_err(|_| HandshakeError::Refused(Refusal::WrongSecret))?,
         Verdict::Refused(refusal) => return Err(HandshakeError::RefusedByPeer(refusal)),
@@ -314,12 +311,14 @@ where
     match (hello.to, challenge.me.node) {
         // A joining node may learn its id between its challenge and its verdict.
         (Some(_), None) => Err(HandshakeError::RefusedByPeer(Refusal::NotMember)),
-        (Some(meant), Some(found)) if meant != found => Err(HandshakeError::Refused(Refusal::OtherNode)),
+        (Some(intended), Some(found)) if intended != found => {
+            Err(HandshakeError::Refused(Refusal::OtherNode))
+        }
         _ => Ok(challenge.me),
     }
 }
 
-/// Reads the first bytes and the hello of a dialer; nothing in it is proven yet.
+/// Reads a dialer's magic bytes and hello, which are not yet authenticated.
 pub(super) async fn greet<S>(stream: &mut S) -> Result<Greeting, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -333,21 +332,21 @@ where
     if version > VERSION {
         return Err(HandshakeError::Version(version));
     }
-    let heard = frame::read(stream, FRAME_BYTES_MAX).await?;
-    let hello: Hello = frame::decode(&heard)?;
+    let received = frame::read(stream, FRAME_BYTES_MAX).await?;
+    let hello: Hello = frame::decode(&received)?;
     hello.me.check_version(VERSION_MIN)?;
-    Ok(Greeting { hello, heard })
+    Ok(Greeting { hello, received })
 }
 
-/// What a dialer claims.
+/// The opening of an incoming handshake.
 pub(super) struct Greeting {
-    /// Its hello, unproven.
+    /// The dialer's hello, not yet authenticated.
     pub(super) hello: Hello,
-    heard: Vec<u8>,
+    received: Vec<u8>,
 }
 
 impl Greeting {
-    /// Accepts: has the dialer prove itself, asks `admit` whether we want it, and proves ourselves.
+    /// Runs the acceptor's side of the handshake: authenticates the dialer, consults `admit`, and sends this node's proof.
     pub(super) async fn accept<S>(
         self,
         stream: &mut S,
@@ -359,13 +358,13 @@ impl Greeting {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let said = frame::encode(&Challenge { me, nonce });
-        frame::write(stream, &said).await?;
+        let sent = frame::encode(&Challenge { me, nonce });
+        frame::write(stream, &sent).await?;
         let proof = frame::read(stream, FRAME_BYTES_MAX).await?;
-        let verdict = match mac(secret, b"dialer", &self.heard, &said).verify_slice(&proof) {
+        let verdict = match mac(secret, b"dialer", &self.received, &sent).verify_slice(&proof) {
             Err(_) => Err(Refusal::WrongSecret),
             Ok(()) if clusters_differ(me.cluster, self.hello.me.cluster) => Err(Refusal::OtherCluster),
-            // A node that has no id yet may still turn out to be the one that is meant.
+            // A node that has no ID yet may still turn out to be the intended one.
             Ok(()) if self.hello.to.zip(me.node).is_some_and(|(to, me)| to != me) => Err(Refusal::OtherNode),
             Ok(()) => admit(&self.hello),
         };
@@ -373,20 +372,20 @@ impl Greeting {
             frame::write(stream, &frame::encode(&Verdict::Refused(refusal))).await?;
             return Err(HandshakeError::Refused(refusal));
         }
-        let proof = mac(secret, b"acceptor", &self.heard, &said).finalize().into_bytes().into();
+        let proof = mac(secret, b"acceptor", &self.received, &sent).finalize().into_bytes().into();
         frame::write(stream, &frame::encode(&Verdict::Accepted { mac: proof })).await?;
         Ok(self.hello)
     }
 }
 
-/// The cookie that ractor_cluster's own handshake compares: derived, so that its weaker challenge
-/// never works on the secret itself.
+/// The cookie for ractor_cluster's own handshake. It is derived from the secret, so that this weaker challenge never uses the secret
+/// itself.
 pub(super) fn session_cookie(secret: &[u8]) -> String {
     let digest = mac(secret, b"session cookie", &[], &[]).finalize().into_bytes();
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// One that knows of no cluster yet may talk to any: that is how it comes to know one.
+/// A node that has no cluster ID yet may connect to any cluster, since that is how it learns one.
 fn clusters_differ(ours: Option<ClusterId>, theirs: Option<ClusterId>) -> bool {
     matches!((ours, theirs), (Some(ours), Some(theirs)) if ours != theirs)
 }

@@ -1,4 +1,4 @@
-//! The hub's state and the life of its links.
+//! The hub's state and the life cycle of its links.
 
 use super::ask::AskHandler;
 use super::calls::Registered;
@@ -31,24 +31,23 @@ use trandb_cluster::exits::Exits;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::known_logs::{KnownLogs, LogExtent};
 
-/// Largest frame that a session accepts: one chunk and its head are well below, and announcements of actors
-/// too. At the limit: the session is closed.
+/// Maximum size of a session frame; a larger one closes the session. A chunk with its head, and actor announcements, are much smaller.
 const SESSION_FRAME_BYTES_MAX: u64 = 1 << 20;
 
-/// How long a session may take from its handshake to being ready, and how long a cut one may take to go.
+/// How long a session may take to become ready after its handshake, and to end after being cut.
 const SESSION_STEP_MAX: Duration = Duration::from_secs(2);
 
-/// Round trips that a session may take on top of that.
+/// Round trips added to the time allowed for becoming ready.
 const SESSION_ROUND_TRIPS: u32 = 3;
 
-/// What a running node has beyond a mere hub.
+/// The state that exists once the node has an ID.
 struct Member {
     node: NodeId,
     server: ActorRef<NodeServerMessage>,
     port: ActorRef<Envelope>,
 }
 
-/// What all tasks of a hub share.
+/// The state shared by all tasks of a hub.
 pub(super) struct Hub {
     pub(super) net: Arc<dyn Net>,
     pub(super) random: Random,
@@ -63,25 +62,25 @@ pub(super) struct Hub {
     pub(super) relays: relay::Relays,
     clock: Arc<dyn Clock>,
     pub(super) complaints: Complaints,
-    /// Everything ends when this is cancelled.
+    /// Stops all tasks of the hub when cancelled.
     pub(super) stop: CancellationToken,
     pub(super) states: watch::Sender<BTreeMap<NodeId, PeerState>>,
     pub(super) exits: watch::Sender<Exits>,
     pub(super) gossip: watch::Sender<Bytes>,
-    /// Has the gossip sent before the next heartbeat.
+    /// Notified to send the gossip before the next heartbeat.
     pub(super) expedited: Notify,
     pub(super) heard: watch::Sender<BTreeMap<NodeId, Bytes>>,
     /// Actors of this node by short name.
     pub(super) actors: watch::Sender<BTreeMap<String, Registered>>,
-    /// Takes messages between replicas.
+    /// The handler for messages between replicas.
     pub(super) posts: OnceLock<Posts>,
-    /// Has the links send what has gathered.
+    /// Notified to flush the links' buffered frames.
     pub(super) flush: Arc<Notify>,
     /// How far this node's log is durable.
     pub(super) durable: Durable,
-    /// How far it was when the hub started, before anything was written.
+    /// The last durable batch when the hub started, before anything was written.
     began: u64,
-    /// Set once another node knows of more than this one's log has.
+    /// Set once a peer reports that this node's log has lost batches.
     pub(super) reverted: watch::Sender<Option<Reverted>>,
     version: u16,
     /// Peers that do not speak this protocol version are refused.
@@ -94,26 +93,26 @@ pub(super) struct Hub {
     transport: Transport,
     cluster: Mutex<Option<ClusterId>>,
     member: OnceLock<Member>,
-    /// Held while the node takes its id, so that it takes one only.
+    /// Held while the node's ID is set, so that it is set only once.
     identifying: tokio::sync::Mutex<()>,
     peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
-    /// As last told; applied once the node has an id.
+    /// The requested peers and their addresses; applied once the node has an ID.
     wanted: Mutex<BTreeMap<NodeId, String>>,
     /// The members' data directories, as far as they are known.
     instances: Mutex<BTreeMap<NodeId, InstanceId>>,
-    /// How far the peers' logs reach.
+    /// The known extents of the peers' logs.
     logs: Mutex<KnownLogs>,
     lease_ms: u64,
-    /// What the nodes that there was a link to since the start promise: before any of them is heard on it.
+    /// The lease promised by each peer that has been linked since startup. It is recorded before any message is received on the link.
     leases_ms: Mutex<BTreeMap<NodeId, u64>>,
     /// The shortest of these and of this node's own.
     shortest_lease_ms: AtomicU64,
-    /// Links whose session is not gone yet, by label.
+    /// Links whose session has not ended yet, by label.
     links: Mutex<BTreeMap<String, Arc<Link>>>,
 }
 
 impl Hub {
-    /// Starts listening; as a member at once, where the options name the node.
+    /// Starts listening. If the options include a node ID, the hub is ready for links immediately.
     pub(super) async fn start(options: PeerOptions) -> Result<Arc<Self>, PeerError> {
         let hub = Arc::new(Self {
             net: options.net,
@@ -168,7 +167,7 @@ impl Hub {
         Ok(hub)
     }
 
-    /// Takes the node's id and becomes ready for links.
+    /// Sets the node's ID and starts the actors that links require.
     pub(super) async fn identify(self: &Arc<Self>, node: NodeId) -> Result<(), PeerError> {
         let _one_at_a_time = self.identifying.lock().await;
         if let Some(taken) = self.node() {
@@ -234,7 +233,7 @@ impl Hub {
         lock(&self.links).values().filter(|link| link.them.version < version).cloned().collect()
     }
 
-    /// What this node says of itself in handshakes.
+    /// The identity that this node presents in handshakes.
     pub(super) fn me(&self) -> Identity {
         Identity {
             node: self.node(),
@@ -285,32 +284,32 @@ impl Hub {
         *lock(&self.instances) = instances;
     }
 
-    /// Whether the data directory can be that node's.
-    pub(super) fn may_be(&self, node: NodeId, instance: InstanceId) -> bool {
+    /// Whether `instance` is the node's data directory, or none is known for it.
+    pub(super) fn instance_matches(&self, node: NodeId, instance: InstanceId) -> bool {
         lock(&self.instances).get(&node).is_none_or(|known| *known == instance)
     }
 
-    /// A peer says how far its log is durable.
-    pub(super) fn hear_log(&self, node: NodeId, says: LogExtent) {
-        lock(&self.logs).hear(node, says);
+    /// Records the durable extent that a peer reports for its log.
+    pub(super) fn record_log(&self, node: NodeId, extent: LogExtent) {
+        lock(&self.logs).hear(node, extent);
     }
 
-    /// What is known of a peer's log.
-    pub(super) fn knows_of(&self, node: NodeId) -> Option<LogExtent> {
+    /// The known extent of a peer's log.
+    pub(super) fn known_log(&self, node: NodeId) -> Option<LogExtent> {
         lock(&self.logs).of(node)
     }
 
-    /// The batch that a peer's log had reached, if it has started with less.
+    /// The batch that a peer's log is known to have reached, if the peer started with a shorter log.
     pub(super) fn lost_by(&self, node: NodeId, began: LogExtent) -> Option<u64> {
-        lost(began, self.knows_of(node))
+        lost(began, self.known_log(node))
     }
 
-    /// A peer knows this node's log to have reached that batch, which it had not when it started.
-    pub(super) fn has_reverted(&self, peer: NodeId, known: u64) {
+    /// Records that a peer has seen this node's log reach batch `known`, which the log lacked at startup.
+    pub(super) fn mark_reverted(&self, peer: NodeId, known: u64) {
         self.reverted.send_if_modified(|reverted| {
-            let news = reverted.is_none();
+            let is_first = reverted.is_none();
             reverted.get_or_insert(Reverted { peer, known, has: self.began });
-            news
+            is_first
         });
     }
 
@@ -318,7 +317,7 @@ impl Hub {
         Duration::from_millis(self.shortest_lease_ms.load(Ordering::SeqCst))
     }
 
-    fn count_on(&self, node: NodeId, lease_ms: u64) {
+    fn record_lease(&self, node: NodeId, lease_ms: u64) {
         let mut leases = lock(&self.leases_ms);
         if leases.insert(node, lease_ms).is_none() && lease_ms != self.lease_ms {
             tracing::warn!(peer = %node, theirs = lease_ms, ours = self.lease_ms, "raft.election_max_ms differs: leases last as long \
@@ -332,7 +331,7 @@ impl Hub {
         lock(&self.wanted).clone()
     }
 
-    /// Brings the peers in line with what is wanted.
+    /// Adds and removes peers to match `wanted`.
     fn reconcile(self: &Arc<Self>) {
         let Some(me) = self.node() else { return };
         let mut peers = lock(&self.peers);
@@ -387,13 +386,13 @@ impl Hub {
             heard.retain(|node, _| peers.contains_key(node));
             heard.len() != before
         });
-        // Only now, since a link may be up before this function returns, and its state needs its place.
+        // Dial last: a link may be up before this function returns, and its entry in `states` must exist by then.
         for peer in to_dial {
             tokio::spawn(connect::keep_linked(self.clone(), peer));
         }
     }
 
-    /// Publishes what `change` makes of a peer's state.
+    /// Applies `change` to a peer's state and publishes the result.
     pub(super) fn change_state(&self, node: NodeId, change: impl FnOnce(PeerState) -> PeerState) {
         self.states.send_if_modified(|states| {
             let Some(state) = states.get_mut(&node) else { return false };
@@ -404,8 +403,8 @@ impl Hub {
         });
     }
 
-    /// Hands an authenticated stream to ractor_cluster as the one link to its peer. A link that is still
-    /// there is cut and waited for: of two sessions with one peer, ractor_cluster would keep either.
+    /// Passes an authenticated stream to ractor_cluster as the only link to its peer. An existing link is cut and awaited first, because
+    /// ractor_cluster would keep an arbitrary one of two sessions with the same peer.
     pub(super) async fn attach(self: &Arc<Self>, link: Arc<Link>, stream: BoxedStream) {
         let Some(member) = self.member.get() else { return };
         while let Err(other) = link.peer.occupy(&link) {
@@ -415,8 +414,8 @@ impl Hub {
             }
         }
         self.note_process(&link);
-        self.count_on(link.peer.id, link.them.lease_ms);
-        self.hear_log(link.peer.id, link.them.log());
+        self.record_lease(link.peer.id, link.them.lease_ms);
+        self.record_log(link.peer.id, link.them.log());
         let label = link.label();
         lock(&self.links).insert(label.clone(), link.clone());
         if link.peer.gone.is_cancelled() || link.them.version < self.oldest_version() {
@@ -431,7 +430,7 @@ impl Hub {
         tokio::spawn(watch_session(self.clone(), link));
     }
 
-    /// A session is ready.
+    /// Handles a session that has become ready.
     fn opened(self: &Arc<Self>, label: &str, session: &ActorCell) {
         let Some(link) = lock(&self.links).get(label).cloned() else { return };
         let name = port_name(link.peer.id, link.them.boot);
@@ -448,10 +447,10 @@ impl Hub {
         link.heard();
         self.round_trip_us.fetch_max(link.timing().round_trip().as_micros() as u64, Ordering::Relaxed);
         if let Some(timing) = self.timing_for(&link) {
-            // Timestamps wait for a reading of the clocks, which should not take a heartbeat. A link that has just died needs none.
+            // Timestamps wait for a clock reading, so send one before the first heartbeat. A failed link needs none.
             let _ = link.send(Path::Direct, &timing, &[]);
         }
-        self.complaints.settled(&link.peer.id.to_string());
+        self.complaints.reset(&link.peer.id.to_string());
         link.peer.metrics.up(true);
         self.change_state(link.peer.id, |_| PeerState::Up);
         tracing::info!(peer = %link.peer.id, "peer link up");
@@ -460,7 +459,7 @@ impl Hub {
         }
     }
 
-    /// A link's session is gone, or is given up.
+    /// Cleans up a link whose session has ended or been abandoned.
     fn ended(self: &Arc<Self>, link: &Arc<Link>) {
         lock(&self.links).remove(&link.label());
         link.cut();
@@ -472,7 +471,7 @@ impl Hub {
                 was_up = state.is_up();
                 if was_up { PeerState::Down } else { state }
             });
-            // A link that was cut for its silence says nothing about the process.
+            // A link that was cut for missed heartbeats is no evidence that the process has exited.
             if was_up {
                 tokio::spawn(exit::investigate(self.clone(), link.clone()));
             }
@@ -483,7 +482,7 @@ impl Hub {
         link.closed.cancel();
     }
 
-    /// Ends everything. Links are cut, not drained: what must not be lost has been handed over before.
+    /// Stops the hub. Links are cut, not drained: anything that must not be lost has already been handed over.
     pub(super) async fn shutdown(&self) {
         self.stop.cancel();
         let links: Vec<_> = lock(&self.links).values().cloned().collect();
@@ -492,18 +491,18 @@ impl Hub {
             let _ = tokio::time::timeout(SESSION_STEP_MAX, link.closed.cancelled()).await;
         }
         if let Some(member) = self.member.get() {
-            // A server or port that has stopped by itself is as good.
+            // An error is harmless if the server or port has already stopped.
             let _ = member.server.stop_and_wait(None, Some(SESSION_STEP_MAX)).await;
             let _ = member.port.stop_and_wait(None, Some(SESSION_STEP_MAX)).await;
         }
     }
 }
 
-/// Takes a message of a replica on another node.
+/// Handles a message from a replica on another node.
 pub(super) type Posts = Box<dyn Fn(PartitionId, NodeId, &Bytes) + Send + Sync>;
 
-/// Sends what has gathered for each peer, whenever all else that was ready to run has run: under load a frame holds many messages,
-/// and nothing waits when idle.
+/// Flushes each peer's buffered frames after all other runnable tasks have run. Under load a frame thus batches many messages, and an idle
+/// node adds no delay.
 async fn flush(hub: Arc<Hub>) {
     loop {
         tokio::select! {
@@ -518,7 +517,7 @@ async fn flush(hub: Arc<Hub>) {
     }
 }
 
-/// Cuts a link whose session does not get ready, and clears away one whose session does not go.
+/// Cuts a link whose session does not become ready in time, and cleans up a cut link whose session does not end.
 async fn watch_session(hub: Arc<Hub>, link: Arc<Link>) {
     let ready_max = SESSION_STEP_MAX + link.timing().round_trip() * SESSION_ROUND_TRIPS;
     tokio::select! {
@@ -540,7 +539,7 @@ async fn watch_session(hub: Arc<Hub>, link: Arc<Link>) {
     }
 }
 
-/// Session events, told apart by the label that each stream was given.
+/// Receives session events, and matches them to links by the stream's label.
 struct SessionEvents {
     hub: Arc<Hub>,
 }
@@ -562,7 +561,7 @@ impl NodeEventSubscription for SessionEvents {
     }
 }
 
-/// The batch that a log is known to have reached, if it lacks some of that.
+/// The batch that a log is known to have reached, if the log now ends before it.
 pub(super) fn lost(log: LogExtent, known: Option<LogExtent>) -> Option<u64> {
     let known = known.filter(|known| log.lacks(known))?;
     (!is_planted(Planted::OlderCopyUnnoticed)).then_some(known.batch)

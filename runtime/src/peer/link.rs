@@ -1,4 +1,4 @@
-//! One peer, and one link to it at a time.
+//! A peer, and its single current link.
 
 use super::bulk::Lane;
 use super::carrier::Carrier;
@@ -22,35 +22,34 @@ use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::ids::NodeId;
 
-/// How long a message waits for something that is about to appear: the bulk lane of a fresh link, an actor
-/// that is being restarted.
+/// How long a message waits for something that is about to appear: the bulk lane of a new link, or a restarting actor.
 pub(super) const APPEAR_MAX: Duration = Duration::from_millis(200);
 
-/// Bytes after which a frame leaves at once: more would keep the messages behind it waiting.
+/// A frame of this size is sent immediately, since a larger one would delay the messages behind it.
 const FRAME_BYTES: usize = 256 << 10;
 
-/// Bytes that an empty frame has room for at the most.
-const FRAME_ROOM: usize = 16 << 10;
+/// Maximum capacity preallocated for a new frame.
+const FRAME_CAPACITY_MAX: usize = 16 << 10;
 
-/// Incoming calls of one peer that may be under way, as a multiple of what it may have in flight: a call
-/// that its caller has given up may still be worked on here.
+/// The limit on a peer's incoming calls, as a multiple of the limit on outgoing ones. It is higher because a call that its caller has
+/// abandoned may still be running here.
 const INBOUND_FACTOR: usize = 2;
 
 /// Another node. Lives as long as it is a member, across links.
 pub(super) struct Peer {
     pub(super) id: NodeId,
     addr: Mutex<String>,
-    /// No member any more.
+    /// Cancelled when the peer is no longer a member.
     pub(super) gone: CancellationToken,
     link: Mutex<Option<Arc<Link>>>,
-    /// Links so far.
+    /// The number of links established so far.
     links: AtomicU32,
-    /// Budget of calls from here.
+    /// Budget of outgoing calls.
     pub(super) calls: Semaphore,
-    /// Budget of request bytes from here.
+    /// Budget of outgoing request bytes.
     pub(super) bytes: Semaphore,
     pub(super) bytes_budget: usize,
-    /// Budget of calls from there.
+    /// Budget of incoming calls.
     pub(super) inbound: Arc<Semaphore>,
     pub(super) metrics: PeerMetrics,
 }
@@ -86,7 +85,7 @@ impl Peer {
         *lock(&self.addr) = addr;
     }
 
-    /// The link, be it opening, open, or dying.
+    /// The current link, whether opening, open or closing.
     pub(super) fn link(&self) -> Option<Arc<Link>> {
         lock(&self.link).clone()
     }
@@ -96,12 +95,12 @@ impl Peer {
         self.link().filter(|link| link.is_open())
     }
 
-    /// Whether this peer was linked before the link that it has now.
+    /// Whether this peer had an earlier link.
     pub(super) fn was_redialed(&self) -> bool {
         self.links.load(Ordering::Relaxed) > 1
     }
 
-    /// Makes `link` the one link, unless there is one, which is answered.
+    /// Makes `link` the current link. If there already is one, returns it as the error.
     pub(super) fn occupy(&self, link: &Arc<Link>) -> Result<(), Arc<Link>> {
         let mut place = lock(&self.link);
         match &*place {
@@ -114,7 +113,7 @@ impl Peer {
         }
     }
 
-    /// Makes room, if `link` is the one link.
+    /// Clears the current link if it is `link`, and returns whether it was.
     pub(super) fn vacate(&self, link: &Arc<Link>) -> bool {
         let mut place = lock(&self.link);
         let was_there = place.as_ref().is_some_and(|other| Arc::ptr_eq(other, link));
@@ -128,31 +127,31 @@ impl Peer {
 /// One connection to a peer, from its handshake to its end.
 pub(super) struct Link {
     pub(super) peer: Arc<Peer>,
-    /// The dialer's random name for it.
+    /// A random ID chosen by the dialer.
     pub(super) id: u64,
-    /// Who is at the other end.
+    /// The peer's identity.
     pub(super) them: Identity,
     /// Whether we dialed.
     pub(super) dialer: bool,
     /// The node through which we dialed. The acceptor does not know it.
     pub(super) relay: Option<NodeId>,
     timing: Mutex<Timing>,
-    /// The kill switch: both halves of the stream fail once it is thrown.
+    /// The kill switch: both halves of the stream fail once it is cancelled.
     pub(super) kill: CancellationToken,
-    /// The session is ready.
+    /// Cancelled when the session is ready.
     pub(super) opened: CancellationToken,
-    /// The session is gone.
+    /// Cancelled when the session has ended.
     pub(super) closed: CancellationToken,
-    /// Own heartbeats sent since anything was heard.
+    /// Heartbeats sent since anything was last received.
     pub(super) silent: AtomicU32,
     /// Version of the gossip last sent on this link.
     pub(super) gossip_sent: AtomicU64,
     port: OnceLock<ActorCell>,
-    /// Takes frames past the session. A peer of an earlier release has none.
+    /// Sends frames that bypass the session. A peer of an earlier release has none.
     carrier: OnceLock<Carrier>,
     /// For each [`Path`], the messages that leave together once all runnable tasks have run.
     frames: Mutex<[Vec<u8>; 2]>,
-    /// Has frames sent.
+    /// Notified to flush the buffered frames.
     flush: Arc<Notify>,
     pub(super) me: NodeId,
     transport: Transport,
@@ -169,7 +168,7 @@ pub(super) struct Link {
 pub(super) enum Path {
     /// Through the ractor_cluster session.
     Session,
-    /// Beside the session.
+    /// Bypassing the session.
     Direct,
 }
 
@@ -181,7 +180,7 @@ pub(super) struct Sender {
     pub(super) transport: Transport,
 }
 
-/// How the connection of a link came about.
+/// How a link's connection was established.
 pub(super) struct Origin {
     /// Whether we dialed.
     pub(super) dialer: bool,
@@ -233,7 +232,7 @@ impl Link {
         })
     }
 
-    /// How the link is called in ractor_cluster's session events.
+    /// The link's name in ractor_cluster's session events.
     pub(super) fn label(&self) -> String {
         format!("{}/{:016x}", self.peer.id, self.id)
     }
@@ -253,14 +252,14 @@ impl Link {
         self.port.get().is_some() && !self.kill.is_cancelled()
     }
 
-    /// The session is ready and has this proxy for the peer's port actor.
+    /// Marks the session as ready. `port` is the proxy for the peer's port actor.
     pub(super) fn open(&self, port: ActorCell) {
         if self.port.set(port).is_ok() {
             self.opened.cancel();
         }
     }
 
-    /// Has frames travel beside the session from now on, and gives the session its stream.
+    /// Starts the carrier for frames that bypass the session, and returns the session's stream.
     pub(super) fn carry_frames(self: &Arc<Self>, hub: &Arc<Hub>, stream: BoxedStream) -> BoxedStream {
         let (carrier, session) = Carrier::start(hub, self, stream);
         // A link is attached once.
@@ -268,7 +267,7 @@ impl Link {
         session
     }
 
-    /// Cuts the connection; calls under way fail at once.
+    /// Cuts the connection; pending calls fail immediately.
     pub(super) fn cut(&self) {
         self.kill.cancel();
         let waiting = {
@@ -276,7 +275,7 @@ impl Link {
             pending.closed = true;
             std::mem::take(&mut pending.calls)
         };
-        // Dropping their senders tells the callers.
+        // Dropping the senders wakes the callers.
         drop(waiting);
     }
 
@@ -291,7 +290,7 @@ impl Link {
         }
     }
 
-    /// Sends a message, together with others that are sent now. It takes the session where the direct path is unavailable or turned off.
+    /// Adds a message to the path's current frame. It uses the session if the direct path is unavailable or disabled.
     pub(super) fn send(&self, path: Path, kind: &Kind, body: &[u8]) -> Result<(), RpcError> {
         if !self.is_open() {
             return Err(RpcError::Unreachable);
@@ -343,7 +342,7 @@ impl Link {
         let envelope = Envelope { from: self.me, link: self.id, frame };
         if let (Some(port), Ok(message)) = (self.port.get(), envelope.seal()) {
             self.peer.metrics.sent();
-            // A session that has just ended is noticed by its end.
+            // If the session has just ended, its disconnect event handles that.
             let _ = port.send_serialized(message);
         }
     }
@@ -364,7 +363,7 @@ impl Link {
         until: tokio::time::Instant,
     ) {
         if body.len() <= CHUNK_BYTES && self.opened.is_cancelled() {
-            // A caller whose link is gone has been told so.
+            // If the link is gone, the call has already failed at the caller.
             let _ = self.send(path, &kind, &body);
             return;
         }
@@ -381,8 +380,8 @@ impl Link {
         });
     }
 
-    /// Sends a message on the lane that its size calls for. `Ok` says that it is on its way, and what ends when it may be lost
-    /// though the link holds; an error, that it surely was not delivered.
+    /// Sends a message on the lane that suits its size. `Ok` means that it is in transit, and includes a token if the message can be lost
+    /// while the link stays up; the token is cancelled in that case. An error means that it was certainly not delivered.
     pub(super) async fn carry(
         &self,
         path: Path,
@@ -390,7 +389,7 @@ impl Link {
         body: Vec<u8>,
     ) -> Result<Option<CancellationToken>, RpcError> {
         if !self.opened.is_cancelled() {
-            // The peer's first messages can overtake our own news that the session is ready.
+            // The peer's first messages can arrive before the local event that the session is ready.
             let _ = tokio::time::timeout(APPEAR_MAX, self.opened.cancelled()).await;
         }
         if body.len() <= CHUNK_BYTES {
@@ -432,27 +431,26 @@ impl Link {
         lock(&self.assembly).add(offset, total, part)
     }
 
-    /// The bulk lane has come (or gone, with None). One from before is closed, on both sides, so that they
-    /// never disagree on which one it is for long.
+    /// Sets or clears the bulk lane. The previous lane is closed on both sides, so that they soon agree on the current one.
     pub(super) fn set_lane(&self, lane: Option<Arc<Lane>>) {
         if let Some(before) = self.lane.send_replace(lane) {
             before.closed.cancel();
         }
     }
 
-    /// Takes a number for a call whose answer is expected.
+    /// Allocates a call ID and registers the call as pending.
     pub(super) fn expect_answer(&self) -> Result<Expected<'_>, RpcError> {
         let id = self.next_call.fetch_add(1, Ordering::Relaxed);
-        let (tell, answer) = oneshot::channel();
+        let (caller, answer) = oneshot::channel();
         let mut pending = lock(&self.pending);
         if pending.closed {
             return Err(RpcError::Unreachable);
         }
-        pending.calls.insert(id, tell);
+        pending.calls.insert(id, caller);
         Ok(Expected { link: self, id, answer })
     }
 
-    /// An answer has come; late ones find nobody.
+    /// Passes a response to its caller. Late responses are dropped.
     pub(super) fn answered(&self, id: u64, outcome: Result<Bytes, RpcError>) {
         let waiting = lock(&self.pending).calls.remove(&id);
         if let Some(caller) = waiting {
@@ -460,13 +458,13 @@ impl Link {
         }
     }
 
-    /// Something was heard from the peer.
+    /// Resets the count of missed heartbeats after receiving a message.
     pub(super) fn heard(&self) {
         self.silent.store(0, Ordering::Relaxed);
     }
 }
 
-/// A call whose answer is expected; forgotten when dropped.
+/// A pending call, which is unregistered when dropped.
 pub(super) struct Expected<'a> {
     link: &'a Link,
     pub(super) id: u64,
@@ -474,7 +472,7 @@ pub(super) struct Expected<'a> {
 }
 
 impl Expected<'_> {
-    /// The answer, or that none will come.
+    /// Waits for the response, or for an error if none can arrive.
     pub(super) async fn answer(&mut self) -> Result<Bytes, RpcError> {
         (&mut self.answer).await.unwrap_or(Err(RpcError::Lost))
     }
@@ -486,13 +484,13 @@ impl Drop for Expected<'_> {
     }
 }
 
-/// Takes a frame that is to be sent. The next one will be about as large.
+/// Takes a frame for sending, and preallocates a similar capacity for the next one.
 fn next_frame(frame: &mut Vec<u8>) -> Vec<u8> {
-    let room = frame.len().min(FRAME_ROOM);
-    std::mem::replace(frame, Vec::with_capacity(room))
+    let capacity = frame.len().min(FRAME_CAPACITY_MAX);
+    std::mem::replace(frame, Vec::with_capacity(capacity))
 }
 
-/// These locks are held for a few lines that cannot panic half-way.
+/// Locks a mutex, ignoring poisoning: the critical sections are short and cannot panic halfway.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

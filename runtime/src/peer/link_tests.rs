@@ -1,8 +1,8 @@
 use super::*;
 use trandb_cluster::ids::InstanceId;
 
-/// As it is when a node's actors are dropped with the runtime that they ran on. (Found by a storm: requests came over a link
-/// that had not opened yet when the machine lost its power.)
+/// This happens when a node's actors are dropped with their runtime, for example if power fails while requests are pending on a link that
+/// has not opened yet.
 #[test]
 fn a_request_may_be_dropped_after_the_runtime_has_ended() {
     let peer = Peer::new(NodeId(2), "peer:1".to_owned(), 1, 1, CancellationToken::new());

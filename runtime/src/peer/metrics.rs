@@ -1,17 +1,16 @@
-//! What peers look like from outside. Handles are made once per peer: looking one up costs more than a call
-//! may.
+//! Peer metrics. Handles are created once per peer, because a lookup is too expensive to do on every call.
 
 use crate::rpc::RpcError;
 use metrics::{Counter, Gauge, Histogram};
 use std::time::Duration;
 use trandb_cluster::ids::NodeId;
 
-/// The way that a message takes to a peer.
+/// The route of a message to a peer.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Route {
     /// The ractor_cluster session.
     Session,
-    /// Beside the session, on its connection.
+    /// The session's connection, bypassing the session.
     Direct,
     /// The connection for large messages.
     Bulk,
@@ -101,7 +100,7 @@ impl Drop for InFlight<'_> {
     }
 }
 
-/// A connection attempt that came to nothing.
+/// Counts a failed connection attempt.
 pub(super) fn handshake_failed(reason: &'static str) {
     metrics::counter!("trandb_peer_handshakes_failed_total", "reason" => reason).increment(1);
 }

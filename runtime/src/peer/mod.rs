@@ -1,41 +1,37 @@
-//! Peers: links to the other nodes of the cluster, who of them is alive, and calls to their actors.
+//! Peers: links to the other nodes of the cluster, failure detection, and calls to their actors.
 //!
 //! ```text
 //!   PeerHub ── one per node
-//!   ├── listener            answers strangers: handshake, then ask | link | bulk lane
-//!   ├── heartbeat           beats on every link, suspects the silent
+//!   ├── listener            accepts connections: handshake, then ask | link | bulk lane
+//!   ├── heartbeat           sends heartbeats on every link, suspects silent peers
 //!   ├── Port (actor)        the one actor of a node that its peers see
 //!   └── Peer ── one per other member: budgets, metrics
 //!       └── Link ── at most one at a time, dialed by the node with the smaller id
-//!           ├── session     ractor_cluster over our stream, with a kill switch: who is there, heartbeats, calls
-//!           ├── carrier     frames beside the session: Raft messages, forwarded client requests
-//!           └── bulk lane   a second connection: whatever is above one chunk
+//!           ├── session     ractor_cluster over our stream, with a kill switch: presence, heartbeats, calls
+//!           ├── carrier     frames that bypass the session: Raft messages, forwarded client requests
+//!           └── bulk lane   a second connection: messages larger than one chunk
 //! ```
 //!
 //! With `peer.transport = "ractor"` a node sends all of its messages through the session instead, large ones in parts.
 //!
-//! **Life of a link.** The dialer connects, both prove that they know the peer secret
-//! ([`Refusal`] lists what can go wrong), and the stream goes to ractor_cluster on both sides. Once the session
-//! is ready and shows the peer's port actor, the peer is `Up`. It goes `Down` at once when the session ends,
-//! and `Suspect` when heartbeats are missed; then the kill switch is thrown, which frees the session's writer
-//! even if the peer is frozen, and calls under way fail at once. The dialer redials with jittered backoff. An
-//! acceptor that still holds the link before cuts it first, so a redial never loses to a zombie. If the peer stays
-//! unreachable, the dialer connects through a third node (the `relay` module). The `exit` module tells a closed link
-//! from an exited process.
+//! **Life of a link.** The dialer connects, both sides prove that they know the peer secret ([`Refusal`] lists the failures), and each
+//! passes the stream to ractor_cluster. Once the session is ready and advertises the peer's port actor, the peer is `Up`. It becomes `Down`
+//! as soon as the session ends, and `Suspect` when it misses heartbeats. In that case the kill switch frees the session's writer even if
+//! the peer is frozen, and pending calls fail immediately. The dialer redials with jittered backoff. An acceptor that still holds the
+//! previous link cuts it first, so a stale link never displaces a new one. If the peer stays unreachable, the dialer connects through a
+//! third node (the `relay` module). The `exit` module distinguishes a closed link from an exited process.
 //!
-//! **Life of a call.** [`PeerHub::call`] takes from the peer's budget of calls and bytes or answers
-//! `Overloaded`; encodes; and casts the request to the peer's port actor, with the target's name in the head.
-//! The port there puts it into the target's mailbox, waits for the answer, and casts it back. A request that no
-//! actor takes, cannot be read, or is dropped unanswered is answered as such, so no caller has to wait for its
-//! deadline to learn it. One-way messages do not exist: only what is answered can be counted.
+//! **Life of a call.** [`PeerHub::call`] reserves from the peer's budget of calls and bytes, or returns `Overloaded`. It encodes the
+//! request and casts it to the peer's port actor, with the target's name in the head. That port puts it into the target's mailbox, and the
+//! response is cast back. A request that has no actor, cannot be decoded or is dropped gets an error response, so the caller need not wait
+//! for its deadline. Every call has a response, because only then can it be counted against the budget.
 //!
 //! # Why calls go through one port actor
 //!
-//! ractor_cluster can call any remotable actor directly. Three reasons against: its reply goes out as one frame,
-//! with no place to turn a large one aside, so a 4 MiB answer would stand in front of heartbeats; it shows every
-//! remotable actor to every peer, which keeps a 10 kB proxy for each and learns of a restarted one only some time
-//! later; and a dropped, undecodable or unroutable request is silent. Its call also spawns a task on the
-//! answering side, as we do, so nothing is lost in speed.
+//! ractor_cluster can call any remotable actor directly, but that has three drawbacks. It sends a reply as one frame, with no way to divert
+//! a large one, so a 4 MiB response would delay heartbeats. It advertises every remotable actor to every peer, which keeps a 10 kB proxy
+//! for each and learns of restarts late. And it does not report a dropped, undecodable or unroutable request. Its calls also spawn a task
+//! on the responding side, so they would be no faster.
 //!
 //! # Why a second connection for large messages
 //!
@@ -47,9 +43,9 @@
 //! p99 4.8 ms, the tail being copies and page faults that hold a core. Whole 4 MiB frames on the session made
 //! small calls wait 7 to 27 ms at the median. The test `small_calls_beside_large_ones` measures it again.
 //!
-//! **Caveats.** Authentication covers the start of a connection and not what follows (TLS would). An authenticated
-//! peer is trusted to name itself correctly in message heads. A message in a mailbox whose actor dies is `Lost`,
-//! although it was not done: its caller cannot know.
+//! **Caveats.** Authentication covers only the start of a connection; TLS protects the rest. An authenticated peer is trusted to name
+//! itself correctly in message heads. A message in the mailbox of an actor that dies is reported as `Lost` although it was not executed,
+//! because its caller cannot know that.
 
 mod ask;
 mod beat;
@@ -99,7 +95,7 @@ use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire;
 
-/// Largest message that is posted: it shares the session with heartbeats and small calls.
+/// Maximum size of a posted message, which shares its connection with heartbeats and small calls.
 pub const POST_BYTES_MAX: usize = 128 << 10;
 
 /// A node's end of all its peer links. Clones share it; it runs until [`PeerHub::shutdown`].
@@ -109,16 +105,16 @@ pub struct PeerHub {
 }
 
 impl PeerHub {
-    /// Starts answering on the listener, and links once the node has an id and peers.
+    /// Starts accepting connections. Links are established once the node has an ID and peers.
     ///
     /// Errors: the parking port is taken.
     pub fn start(options: PeerOptions) -> BoxFuture<'static, Result<Self, PeerError>> {
         Box::pin(async move { Ok(Self { hub: Hub::start(options).await? }) })
     }
 
-    /// Takes the node's id, which a fresh node learns only by asking. The same one again changes nothing.
+    /// Sets the node's ID, which a new node learns when it joins. Setting the same ID again has no effect.
     ///
-    /// Errors: it has another one; the parking port is taken.
+    /// Errors: the node has a different ID; the parking port is taken.
     pub fn identify(&self, node: NodeId) -> BoxFuture<'_, Result<(), PeerError>> {
         Box::pin(self.hub.identify(node))
     }
@@ -128,7 +124,7 @@ impl PeerHub {
         self.hub.node()
     }
 
-    /// Takes the cluster's name. From then on members of other clusters are refused; links that exist stay.
+    /// Sets the cluster's ID. From then on members of other clusters are refused; existing links stay.
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.hub.set_cluster(cluster);
     }
@@ -143,25 +139,23 @@ impl PeerHub {
         self.hub.links_below(handshake::protocol_of(version)).is_empty()
     }
 
-    /// Keeps links to exactly these nodes (this one excepted), by their peer addresses. A changed address counts
-    /// from the next dial on.
+    /// Maintains links to exactly these nodes (except this one), at the given peer addresses. A changed address applies to the next dial.
     pub fn set_peers(&self, peers: BTreeMap<NodeId, String>) {
         self.hub.set_peers(peers);
     }
 
-    /// Says which data directories are known to be whose. From then on no other one is linked to under these numbers; links that
-    /// exist stay.
+    /// Sets the members' known data directories. From then on a node with a different directory is refused; existing links stay.
     pub fn set_instances(&self, instances: BTreeMap<NodeId, InstanceId>) {
         self.hub.set_instances(instances);
     }
 
-    /// The nodes that links are kept to, as [`PeerHub::set_peers`] said last.
+    /// The peers last passed to [`PeerHub::set_peers`].
     pub fn peers(&self) -> BTreeMap<NodeId, String> {
         self.hub.wanted()
     }
 
-    /// The shortest time for which this node, or one that it has had a link to since its start, promises leaders to vote for nobody
-    /// else. A leader that counts on no more is never deposed by who has other settings.
+    /// The shortest time for which this node, or any peer linked since startup, promises a leader not to vote for another candidate. A
+    /// lease of at most this length is safe even if nodes have different settings.
     pub fn shortest_lease(&self) -> Duration {
         self.hub.shortest_lease()
     }
@@ -176,8 +170,8 @@ impl PeerHub {
         Some(self.hub.peer(node)?.open_link()?.timing().round_trip())
     }
 
-    /// What the clocks of linked peers read now. A peer of a release that does not report its clock has no reading; one whose first
-    /// report is still to come is omitted.
+    /// The current clock readings of linked peers. A peer of a release that does not report its clock has no reading; a peer that has not
+    /// reported yet is omitted.
     pub fn clocks(&self) -> BTreeMap<NodeId, Option<Reading>> {
         let links = self.hub.peers().into_iter().filter_map(|peer| peer.open_link());
         let clocks = links.filter_map(|link| {
@@ -192,14 +186,13 @@ impl PeerHub {
         self.hub.peers().iter().filter_map(|peer| Some((peer.id, peer.open_link()?.relay?))).collect()
     }
 
-    /// Lets calls reach an actor of this node by its short name, such as `p3/raft`. An actor of that name from
-    /// before is replaced, as after a restart.
+    /// Registers a local actor for calls under a short name, such as `p3/raft`. It replaces any actor of that name, as after a restart.
     pub fn register<M: WireMessage>(&self, name: &str, actor: ActorRef<M>) {
-        // Dropped by an actor that has just ended, a message is answered as lost.
+        // If the actor has just stopped, the dropped message is reported as lost.
         self.register_with(name, actor.get_cell(), move |message| drop(actor.send_message(message)));
     }
 
-    /// The same for an actor whose messages are given to `take`.
+    /// Like `register`, but passes the actor's messages to `take`.
     pub fn register_with<M: WireMessage>(
         &self,
         name: &str,
@@ -215,23 +208,23 @@ impl PeerHub {
         self.hub.actors.send_modify(|actors| drop(actors.remove(name)));
     }
 
-    /// Says who takes the messages that other nodes post, from now on.
+    /// Sets the handler for messages that other nodes post.
     pub fn on_post(&self, take: impl Fn(PartitionId, NodeId, &Bytes) + Send + Sync + 'static) {
-        // A node has one set of replicas, which is told once.
+        // A node has one set of replicas, so the handler is set only once.
         let _ = self.hub.posts.set(Box::new(take));
     }
 
-    /// Sends a message to the replica of a group on another node. It may be lost; larger ones than [`POST_BYTES_MAX`] are called.
+    /// Sends a message to a group's replica on another node. It may be lost. Messages above [`POST_BYTES_MAX`] must use a call instead.
     pub fn post(&self, node: NodeId, group: PartitionId, message: &[u8]) {
         if let Some(link) = self.hub.peer(node).and_then(|peer| peer.open_link()) {
-            // A link that has just died is noticed by its end.
+            // If the link has just failed, its disconnect event handles that.
             let _ = link.send(link::Path::Direct, &envelope::Kind::Post { group }, message);
         }
     }
 
-    /// Calls an actor of a node, this one included. `make` puts the reply into the message; `weight_bytes` is
-    /// about how large the message is, and counts against the peer's budget (if it turns out larger, the rest does
-    /// too). An actor that is not there yet is waited for up to 200 ms.
+    /// Calls an actor on any node, including this one. `make` builds the message around the reply port. `weight_bytes` estimates the
+    /// message's size and counts against the peer's budget, as does any excess of the actual size. The call waits up to 200 ms for an actor
+    /// that is not registered yet.
     ///
     /// Errors: see [`RpcError`]; with [`RpcError::is_undelivered`] it may be sent again.
     pub async fn call<M: WireMessage, T: wire::Message + Send + 'static>(
@@ -245,7 +238,7 @@ impl PeerHub {
         self.hub.call(node, actor, deadline, weight_bytes, make).await
     }
 
-    /// How each peer is; published at every change.
+    /// The state of each peer, published at every change.
     pub fn states(&self) -> watch::Receiver<BTreeMap<NodeId, PeerState>> {
         self.hub.states.subscribe()
     }
@@ -260,31 +253,30 @@ impl PeerHub {
         self.hub.exits.subscribe()
     }
 
-    /// Whether another node knows more of this one's log than there was when it started. From then on no link to it is accepted here,
-    /// while those that are there, and those that this one dials, go on until the node ends, which it is to do at once.
+    /// Set when a peer reports that this node's log had lost batches at startup. From then on incoming links are refused. Existing and
+    /// outgoing links continue until the node stops, which it must do immediately.
     pub fn reverted(&self) -> watch::Receiver<Option<Reverted>> {
         self.hub.reverted.subscribe()
     }
 
-    /// Asks whoever lives at `addr`, over a connection of its own. Takes at most 12 s.
+    /// Sends a request to the node at `addr` over a dedicated connection. Takes at most 12 s.
     ///
-    /// Errors: cannot be reached, wrong secret or cluster, too slow.
+    /// Errors: the node is unreachable, has a different secret or cluster, or times out.
     pub fn ask<'a>(&'a self, addr: &'a str, ask: Ask) -> BoxFuture<'a, Result<Answer, PeerError>> {
         Box::pin(async move { connect::ask(&self.hub, addr, &ask).await })
     }
 
-    /// What peers hear from this node with the next heartbeat, and again on every new link: at most
-    /// [`GOSSIP_BYTES_MAX`].
+    /// The gossip that peers receive with the next heartbeat, and again on every new link: at most [`GOSSIP_BYTES_MAX`].
     pub fn gossip(&self) -> watch::Sender<Bytes> {
         self.hub.gossip.clone()
     }
 
-    /// Sends the gossip without waiting for the next heartbeat. The more peers there are, the more rarely that is done.
+    /// Sends the gossip without waiting for the next heartbeat. The rate limit on this tightens with the number of peers.
     pub fn expedite_gossip(&self) {
         self.hub.expedited.notify_one();
     }
 
-    /// What each peer said last, be it up or not.
+    /// The last gossip received from each peer, whether or not it is up.
     pub fn heard(&self) -> watch::Receiver<BTreeMap<NodeId, Bytes>> {
         self.hub.heard.subscribe()
     }

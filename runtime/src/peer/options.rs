@@ -1,4 +1,4 @@
-//! What a hub needs to start, and what can go wrong with it.
+//! A hub's options, peer states and errors.
 
 use super::ask::AskHandler;
 use super::handshake::HandshakeError;
@@ -14,20 +14,20 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId};
 
-/// What a [`super::PeerHub`] needs to start.
+/// The options for starting a [`super::PeerHub`].
 pub struct PeerOptions {
     /// Dials peers.
     pub net: Arc<dyn Net>,
-    /// Where peers connect to.
+    /// Accepts connections from peers.
     pub listener: Box<dyn Listener>,
     /// The wall clock, which peers read from heartbeats.
     pub clock: Arc<dyn Clock>,
-    /// Nonces, link names, and the jitter of redials.
+    /// The source of nonces, link IDs and redial jitter.
     pub random: Random,
-    /// This node's id, where it has one already; else [`super::PeerHub::identify`] brings it. Until then
-    /// the hub only asks and answers.
+    /// This node's ID, if it has one; otherwise [`super::PeerHub::identify`] sets it later. Until then the hub handles only discovery and
+    /// join requests.
     pub node: Option<NodeId>,
-    /// The cluster, where known already; else [`super::PeerHub::set_cluster`].
+    /// The cluster's ID, if known; otherwise [`super::PeerHub::set_cluster`] sets it later.
     pub cluster: Option<ClusterId>,
     /// The newest protocol version to speak: [`super::VERSION`], or the one of an earlier release in a test.
     pub version: u16,
@@ -37,38 +37,38 @@ pub struct PeerOptions {
     pub durable: Durable,
     /// The peer secret; the same on all nodes.
     pub secret: Vec<u8>,
-    /// Where ractor_cluster parks the listener that it insists on opening: an address of the loopback, since nothing is to
-    /// connect to it. Port 0 takes any; a simulation needs a fixed one to repeat itself.
+    /// The parking address: ractor_cluster always opens a listener of its own, which is unused and so belongs on a loopback address. Port 0
+    /// picks any port; a simulation needs a fixed one to be deterministic.
     pub park: SocketAddr,
-    /// For how long after it heard from a leader this node votes for nobody else, in milliseconds: leaders count on no more.
+    /// How long this node refuses to vote for another candidate after hearing from a leader, in milliseconds. It bounds leaders' leases.
     pub lease_ms: u64,
     /// Time between two heartbeats, in each direction of each link.
     pub heartbeat_ms: u64,
-    /// Heartbeats missed in a row after which a peer is suspected and its link cut. A slow link is allowed its round trip on top.
+    /// Consecutive missed heartbeats after which a peer is suspected and its link cut. The link's round trip is allowed in addition.
     pub heartbeats_missed: u32,
-    /// Calls to one peer under way at a time; one more is `Overloaded`.
+    /// Maximum calls in flight to one peer; further calls fail with `Overloaded`.
     pub calls_in_flight: usize,
-    /// Bytes of requests to one peer under way at a time; above that `Overloaded`.
+    /// Maximum request bytes in flight to one peer; further calls fail with `Overloaded`.
     pub bytes_in_flight: usize,
     /// How this node sends its messages.
     pub transport: Transport,
-    /// Where clients are sent that come here by mistake.
+    /// The addresses to suggest to clients that connect to the peer port by mistake.
     pub places: Places,
-    /// Answers what others ask.
+    /// Handles discovery and join requests.
     pub ask: AskHandler,
 }
 
-/// How a peer is, as seen from here.
+/// The state of a peer, as seen from this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerState {
-    /// There is a link, and the peer is heard on it.
+    /// There is a link, and messages arrive on it.
     Up,
     /// It missed its heartbeats and the link was cut. It may be frozen, cut off, or dead.
     Suspect {
         /// When that was noticed.
         since: Instant,
     },
-    /// No link: never had one, closed by the peer, or suspected for long.
+    /// There is no link: none was established, the peer closed it, or the peer has been suspected for too long.
     Down,
 }
 
@@ -78,7 +78,7 @@ impl PeerState {
         self == Self::Up
     }
 
-    /// A word for people and programs.
+    /// The state's name, for display and machine-readable output.
     pub fn name(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -88,38 +88,38 @@ impl PeerState {
     }
 }
 
-/// This node has less of its log than another one knows it to have had: it has forgotten what others count on.
+/// This node's log is shorter than a peer has seen it, so the node has lost state that others rely on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{peer} has seen this node's log reach batch {known}, but it ended at {has} at startup: \
      this is an older copy of the data directory, or the disk has lost synced writes"
 )]
 pub struct Reverted {
-    /// Who knows.
+    /// The peer that has seen the longer log.
     pub peer: NodeId,
     /// The batch that the log has reached.
     pub known: u64,
-    /// Its last one when this node started.
+    /// The log's last batch when this node started.
     pub has: u64,
 }
 
-/// Why a hub cannot start, take an id, or ask.
+/// An error from starting a hub, setting its ID, or sending a discovery or join request.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
     /// The address cannot be connected to.
     #[error("cannot connect to {addr}: {kind}")]
     Dial {
-        /// Where to.
+        /// The dialed address.
         addr: String,
-        /// What happened.
+        /// The kind of I/O error.
         kind: io::ErrorKind,
     },
-    /// Connected, but not agreed.
+    /// The connection was established, but the handshake failed.
     #[error("handshake with {addr} failed: {reason}")]
     Handshake {
-        /// With whom.
+        /// The dialed address.
         addr: String,
-        /// What happened.
+        /// The cause.
         reason: HandshakeError,
     },
     /// An actor did not start, for example because the parking port is taken.

@@ -1,44 +1,42 @@
-//! The receiving side of a bulk lane as a function of its inputs: which transfers are open, how much memory
-//! they may take, and what to tell the sender.
+//! The receiving side of a bulk lane, as a pure state machine: it tracks open transfers and their memory, and decides on credits.
 
 use super::envelope::Head;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Largest message that can travel: a batch with a largest value in it, and a log record around that with
-/// room to spare. At the limit: [`crate::rpc::RpcError::TooLarge`].
+/// Maximum message size: a batch that contains a value of the maximum size, within a log record, plus a margin. A larger message fails with
+/// [`crate::rpc::RpcError::TooLarge`].
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// Bytes of one chunk: small enough that a chunk never delays a small message noticeably, large enough
-/// that its frame costs nothing.
+/// The chunk size: small enough not to delay a small message noticeably, and large enough that the framing overhead is negligible.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
-/// Chunks of one transfer that may be under way: with 64 KiB, 256 KiB per round trip.
+/// Maximum chunks of one transfer in flight: with 64 KiB chunks, 256 KiB per round trip.
 pub(super) const WINDOW_CHUNKS: u32 = 4;
 
-/// Memory for the transfers of one peer that are being put together. At the limit: further ones wait for
-/// their first credit, in order, while their callers' deadlines run.
+/// Maximum memory for reassembling one peer's transfers. Further transfers wait in order for their first credit, while their callers'
+/// deadlines keep running.
 pub(super) const REASSEMBLY_BYTES_MAX: usize = 64 << 20;
 
-/// Transfers of one peer, waiting ones included. At the limit: refused.
+/// Maximum transfers of one peer, including waiting ones. Further transfers are refused.
 pub(super) const TRANSFERS_MAX: usize = 4096;
 
-/// How long a transfer with credit may stand still before its memory is taken back.
+/// How long a transfer that has credit may be idle before its memory is reclaimed.
 pub(super) const TRANSFER_IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// What to do after an input, in this order.
+/// An action that results from an input. Effects must be executed in order.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// Let the sender send that many chunks more.
+    /// Grant the sender more chunks.
     Credit { transfer: u64, chunks: u32 },
-    /// Tell the sender to give up.
+    /// Make the sender abort the transfer.
     Refuse { transfer: u64 },
-    /// A message is whole.
+    /// Deliver a complete message.
     Deliver { head: Head, body: Vec<u8> },
 }
 
-/// The sender broke the rules; the lane is closed.
+/// A protocol violation by the sender, which closes the lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("bulk protocol violated: {0}")]
 pub(super) struct Violation(pub(super) &'static str);
@@ -64,7 +62,7 @@ pub(super) struct Reassembly {
 }
 
 impl Reassembly {
-    /// A transfer of `bytes` begins.
+    /// Opens a transfer of `bytes`.
     pub(super) fn open(
         &mut self,
         now: Instant,
@@ -88,14 +86,14 @@ impl Reassembly {
         Ok(self.admit(now))
     }
 
-    /// A chunk has come.
+    /// Adds a received chunk.
     pub(super) fn chunk(
         &mut self,
         now: Instant,
         transfer: u64,
         bytes: &[u8],
     ) -> Result<Vec<Effect>, Violation> {
-        // Given up here while the chunk was under way: no fault of the sender's.
+        // The transfer was aborted here while the chunk was in flight, which is not a violation.
         let Some(open) = self.transfers.get_mut(&transfer) else { return Ok(Vec::new()) };
         if open.credit == 0 {
             return Err(Violation("a chunk without credit"));
@@ -121,13 +119,13 @@ impl Reassembly {
         Ok(vec![Effect::Credit { transfer, chunks: 1 }])
     }
 
-    /// The sender has given up.
+    /// Removes a transfer that its sender has cancelled.
     pub(super) fn cancel(&mut self, now: Instant, transfer: u64) -> Vec<Effect> {
         self.remove(transfer);
         self.admit(now)
     }
 
-    /// Gives up transfers that stand still although they have credit.
+    /// Aborts transfers that are idle although they have credit.
     pub(super) fn sweep(&mut self, now: Instant) -> Vec<Effect> {
         let stale: Vec<u64> = self
             .transfers
@@ -144,7 +142,7 @@ impl Reassembly {
         effects
     }
 
-    /// Bytes set aside for transfers that have credit.
+    /// Bytes reserved for transfers that have credit.
     #[cfg(test)]
     pub(super) fn reserved_bytes(&self) -> usize {
         self.reserved_bytes
@@ -191,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_comes_back_whole_within_its_window() {
+    fn reassembles_message_within_credit_window() {
         let now = Instant::now();
         let sent: Vec<u8> = (0..CHUNK_BYTES * 6 + 7).map(|i| (i % 251) as u8).collect();
         let mut reassembly = Reassembly::default();
@@ -218,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_and_handed_on_in_order() {
+    fn memory_is_bounded_and_granted_in_order() {
         let now = Instant::now();
         let mut reassembly = Reassembly::default();
         let fit = REASSEMBLY_BYTES_MAX / MESSAGE_BYTES_MAX;
@@ -233,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_breaks_the_rules_is_named() {
+    fn protocol_violations_are_reported() {
         let now = Instant::now();
         let mut reassembly = Reassembly::default();
         assert!(reassembly.open(now, 1, MESSAGE_BYTES_MAX + 1, head()).is_err());
@@ -245,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_still_is_given_up_but_not_what_waits() {
+    fn sweep_aborts_idle_transfers_but_not_waiting_ones() {
         let start = Instant::now();
         let mut reassembly = Reassembly::default();
         for transfer in 0..=(REASSEMBLY_BYTES_MAX / MESSAGE_BYTES_MAX) as u64 {

@@ -14,7 +14,7 @@
 //! **Caveats.** A link has at most one relay. TLS protects each hop, so the relay sees the traffic, as any member could. Returning to
 //! the direct path replaces the link, and calls under way fail as they do when a link breaks.
 
-use super::connect::{DIAL_MAX, Dialed, HANDSHAKE_ROUND_TRIPS, answer_stranger, dial, introduce};
+use super::connect::{DIAL_MAX, Dialed, HANDSHAKE_ROUND_TRIPS, dial, handle_incoming, handshake_as_dialer};
 use super::envelope::Kind;
 use super::handshake::{Hello, Purpose, Refusal};
 use super::hub::Hub;
@@ -35,19 +35,19 @@ use trandb_cluster::ids::NodeId;
 /// The protocol version from which nodes act as relays.
 const SINCE_VERSION: u16 = 6;
 
-/// How long the direct path must have failed before a relay is tried. Shorter interruptions end by themselves.
+/// How long the direct path must have failed before a relay is tried. Shorter interruptions need no relay.
 pub(super) const RELAY_AFTER: Duration = Duration::from_secs(1);
 
-/// Connections that one node relays at a time; a link takes two. At the limit: further ones are closed.
+/// Maximum connections that one node relays at a time; a link needs two. Further connections are closed.
 const RELAYED_MAX: usize = 128;
 
-/// Between two probes of the direct path.
+/// The interval between probes of the direct path.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Probes in a row that must succeed, so that a flapping path does not keep replacing a working link.
 const PROBES: u32 = 3;
 
-/// A node's part in relaying.
+/// The state of the connections that this node relays.
 pub(super) struct Relays {
     slots: Arc<Semaphore>,
     /// Relayed connections that wait for their target to call back, each holding a slot.
@@ -61,7 +61,7 @@ impl Default for Relays {
 }
 
 impl Relays {
-    /// A target has dialed the second hop. One that is late is closed.
+    /// Accepts the second hop that a target has dialed. A late one is closed.
     pub(super) fn called_back(&self, token: u64, stream: BoxedStream) {
         if let Some(waiting) = lock(&self.waiting).remove(&token) {
             let _ = waiting.send(stream);
@@ -114,7 +114,7 @@ pub(super) async fn dial_through(
     let request = Purpose::Relay { to: peer.id, linked_ms: linked_for.as_millis() as u64 };
     let hop = dial(hub, &relay.addr(), Some(relay.id), request).await?;
     // The second hop is probably as slow as the first, and has yet to connect.
-    introduce(hub, hop.stream, &peer.addr(), Some(peer.id), purpose, hop.round_trip * 2).await
+    handshake_as_dialer(hub, hop.stream, &peer.addr(), Some(peer.id), purpose, hop.round_trip * 2).await
 }
 
 /// Cuts a relayed link once the direct path works again, so that it is redialed directly. Ends with the link.
@@ -160,12 +160,12 @@ async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
         return timeout(DIAL_MAX, for_peers(hub.net.dial(&target.peer.addr()))).await.ok()?.ok();
     }
 
-    let (token, (tell, called)) = (hub.random.next_u64(), oneshot::channel());
-    let patience = DIAL_MAX + target.timing().round_trip() * HANDSHAKE_ROUND_TRIPS;
-    lock(&hub.relays.waiting).insert(token, tell);
-    // If the link has just died, nobody calls.
+    let (token, (sender, called)) = (hub.random.next_u64(), oneshot::channel());
+    let wait_max = DIAL_MAX + target.timing().round_trip() * HANDSHAKE_ROUND_TRIPS;
+    lock(&hub.relays.waiting).insert(token, sender);
+    // If the link has just failed, the wait below times out.
     let _ = target.send(Path::Direct, &Kind::CallBack { token }, &[]);
-    let stream = timeout(patience, called).await;
+    let stream = timeout(wait_max, called).await;
     lock(&hub.relays.waiting).remove(&token);
     stream.ok()?.ok()
 }
@@ -178,7 +178,7 @@ pub(super) fn call_back(hub: &Arc<Hub>, link: &Link, token: u64) {
         // If this fails, the node that asked for the relay times out and tries again.
         if let Ok(Dialed { stream, .. }) = dial(&hub, &addr, Some(relay), Purpose::CallBack { token }).await {
             let from = addr.parse().unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
-            answer_stranger(hub, slot, stream, from).await;
+            handle_incoming(hub, slot, stream, from).await;
         }
     });
 }

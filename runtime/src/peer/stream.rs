@@ -1,7 +1,7 @@
 //! The byte stream that is handed to ractor_cluster, with a kill switch inside.
 //!
-//! Stopping a session leaves its writer task stuck in a write to a frozen peer, with socket and backlog;
-//! only an error from the stream itself ends it. So both halves fail at once when the switch is thrown.
+//! Stopping a session leaves its writer task blocked in a write to a frozen peer, holding the socket and the backlog. Only an error from
+//! the stream itself ends that write, so the kill switch makes both halves fail immediately.
 
 use crate::net::BoxedStream;
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
@@ -11,13 +11,13 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// Read buffer of a session, which itself asks for a frame's length and body in small pieces.
+/// Size of a session's read buffer. The session itself reads a frame's length and body in small pieces.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// A stream for one session.
 pub(super) struct LinkStream {
     pub(super) stream: BoxedStream,
-    /// The link's label, by which session events are told apart.
+    /// The link's label, which identifies it in session events.
     pub(super) label: String,
     pub(super) kill: CancellationToken,
 }
@@ -41,7 +41,7 @@ struct Killable<H> {
 }
 
 impl<H> Killable<H> {
-    /// Fails when killed, and otherwise sees to it that the task wakes up when it is.
+    /// Fails if the stream has been killed. Otherwise registers the task to be woken when it is.
     fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         match self.killed.as_mut().poll(context) {
             Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),

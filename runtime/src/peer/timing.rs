@@ -12,7 +12,7 @@ use trandb_cluster::round_trip::RoundTrip;
 /// The protocol version from which nodes exchange [`Stamp`]s.
 pub(super) const SINCE_VERSION: u16 = 6;
 
-/// What one end of a link says about time.
+/// The timing information that one end of a link sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stamp {
     /// Microseconds since the sender's end of the link was created.
@@ -33,7 +33,7 @@ pub(super) struct Timing {
 struct Received {
     stamp: Stamp,
     at: Instant,
-    /// The longest that it can have been under way.
+    /// An upper bound on its transit time.
     delay_max: Duration,
 }
 
@@ -49,7 +49,7 @@ impl Timing {
         Stamp { sent_us: self.age().as_micros() as u64, echo_us: self.last.as_ref().map(echo), clock_ms }
     }
 
-    /// Takes the peer's stamp.
+    /// Records the peer's stamp.
     pub(super) fn receive(&mut self, stamp: Stamp) {
         let sample = stamp.echo_us.map(|echo| self.age().saturating_sub(Duration::from_micros(echo)));
         if let Some(sample) = sample {
@@ -69,7 +69,7 @@ impl Timing {
         self.round_trip.bound()
     }
 
-    /// What the peer's clock reads now; none before its first stamp.
+    /// The peer's current clock reading; none before its first stamp.
     pub(super) fn clock(&self) -> Option<Reading> {
         /// The clock, the age and the delay are each rounded down to a millisecond.
         const ROUNDING_MS: u64 = 3;

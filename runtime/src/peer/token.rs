@@ -1,4 +1,4 @@
-//! The token of an invitation: what a node shows that wants to become a member.
+//! The invitation token that a node presents to join a cluster.
 
 use crate::random::Random;
 use serde::{Deserialize, Serialize};
@@ -6,21 +6,21 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 use trandb_cluster::system::TokenDigest;
 
-/// Random bytes of a token: nobody guesses one.
+/// Random bytes in a token, enough to make it unguessable.
 const BYTES: usize = 16;
 
-/// A token. Neither logs nor the system group's state show it.
+/// An invitation token. It appears neither in logs nor in the system group's state.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Token(String);
 
 impl Token {
-    /// What a person was given.
+    /// Wraps a token that an operator has supplied.
     pub fn new(token: impl Into<String>) -> Self {
         Self(token.into())
     }
 
-    /// A new one.
+    /// Generates a new token.
     pub fn random(random: &Random) -> Self {
         let mut bytes = [0; BYTES];
         random.fill(&mut bytes);
@@ -32,7 +32,7 @@ impl Token {
         &self.0
     }
 
-    /// By which it is known again.
+    /// The digest by which the cluster recognizes the token.
     pub fn digest(&self) -> TokenDigest {
         TokenDigest(Sha256::digest(self.0.as_bytes()).into())
     }

@@ -6,12 +6,12 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_go_both_ways_to_oneself_and_nowhere() {
+async fn calls_to_remote_local_and_unknown_targets() {
     let (a, b) = pair().await;
     for (from, to) in [(&a, &b), (&b, &a), (&a, &a)] {
         let sent = pattern(100);
         assert_eq!(from.call(to, Request::Echo(sent.clone())).await, Ok(Response::Bytes(sent)));
-        let unknown = from.hub.call::<Message, Response>(to.id, "nobody", PATIENCE, 0, |reply| {
+        let unknown = from.hub.call::<Message, Response>(to.id, "nobody", TIMEOUT, 0, |reply| {
             Message::Do(Request::Drop, reply)
         });
         assert_eq!(unknown.await, Err(RpcError::Unreachable));
@@ -19,7 +19,7 @@ async fn calls_go_both_ways_to_oneself_and_nowhere() {
         let late = from.call_within(to, Duration::from_millis(50), Request::Hold).await;
         assert_eq!(late, Err(RpcError::Timeout));
     }
-    let nobody = a.hub.call::<Message, Response>(NodeId(u64::MAX), "worker", PATIENCE, 0, |reply| {
+    let nobody = a.hub.call::<Message, Response>(NodeId(u64::MAX), "worker", TIMEOUT, 0, |reply| {
         Message::Do(Request::Drop, reply)
     });
     assert_eq!(nobody.await, Err(RpcError::Unreachable));
@@ -28,8 +28,8 @@ async fn calls_go_both_ways_to_oneself_and_nowhere() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_of_this_and_an_earlier_release_understand_each_other() {
-    // Either one may be the one that dials.
+async fn interoperates_with_earlier_release() {
+    // Each version takes a turn as the dialer.
     for versions in [[VERSION, 5], [5, VERSION]] {
         let [a, b] = fresh_ids();
         let setup = |version| Setup { version, ..Setup::default() };
@@ -42,7 +42,7 @@ async fn nodes_of_this_and_an_earlier_release_understand_each_other() {
             assert_eq!(from.call(to, Request::Echo(sent.clone())).await, Ok(Response::Bytes(sent)));
         }
 
-        // Until the upgrade is finalized.
+        // They interoperate only until the upgrade is finalized.
         let (new, old) = if versions[0] == VERSION { (&a, &b) } else { (&b, &a) };
         let version = trandb_cluster::version::ClusterVersion::V2;
         assert!(!new.hub.all_support(version));
@@ -114,7 +114,7 @@ async fn requests_of_one_caller_arrive_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_budget_refuses_at_once_and_empties_again() {
+async fn exhausted_budget_rejects_immediately_and_recovers() {
     let (net, [a, b]) = (MemNet::default(), fresh_ids());
     let a = start(a, Setup { calls: 4, bytes: 1 << 20, ..on(&net, "a") }).await;
     let b = start(b, on(&net, "b")).await;
@@ -145,7 +145,7 @@ async fn a_full_budget_refuses_at_once_and_empties_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_message_given_up_half_way_frees_its_place() {
+async fn abandoned_large_message_frees_its_memory() {
     abandon_large_messages(Transport::Auto).await;
     abandon_large_messages(Transport::Ractor).await;
 }
@@ -158,7 +158,7 @@ async fn abandon_large_messages(transport: Transport) {
         let deadline = Duration::from_millis(deadline_ms);
         let _ = a.call_within(&b, deadline, Request::Length(body.clone())).await;
     }
-    // Left-overs of a few of those would fill the place there is, for 10 s.
+    // A few leaked transfers would fill the reassembly memory for 10 s.
     let soon = Duration::from_secs(5);
     let answer = a.call_within(&b, soon, Request::Length(body.clone())).await;
     assert_eq!(answer, Ok(Response::Number(body.len() as u64)));
@@ -167,7 +167,7 @@ async fn abandon_large_messages(transport: Transport) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_actor_that_is_about_to_appear_is_waited_for() {
+async fn call_waits_for_actor_registration() {
     let (a, b) = pair().await;
     b.hub.unregister("worker");
     let appears = async {
@@ -176,7 +176,7 @@ async fn an_actor_that_is_about_to_appear_is_waited_for() {
     };
     let (answer, ()) = tokio::join!(a.call(&b, Request::Echo(vec![5])), appears);
     assert_eq!(answer, Ok(Response::Bytes(vec![5])));
-    // One that has stopped but is still registered is the same case.
+    // An actor that has stopped but is still registered is treated as missing.
     b.worker.stop_and_wait(None, None).await.expect("stops");
     assert_eq!(a.call(&b, Request::Echo(vec![5])).await, Err(RpcError::Unreachable));
     a.stop().await;
@@ -184,16 +184,16 @@ async fn an_actor_that_is_about_to_appear_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_other_side_cannot_read_is_answered_as_such() {
+async fn undecodable_request_returns_decode_error() {
     #[derive(Debug)]
-    #[expect(dead_code, reason = "nobody here can take one")]
+    #[expect(dead_code, reason = "no actor in this test receives these messages")]
     enum Newer {
         Do(String, Reply<Response>),
         Undo(u8, Reply<Response>),
     }
     wire_message! { Newer { call Do(String); call Undo(u8); } }
     let (a, b) = pair().await;
-    let call = |make: fn(Reply<Response>) -> Newer| a.hub.call(b.id, "worker", PATIENCE, 0, make);
+    let call = |make: fn(Reply<Response>) -> Newer| a.hub.call(b.id, "worker", TIMEOUT, 0, make);
     assert_eq!(call(|reply| Newer::Do("what?".into(), reply)).await, Err(RpcError::Decode));
     assert_eq!(call(|reply| Newer::Undo(1, reply)).await, Err(RpcError::Decode));
     assert_eq!(a.call(&b, Request::Echo(vec![5])).await, Ok(Response::Bytes(vec![5])));
@@ -201,7 +201,7 @@ async fn what_the_other_side_cannot_read_is_answered_as_such() {
     b.stop().await;
 }
 
-/// Not a test of anything but speed; run by name for the figures in the module's documentation.
+/// A benchmark. Run it by name to obtain the figures in the module's documentation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long/components: measures"]
 async fn small_calls_beside_large_ones() {

@@ -63,7 +63,7 @@ async fn both_ends_of_a_link_notice_an_exit_and_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn resets_refusals_on_one_path_and_silence_are_no_exits() {
+async fn resets_single_path_refusals_and_silence_are_not_exits() {
     let (firewall, [a, b, c]) = triangle().await;
     let reports = [&a, &b, &c].map(|node| node.hub.exit_changes());
     for refuses in [false, true] {

@@ -1,4 +1,4 @@
-//! Links: how they come, go, and come back.
+//! Establishing, losing and re-establishing links.
 
 use super::*;
 use bytes::Bytes;
@@ -15,7 +15,7 @@ async fn memory_pair() -> (MemNet, TestNode, TestNode) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_stops_is_down_and_back_after_its_restart() {
+async fn stopped_node_is_down_until_restarted() {
     let [a, b, c] = fresh_ids();
     let nodes = [start(a, Setup::default()).await, start(b, Setup::default()).await];
     let third = start(c, Setup::default()).await;
@@ -24,7 +24,7 @@ async fn a_node_that_stops_is_down_and_back_after_its_restart() {
     for (from, to) in [(a, b), (b, a), (a, &third), (&third, a), (b, &third), (&third, b)] {
         from.sees(to, PeerState::is_up).await;
     }
-    // The middle one: it dials one of the others and is dialed by the other.
+    // Restart the middle node, which dials one of the others and is dialed by the other.
     for _ in 0..3 {
         let addr = b.addr.clone();
         b.stop().await;
@@ -50,7 +50,7 @@ async fn a_node_that_stops_is_down_and_back_after_its_restart() {
 #[tokio::test(start_paused = true)]
 async fn a_frozen_peer_is_suspected_after_its_missed_heartbeats() {
     let (net, a, b) = memory_pair().await;
-    // Idle links live on.
+    // Idle links stay up.
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert!(a.hub.states().borrow()[&b.id].is_up());
 
@@ -84,7 +84,7 @@ async fn a_frozen_peer_is_suspected_after_its_missed_heartbeats() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_sent_to_a_frozen_peer_does_not_pile_up() {
+async fn backlog_for_frozen_peer_is_bounded() {
     let net = MemNet::default();
     let [a, b] = fresh_ids();
     let a = start(a, Setup { missed: 1000, calls: 100, ..on(&net, "a") }).await;
@@ -116,7 +116,7 @@ async fn a_redial_replaces_a_link_that_the_acceptor_still_holds() {
         introduce(&[&a, &b]);
         a.sees(&b, PeerState::is_up).await;
         assert_eq!(a.call(&b, Request::Echo(vec![1])).await, Ok(Response::Bytes(vec![1])), "round {round}");
-        // Its streams freeze with it, so that the acceptor hears nothing of its end.
+        // Freeze its streams, so that the acceptor does not notice the shutdown.
         net.freeze();
         a.stop().await;
         assert!(b.hub.states().borrow()[&a.id].is_up(), "the acceptor knows nothing yet");
@@ -126,7 +126,7 @@ async fn a_redial_replaces_a_link_that_the_acceptor_still_holds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn gossip_is_heard_when_it_changes_and_again_on_a_new_link() {
+async fn gossip_is_sent_on_change_and_on_new_link() {
     let (_, a, b) = memory_pair().await;
     a.hub.gossip().send_replace(Bytes::from_static(b"leads p1"));
     let mut heard = b.hub.heard();
@@ -134,7 +134,7 @@ async fn gossip_is_heard_when_it_changes_and_again_on_a_new_link() {
     a.hub.gossip().send_replace(Bytes::from_static(b"leads p2"));
     heard.wait_for(|heard| heard.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
 
-    // Leaves and comes back: what was heard is forgotten in between.
+    // Removing a peer discards its gossip, which is sent again when the peer is added back.
     b.hub.set_peers(BTreeMap::new());
     assert!(b.hub.heard().borrow().is_empty() && b.hub.states().borrow().is_empty());
     a.sees(&b, |state| !state.is_up()).await;
@@ -174,7 +174,7 @@ async fn a_node_gets_its_id_while_it_runs() {
     let b = TestNode { id: b, hub, addr: "b".into(), worker };
     introduce(&[&a, &b]);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(!a.hub.states().borrow()[&b.id].is_up(), "nobody is b yet");
+    assert!(!a.hub.states().borrow()[&b.id].is_up(), "b has no ID yet");
     b.hub.identify(b.id).await.expect("has none yet");
     b.hub.identify(b.id).await.expect("has this one");
     assert!(b.hub.identify(a.id).await.is_err(), "has another one");
@@ -199,13 +199,13 @@ async fn redials_back_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_counts_on_the_shortest_lease_that_anybody_promises() {
+async fn shortest_lease_is_minimum_over_all_peers() {
     let net = MemNet::default();
     let [a, b] = fresh_ids();
     let (short, long) = (Duration::from_millis(400), Duration::from_millis(1_500));
     let promises = |addr, lease: Duration| Setup { lease_ms: lease.as_millis() as u64, ..on(&net, addr) };
     let a = start(a, promises("a", long)).await;
-    assert_eq!(a.hub.shortest_lease(), long, "nobody else is known");
+    assert_eq!(a.hub.shortest_lease(), long, "no peer is known");
     let before = start(b, promises("b", short)).await;
     introduce(&[&a, &before]);
     a.sees(&before, PeerState::is_up).await;
@@ -213,7 +213,7 @@ async fn a_leader_counts_on_the_shortest_lease_that_anybody_promises() {
     assert_eq!((a.hub.shortest_lease(), before.hub.shortest_lease()), (short, short));
     before.stop().await;
     a.sees(&before, |state| !state.is_up()).await;
-    assert_eq!(a.hub.shortest_lease(), short, "it may be back as it was");
+    assert_eq!(a.hub.shortest_lease(), short, "the peer may return with the same setting");
 
     let after = start(b, promises("b", long)).await;
     introduce(&[&a, &after]);
@@ -224,7 +224,7 @@ async fn a_leader_counts_on_the_shortest_lease_that_anybody_promises() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_links_to_an_older_copy_of_a_directory() {
+async fn older_copy_of_data_directory_is_refused() {
     let net = MemNet::default();
     let [a, b] = fresh_ids();
     let log = |batch| {
@@ -247,16 +247,16 @@ async fn nobody_links_to_an_older_copy_of_a_directory() {
 
         let less = log(9);
         let older = start(comes_back, with("back", less.clone())).await;
-        // What it writes from now on is something else.
+        // Batches written from now on do not replace the lost ones.
         less.reaches(50);
         introduce(&[&other, &older]);
         let mut reverted = older.hub.reverted();
-        let noticed = tokio::time::timeout(PATIENCE, reverted.wait_for(Option::is_some)).await;
+        let noticed = tokio::time::timeout(TIMEOUT, reverted.wait_for(Option::is_some)).await;
         let noticed = *noticed.expect("hears of it").expect("the hub runs");
         assert_eq!(noticed, Some(Reverted { peer: stays, known: 10, has: 9 }));
         tokio::time::sleep(Duration::from_secs(5)).await;
-        assert!(!other.hub.states().borrow()[&comes_back].is_up(), "it has forgotten a batch");
-        assert_eq!(*other.hub.reverted().borrow(), None, "who has all of its log is told nothing");
+        assert!(!other.hub.states().borrow()[&comes_back].is_up(), "it has lost a batch");
+        assert_eq!(*other.hub.reverted().borrow(), None, "a node with a complete log is not reverted");
         older.stop().await;
 
         let same = start(comes_back, with("back", log(10))).await;

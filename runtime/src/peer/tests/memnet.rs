@@ -1,4 +1,4 @@
-//! A network in memory, which freezes on demand: streams stay open, and nothing moves on them any more.
+//! An in-memory network that can be frozen: its streams stay open but deliver nothing.
 
 use super::*;
 use crate::net::BoxedStream;
@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::mpsc;
 
-/// What one direction holds, like a socket's buffers.
+/// The capacity of each direction, like a socket's buffers.
 const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Default)]
@@ -28,12 +28,12 @@ impl MemNet {
         Self { listeners: self.listeners.clone(), ..Self::default() }
     }
 
-    /// Freezes all streams there are, and those dialed before [`MemNet::thaw`].
+    /// Freezes all existing streams, and those dialed before [`MemNet::thaw`].
     pub(super) fn freeze(&self) {
         self.frozen.lock().expect("no test panics in here").store(true, Ordering::Relaxed);
     }
 
-    /// Streams dialed from now on work; frozen ones stay so.
+    /// Lets new streams work again; frozen ones stay frozen.
     pub(super) fn thaw(&self) {
         *self.frozen.lock().expect("no test panics in here") = Arc::default();
     }
@@ -107,7 +107,7 @@ impl AsyncWrite for Freezing {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match Pin::new(&mut self.stream).poll_write(context, bytes) {
-            // That the other end is gone does not come through either.
+            // A frozen stream does not report that the other end has closed either.
             Poll::Ready(Err(_)) if self.frozen.load(Ordering::Relaxed) => Poll::Pending,
             written => written,
         }

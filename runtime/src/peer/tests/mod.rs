@@ -25,8 +25,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId};
 
-/// Long enough for anything that must happen, on a machine however busy.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout for expected events, long enough for a heavily loaded machine.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Serialize, Deserialize)]
 enum Request {
@@ -52,7 +52,7 @@ enum Message {
 trandb_cluster::messages!(Request, Response);
 wire_message! { Message { call Do(Request); } }
 
-/// Does what requests say. Counts those held, and checks that ordered ones come in order.
+/// Executes test requests. It keeps held requests unanswered, and checks the sequence of ordered ones.
 struct Worker;
 
 #[derive(Default)]
@@ -100,7 +100,7 @@ struct TestNode {
     worker: ActorRef<Message>,
 }
 
-/// What a test may want different.
+/// The settings that a test can override.
 struct Setup {
     net: Arc<dyn Net>,
     missed: u32,
@@ -119,7 +119,7 @@ impl Default for Setup {
     fn default() -> Self {
         Self {
             net: Arc::new(RealNet),
-            // On a real network time is real too, and a busy machine is no dead peer.
+            // Tests on a real network use real time, so a busy machine must not be mistaken for a dead peer.
             missed: 100,
             lease_ms: 600,
             version: VERSION,
@@ -134,12 +134,12 @@ impl Default for Setup {
     }
 }
 
-/// A node on a network in memory, where only what the test does takes time.
+/// The settings for a node on an in-memory network, where time is simulated.
 fn on(net: &MemNet, addr: &str) -> Setup {
     Setup { net: Arc::new(net.clone()), addr: addr.into(), missed: 3, ..Setup::default() }
 }
 
-/// Node ids are taken from here, so that tests in one process never meet.
+/// Allocates node IDs that are unique among all tests in the process.
 fn fresh_ids<const N: usize>() -> [NodeId; N] {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let first = NEXT.fetch_add(N as u64, Ordering::Relaxed);
@@ -165,7 +165,7 @@ fn discovered(hub_of: NodeId) -> AskHandler {
     })
 }
 
-/// Listens, also where something else has only just stopped to.
+/// Binds a listener, retrying while a previous listener releases the address.
 async fn listener(net: &dyn Net, addr: &str) -> Box<dyn Listener> {
     for _ in 0..100 {
         if let Ok(listener) = net.bind(addr).await {
@@ -212,7 +212,7 @@ async fn start(id: NodeId, setup: Setup) -> TestNode {
     TestNode { id, hub, addr, worker }
 }
 
-/// Tells all nodes of all.
+/// Makes all nodes peers of each other.
 fn introduce(nodes: &[&TestNode]) {
     let peers: BTreeMap<_, _> = nodes.iter().map(|node| (node.id, node.addr.clone())).collect();
     for node in nodes {
@@ -239,12 +239,12 @@ impl TestNode {
     async fn sees(&self, other: &TestNode, wanted: impl Fn(PeerState) -> bool) {
         let mut states = self.hub.states();
         let seen = states.wait_for(|states| states.get(&other.id).is_some_and(|state| wanted(*state)));
-        let timely = tokio::time::timeout(PATIENCE, seen).await.map(drop);
+        let timely = tokio::time::timeout(TIMEOUT, seen).await.map(drop);
         assert!(timely.is_ok(), "{} sees {:?} in {:?}", self.id, other.id, self.hub.states().borrow());
     }
 
     async fn call(&self, other: &TestNode, request: Request) -> Result<Response, RpcError> {
-        self.call_within(other, PATIENCE, request).await
+        self.call_within(other, TIMEOUT, request).await
     }
 
     async fn call_within(

@@ -1,4 +1,4 @@
-//! Connections that lead nowhere.
+//! Refused and malformed connections.
 
 use super::super::handshake::{
     Greeting, HandshakeError, Hello, Identity, Purpose, Refusal, VERSION, dial, greet,
@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 
-/// Keeps what is logged at warn and above.
+/// Captures log events at level warn and above.
 #[derive(Clone, Default)]
 struct Logged(Arc<Mutex<Vec<String>>>);
 
@@ -62,7 +62,7 @@ async fn a_wrong_secret_is_refused_and_logged_once_on_each_side() {
     let refusal = HandshakeError::RefusedByPeer(Refusal::WrongSecret);
     assert!(matches!(asked, Err(PeerError::Handshake { reason, .. }) if reason == refusal));
 
-    // Set right, then wrong again: that is news.
+    // A failure after a success is logged again.
     a.stop().await;
     let a = start(a.id, on(&net, "a")).await;
     introduce(&[&a, &b]);
@@ -88,14 +88,14 @@ async fn members_of_other_clusters_and_wrong_nodes_are_refused() {
     assert_eq!(logged.with("member of another cluster").len(), 2, "{:?}", logged.with(""));
     a.stop().await;
 
-    // The address of b, but c is meant.
+    // Dial b's address while expecting c.
     let a = start(a.id, on(&net, "a")).await;
     a.hub.set_peers(BTreeMap::from([(c, "b".to_owned())]));
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(logged.with("another node lives at this address").len(), 2, "{:?}", logged.with(""));
     a.stop().await;
 
-    // One that b does not know.
+    // A dialer that its acceptor does not know as a member.
     let z = start(fresh_ids::<1>()[0], on(&net, "z")).await;
     b.hub.set_peers(BTreeMap::from([(z.id, "z".to_owned())]));
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -106,12 +106,12 @@ async fn members_of_other_clusters_and_wrong_nodes_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_another_data_directory_than_that_member_is_refused() {
+async fn node_with_different_data_directory_is_refused() {
     let (logged, _guard) = Logged::start();
     let net = MemNet::default();
     let [a, b] = fresh_ids();
     let (a, b) = (start(a, on(&net, "a")).await, start(b, on(&net, "b")).await);
-    // Each data directory has its node's number in these tests, until somebody knows better.
+    // In these tests a node's instance ID equals its node ID, so 77 is a mismatch.
     b.hub.set_instances(BTreeMap::from([(a.id, InstanceId(77))]));
     introduce(&[&a, &b]);
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -126,26 +126,26 @@ async fn who_has_another_data_directory_than_that_member_is_refused() {
     a.hub.set_instances(BTreeMap::from([(b.id, InstanceId(77))]));
     introduce(&[&a, &b]);
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(logged.with("has another data directory").len(), 3, "who is dialed: {:?}", logged.with(""));
+    assert_eq!(logged.with("has another data directory").len(), 3, "the acceptor: {:?}", logged.with(""));
     assert_eq!(a.hub.states().borrow().get(&b.id), Some(&PeerState::Down));
     a.stop().await;
     b.stop().await;
 }
 
-/// Sends `bytes`, then waits until the other side hangs up.
-async fn say(addr: &str, bytes: &[u8], hang_up: bool) {
+/// Sends `bytes`, then waits until the other side closes the connection.
+async fn send_raw(addr: &str, bytes: &[u8], hang_up: bool) {
     let mut stream = TcpStream::connect(addr).await.expect("listens");
-    // The other side may hang up before everything is written.
+    // The other side may close before everything is written.
     let _ = stream.write_all(bytes).await;
     if hang_up {
         let _ = stream.shutdown().await;
     }
     let mut rest = Vec::new();
-    let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("hangs up");
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.expect("hangs up");
 }
 
 #[tokio::test]
-async fn garbage_ends_its_own_connection_with_a_logged_reason() {
+async fn garbage_closes_only_its_connection_and_is_logged() {
     let (logged, _guard) = Logged::start();
     let [a, b] = fresh_ids();
     let (a, b) = (start(a, Setup::default()).await, start(b, Setup::default()).await);
@@ -160,8 +160,8 @@ async fn garbage_ends_its_own_connection_with_a_logged_reason() {
         ([claim(3), vec![0xc1; 3]].concat(), false, "malformed"),
     ];
     for (bytes, hang_up, reason) in cases {
-        say(&b.addr, &bytes, hang_up).await;
-        say(&b.addr, &bytes, hang_up).await;
+        send_raw(&b.addr, &bytes, hang_up).await;
+        send_raw(&b.addr, &bytes, hang_up).await;
         let lines = logged.with(reason);
         assert_eq!(lines.len(), 1, "for {reason}: {:?}", logged.with(""));
         assert_eq!(a.call(&b, Request::Echo(vec![1])).await, Ok(Response::Bytes(vec![1])));
@@ -171,7 +171,7 @@ async fn garbage_ends_its_own_connection_with_a_logged_reason() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_senders_hold_their_slot_for_a_while_only() {
+async fn slow_handshakes_time_out() {
     let (logged, _guard) = Logged::start();
     let net = MemNet::default();
     let [a, b] = fresh_ids();
@@ -196,7 +196,7 @@ async fn slow_senders_hold_their_slot_for_a_while_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bulk_lane_that_breaks_the_rules_is_closed_and_replaced() {
+async fn bulk_lane_is_replaced_after_protocol_violation() {
     let (logged, _guard) = Logged::start();
     let net = MemNet::default();
     let [a, b] = fresh_ids();
@@ -219,7 +219,7 @@ async fn a_bulk_lane_that_breaks_the_rules_is_closed_and_replaced() {
         dial(&mut stream, b"secret", &hello).await.expect("knows the secret");
         stream.write_all(frame).await.expect("is read");
         let mut rest = Vec::new();
-        let closed = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
+        let closed = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
         assert!(closed.is_ok(), "{reason}: the lane is still open");
         assert_eq!(logged.with(reason).len(), 1, "{reason}: {:?}", logged.with(""));
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -246,7 +246,7 @@ fn identity(node: u64) -> Identity {
 }
 
 #[tokio::test]
-async fn a_peer_with_tls_is_named_as_such() {
+async fn tls_mismatch_is_reported() {
     let (mut near, mut far) = duplex(4096);
     near.write_all(b"\x16\x03\x01\x02\x00\x01").await.expect("is buffered");
     let error = greet(&mut far).await.err().expect("is refused");
@@ -254,7 +254,7 @@ async fn a_peer_with_tls_is_named_as_such() {
 }
 
 #[tokio::test]
-async fn a_node_that_learns_its_id_during_a_handshake_is_not_taken_for_another() {
+async fn acceptor_without_id_is_reported_as_not_member() {
     let hello = Hello::new(Purpose::Ask, identity(1), Some(NodeId(2)), [1; 32]);
     let (mut near, mut far) = duplex(4096);
     let acceptor = async {
@@ -266,8 +266,8 @@ async fn a_node_that_learns_its_id_during_a_handshake_is_not_taken_for_another()
 }
 
 #[tokio::test]
-async fn a_proof_is_worth_nothing_elsewhere() {
-    // Records what a true dialer says to one acceptor, and says it to another one.
+async fn handshake_requires_matching_secrets() {
+    // A handshake succeeds if both sides have the same secret.
     let hello = Hello::new(Purpose::Ask, identity(1), None, [1; 32]);
     let (mut near, mut far) = duplex(4096);
     let dialer = async { dial(&mut near, b"secret", &hello).await };
@@ -278,7 +278,7 @@ async fn a_proof_is_worth_nothing_elsewhere() {
     let (dialed, accepted) = tokio::join!(dialer, acceptor);
     assert_eq!((dialed, accepted), (Ok(identity(2)), Ok(hello.clone())));
 
-    // The thief knows hello and proof of the first round, and relays the second acceptor's frames nowhere.
+    // An acceptor with a different secret rejects the dialer's proof.
     let (mut near, mut far) = duplex(4096);
     let (mut stolen, mut victim) = duplex(4096);
     let victim = async { dial(&mut victim, b"secret", &hello).await };
