@@ -1,4 +1,4 @@
-//! Why a data directory is refused.
+//! Errors from opening or using a data directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,12 +7,12 @@ use trandb_cluster::ClusterId;
 /// A data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// Another process has it.
+    /// Another process holds its lock.
     #[error("the data directory {} is in use{}", path.display(), process.map(|p| format!(" by process {p}")).unwrap_or_default())]
     InUse {
         /// The directory.
         path: PathBuf,
-        /// Who has it, if that could be read.
+        /// The holder's process ID, if it could be read.
         process: Option<u32>,
     },
     /// A later release wrote it.
@@ -20,9 +20,9 @@ pub enum DataDirError {
     NewerFormat {
         /// The directory.
         path: PathBuf,
-        /// What it says.
+        /// The directory's format.
         found: u32,
-        /// What this build reads.
+        /// The newest format that this build reads.
         known: u32,
     },
     /// An earlier release wrote it, and left it in a state that cannot be migrated.
@@ -30,15 +30,15 @@ pub enum DataDirError {
     NotMigrated {
         /// The directory.
         path: PathBuf,
-        /// Why not, and what to do.
+        /// The reason and the remedy.
         why: String,
     },
-    /// It has something else in it.
+    /// It contains unrelated files.
     #[error("{} is not a data directory and is not empty: it contains {found:?}", path.display())]
     Foreign {
         /// The directory.
         path: PathBuf,
-        /// One of the things in it.
+        /// The name of one of them.
         found: String,
     },
     /// It belongs to another cluster.
@@ -46,37 +46,37 @@ pub enum DataDirError {
     OtherCluster {
         /// The directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The cluster that it belongs to.
         found: ClusterId,
-        /// Whose it should be.
+        /// The expected cluster.
         expected: ClusterId,
     },
-    /// Its data cannot be rebuilt from other nodes, since it knows of none.
+    /// Its data cannot be rebuilt from other nodes, since it belongs to no cluster.
     #[error("the data directory {} belongs to no cluster yet, so there are no other nodes to rebuild it from", path.display())]
     NoCluster {
         /// The directory.
         path: PathBuf,
     },
-    /// A file in it is not what was written.
+    /// A file in it is corrupt.
     #[error("{} is corrupt: {what}", path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the damage.
         what: String,
     },
-    /// The operating system refused.
+    /// An I/O error.
     #[error("the data directory {} cannot be used: {error}", path.display())]
     Io {
         /// The directory.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
 impl DataDirError {
-    /// The exit code of a node that is refused its directory.
+    /// The exit code of a node that stops because of this error.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::InUse { .. } => 75,

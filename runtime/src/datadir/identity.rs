@@ -1,47 +1,47 @@
-//! Who a node is.
+//! A node's persistent identity.
 
 use super::{DataDirError, IDENTITY, read_control_file, replace};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
 
-/// What a node must remember of itself.
+/// The identity that a node keeps across restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
-    /// This directory, as opposed to one that was there before it.
+    /// Distinguishes this directory from any earlier one at the same path.
     pub instance: InstanceId,
-    /// The node's number in its cluster, once it has one.
+    /// The node's ID in its cluster, once it has one.
     pub node: Option<NodeId>,
     /// The cluster, once the node belongs to one.
     pub cluster: Option<ClusterId>,
-    /// The cluster that a node with nothing but this has to be taken in by, since the directory was a member's whose data
-    /// was [put aside](super::DataDir::put_aside): it must not found another one.
+    /// The cluster that the node must rejoin, because it was a member whose data was [put aside](super::DataDir::put_aside). It must not
+    /// found a new cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejoins: Option<ClusterId>,
-    /// The directory that this one was then, by which the cluster knows it again.
+    /// The instance ID from before the data was put aside, by which the cluster recognizes the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was: Option<InstanceId>,
-    /// The longest time for which the node may have promised leaders to vote for nobody else, in milliseconds: that of its
-    /// settings, or of earlier ones until it was stopped in order.
+    /// The longest time for which the node may have promised a leader not to vote for another candidate, in milliseconds. It comes from the
+    /// current settings, or from earlier ones until the next clean shutdown.
     #[serde(default)]
     pub lease_ms: u64,
 }
 
 impl Identity {
-    /// A directory that belongs to no node yet.
+    /// The identity of a directory that belongs to no node yet.
     pub fn fresh(instance: InstanceId) -> Self {
         Self { instance, node: None, cluster: None, rejoins: None, was: None, lease_ms: 0 }
     }
 
-    /// That of the same directory once log and checkpoints were put aside: a new one, under this number, that only the same
-    /// cluster may take in. None if it is of no cluster yet.
+    /// The identity after log and checkpoints were put aside: a new `instance` that may only rejoin the same cluster. Returns `None` if the
+    /// directory belongs to no cluster yet.
     pub fn put_aside(&self, instance: InstanceId) -> Option<Self> {
         match *self {
             Self { cluster: Some(cluster), instance: was, .. } => {
                 Some(Self { rejoins: Some(cluster), was: Some(was), ..Self::fresh(instance) })
             }
-            // Put aside before, and no member since, as far as it knows: it has promised nobody anything.
+            // Already put aside and, as far as it knows, not a member since, so it has made no promises.
             rejoins @ Self { rejoins: Some(_), .. } => Some(rejoins),
             _ => None,
         }

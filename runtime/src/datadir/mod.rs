@@ -1,9 +1,9 @@
-//! The data directory: what makes a node the same node after a restart.
+//! The data directory, which holds a node's identity and data across restarts.
 //!
 //! ```text
-//! LOCK        held by the process that uses the directory; holds its number, for people
-//! VERSION     the format of all that lies here; written last, so it says that the rest is complete
-//! IDENTITY    who the node is: replaced whole, never changed in place
+//! LOCK        locked by the process that uses the directory; holds its process ID, for diagnostics
+//! VERSION     the directory's format; written last, so it marks the rest as complete
+//! IDENTITY    the node's identity: replaced atomically, never changed in place
 //! COLD_TIER   its subdirectory of `storage.cold_dir`, if there is one ([`crate::runs::ColdTier`])
 //! METRIC_HISTORY  past values of the metrics, which nothing depends on ([`crate::monitoring`])
 //! wal/        the log
@@ -11,8 +11,7 @@
 //! damaged-N/  log and checkpoints that were put aside to be rebuilt from other nodes
 //! ```
 //!
-//! The directory is the owner's alone (0700). A directory with other things in it is refused rather than
-//! littered.
+//! Only the owner can access the directory (0700). A new directory that contains unrelated files is refused.
 
 mod error;
 mod identity;
@@ -41,19 +40,18 @@ const WAL: &str = "wal";
 const ENGINE: &str = "engine";
 const DAMAGED: &str = "damaged-";
 
-/// What file systems put into the root of a volume.
+/// The directory that file systems create in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// What `VERSION` begins with, before the number.
+/// The text before the number in `VERSION`.
 const VERSION_PREFIX: &str = "trandb ";
 
 const OWNER_ONLY: u32 = 0o700;
 
-/// Bytes of a control file at the most. They have less than a hundred; one that is longer is not ours, and
-/// is not read any further.
+/// Maximum size of a control file. Valid ones are far smaller, so a longer file is treated as corrupt and not read further.
 const CONTROL_FILE_BYTES_MAX: u64 = 4096;
 
-/// A data directory that this process holds. Dropping it lets others have it.
+/// A data directory that this process has locked. Dropping it releases the lock.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -63,21 +61,21 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens the directory at `path` or makes one, with an instance number from `random`.
+    /// Opens or creates the directory at `path`. A new one gets its instance ID from `random`.
     ///
     /// # Errors
     /// See [`DataDirError`].
     pub fn open(path: &Path, random: impl FnMut() -> u64) -> Result<Self, DataDirError> {
         let failed = |source| DataDirError::io(path, source);
         create_dir(path).map_err(failed)?;
-        // Looked at before anything is written, so that a directory that is refused stays as it was.
+        // Check before writing anything, so that a refused directory stays unchanged.
         let format = read_format(path)?;
         if format.is_none() {
-            refuse_strangers(path)?;
+            refuse_foreign_files(path)?;
         }
         let lock = acquire(path)?;
         restrict(path).map_err(failed)?;
-        // Read again: another process may have made it meanwhile.
+        // Read again: another process may have initialized the directory in the meantime.
         let identity = match read_format(path)? {
             Some(_) => Identity::read(path)?,
             None => create(path, random)?,
@@ -85,18 +83,17 @@ impl DataDir {
         Ok(Self { path: path.into(), identity, _lock: lock })
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Who the node is.
+    /// The node's identity.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Remembers who the node is. When it returns, that survives a power cut; when it fails, the old
-    /// identity or the new one does.
+    /// Stores the node's identity durably. After an error, the directory holds either the old identity or the new one.
     ///
     /// # Errors
     /// [`DataDirError::Io`].
@@ -106,13 +103,13 @@ impl DataDir {
         Ok(())
     }
 
-    /// Puts log and checkpoints aside, and makes this the directory of a new node that only the same cluster may take in;
-    /// says where they are. Under its old number it would have forgotten votes and entries that others count on.
+    /// Moves log and checkpoints aside and returns their new location. The directory becomes that of a new node, which may only rejoin the
+    /// same cluster: under its old ID it would have lost votes and entries that others rely on.
     ///
-    /// Cut off anywhere, it leaves a directory without a log, which no node starts on, or the new one.
+    /// An interruption leaves either a directory without a log, on which no node starts, or the new directory.
     ///
     /// # Errors
-    /// [`DataDirError::NoCluster`] when the directory is of no cluster yet, [`DataDirError::Io`].
+    /// [`DataDirError::NoCluster`] if the directory belongs to no cluster yet, [`DataDirError::Io`].
     pub fn put_aside(&mut self, random: u64) -> Result<PathBuf, DataDirError> {
         let Some(identity) = self.identity.put_aside(InstanceId(random)) else {
             return Err(DataDirError::NoCluster { path: self.path.clone() });
@@ -136,7 +133,7 @@ impl DataDir {
                 names.push(name);
             }
         }
-        // The log goes first: without it nobody takes the rest for whole.
+        // Move the log first: without it, the rest cannot be mistaken for a complete directory.
         names.sort_by_key(|name| name != WAL);
         create_dir(&aside)?;
         for name in names {
@@ -163,14 +160,14 @@ impl DataDir {
         }
     }
 
-    /// Where the log lies.
+    /// The directory of the write-ahead log.
     pub fn wal_dir(&self) -> PathBuf {
         self.path.join(WAL)
     }
 }
 
-/// Whether the data directory at `path` lies on a file system that takes no changes. Tried out with the lock file, which is made if
-/// it is missing: ext4, for one, does not say that it has become read-only after an error.
+/// Whether the data directory at `path` is on a read-only file system. This opens or creates the lock file for writing, because some file
+/// systems, such as ext4, do not report that they have become read-only after an error.
 pub fn is_read_only(path: &Path) -> bool {
     let tried = File::options().write(true).create(true).truncate(false).open(path.join(LOCK));
     tried.is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem)
@@ -181,7 +178,7 @@ pub(crate) fn lock_inode(path: &Path) -> io::Result<u64> {
     Ok(fs::metadata(path.join(LOCK))?.ino())
 }
 
-/// Makes what belongs into a new directory, the version last.
+/// Initializes a new directory, writing the version last.
 fn create(path: &Path, mut random: impl FnMut() -> u64) -> Result<Identity, DataDirError> {
     let failed = |source| DataDirError::io(path, source);
     for name in [WAL, ENGINE] {
@@ -216,7 +213,7 @@ fn write_format(path: &Path, version: ClusterVersion) -> Result<(), DataDirError
         .map_err(|source| DataDirError::io(path, source))
 }
 
-/// The format of what lies in the directory; none if nothing was completed there.
+/// The directory's format; none if its creation was never completed.
 fn read_format(path: &Path) -> Result<Option<u32>, DataDirError> {
     let Some(text) = read_control_file(path, VERSION)? else { return Ok(None) };
     let format = text.strip_prefix(VERSION_PREFIX).and_then(|number| number.trim_end().parse().ok());
@@ -230,8 +227,8 @@ fn read_format(path: &Path) -> Result<Option<u32>, DataDirError> {
     }
 }
 
-/// Refuses a directory without a version that has more in it than an interrupted creation leaves.
-fn refuse_strangers(path: &Path) -> Result<(), DataDirError> {
+/// Refuses a directory without a version if it contains more than an interrupted creation would leave.
+fn refuse_foreign_files(path: &Path) -> Result<(), DataDirError> {
     let failed = |source| DataDirError::io(path, source);
     for entry in fs::read_dir(path).map_err(failed)? {
         let entry = entry.map_err(failed)?;
@@ -250,7 +247,7 @@ fn refuse_strangers(path: &Path) -> Result<(), DataDirError> {
     Ok(())
 }
 
-/// Takes the lock, which goes with the file handle, so a process that died holds none.
+/// Takes the lock. It is tied to the file handle, so it is released when the process exits.
 fn acquire(path: &Path) -> Result<File, DataDirError> {
     let failed = |source| DataDirError::io(path, source);
     let lock = File::options()
@@ -264,7 +261,7 @@ fn acquire(path: &Path) -> Result<File, DataDirError> {
         Ok(()) => {}
         Err(Errno::WOULDBLOCK) => {
             let mut holder = String::new();
-            // The number is a help for people: without it the message only says less.
+            // The process ID only improves the error message, so a failed read is ignored.
             let _ = (&lock).take(CONTROL_FILE_BYTES_MAX).read_to_string(&mut holder);
             return Err(DataDirError::InUse { path: path.into(), process: holder.trim().parse().ok() });
         }
@@ -275,7 +272,7 @@ fn acquire(path: &Path) -> Result<File, DataDirError> {
     Ok(lock)
 }
 
-/// Makes a directory that only its owner may enter, and its parents as usual; one that is there stays.
+/// Creates a directory that only its owner can access, and its parents with default permissions. An existing one is left unchanged.
 fn create_dir(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -292,14 +289,14 @@ fn create_dir(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Takes away what others may do with the directory.
+/// Removes the group's and others' permissions from the directory.
 fn restrict(path: &Path) -> io::Result<()> {
     let mode = fs::metadata(path)?.permissions().mode();
     if mode & 0o077 == 0 {
         return Ok(());
     }
     match fs::set_permissions(path, Permissions::from_mode(OWNER_ONLY)) {
-        // The root of a mounted volume often belongs to someone else; whoever mounted it decided.
+        // The root of a mounted volume often belongs to another user, who has chosen its permissions.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             tracing::warn!(path = %path.display(), "the data directory is accessible to other users");
             Ok(())
@@ -325,7 +322,7 @@ pub(crate) fn read_control_file(path: &Path, name: &str) -> Result<Option<String
     String::from_utf8(bytes).map(Some).map_err(|_| DataDirError::corrupt(path.join(name), "it is not text"))
 }
 
-/// Writes a small file so that a crash leaves the old one or the new one, and a power cut after it the new.
+/// Replaces a small file atomically. The new contents are durable on return.
 pub(crate) fn replace(path: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     let temporary = path.join(temporary_name(name));
     let mut file = File::create(&temporary)?;

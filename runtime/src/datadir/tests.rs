@@ -12,7 +12,7 @@ fn fresh() -> (tempfile::TempDir, PathBuf) {
 }
 
 #[test]
-fn an_identity_is_there_after_a_restart() {
+fn identity_survives_restart() {
     let (_parent, path) = fresh();
     let mut dir = open(&path).expect("makes one");
     let new = Identity::fresh(InstanceId(0x1234));
@@ -27,7 +27,7 @@ fn an_identity_is_there_after_a_restart() {
 }
 
 #[test]
-fn only_one_may_have_it_at_a_time() {
+fn directory_lock_is_exclusive() {
     let (_parent, path) = fresh();
     let held = open(&path).expect("makes one");
     let error = open(&path).expect_err("in use");
@@ -118,7 +118,7 @@ fn an_interrupted_creation_is_completed() {
 }
 
 #[test]
-fn other_peoples_directories_are_left_alone() {
+fn foreign_directory_is_refused_and_unchanged() {
     let parent = tempfile::tempdir().expect("a directory");
     fs::write(parent.path().join("letter.txt"), "dear").expect("writes");
     let error = open(parent.path()).expect_err("not ours");
@@ -126,7 +126,7 @@ fn other_peoples_directories_are_left_alone() {
     assert!(error.to_string().ends_with("it contains \"letter.txt\""), "{error}");
     assert!(!parent.path().join(LOCK).exists());
 
-    // Data without a version is not taken for an interrupted creation.
+    // Data without a version is not mistaken for an interrupted creation.
     let (_parent, path) = fresh();
     drop(open(&path).expect("makes one"));
     fs::remove_file(path.join(VERSION)).expect("removes");
@@ -135,7 +135,7 @@ fn other_peoples_directories_are_left_alone() {
 }
 
 #[test]
-fn a_directory_that_others_could_read_is_closed_to_them() {
+fn permissions_are_restricted_to_owner() {
     let parent = tempfile::tempdir().expect("a directory");
     fs::set_permissions(parent.path(), Permissions::from_mode(0o755)).expect("opens it");
     open(parent.path()).expect("takes it");
@@ -143,7 +143,7 @@ fn a_directory_that_others_could_read_is_closed_to_them() {
 }
 
 #[test]
-fn what_cannot_be_written_says_so() {
+fn unwritable_path_returns_io_exit_code() {
     let parent = tempfile::tempdir().expect("a directory");
     let file = parent.path().join("file");
     fs::write(&file, "no directory").expect("writes");
@@ -154,7 +154,7 @@ fn what_cannot_be_written_says_so() {
 }
 
 #[test]
-fn what_is_put_aside_is_kept_and_the_directory_is_a_new_node_of_the_same_cluster() {
+fn put_aside_keeps_data_and_assigns_rejoining_identity() {
     let (_parent, path) = fresh();
     let mut dir = open(&path).expect("makes one");
     let none = dir.put_aside(7).expect_err("it is of no cluster");
@@ -182,7 +182,7 @@ fn what_is_put_aside_is_kept_and_the_directory_is_a_new_node_of_the_same_cluster
 }
 
 #[test]
-fn putting_aside_goes_on_where_it_was_cut_off() {
+fn interrupted_put_aside_can_be_repeated() {
     let (_parent, path) = fresh();
     let mut dir = open(&path).expect("makes one");
     let member = Identity { node: Some(NodeId(3)), cluster: Some(ClusterId(9)), ..*dir.identity() };

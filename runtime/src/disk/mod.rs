@@ -1,13 +1,13 @@
-//! The disk door.
+//! The interface to the disk.
 //!
-//! Everything that TranDB keeps goes through [`Disk`], so that the simulation can lose what was not
-//! synced. Calls are synchronous: production makes them from dedicated threads, the simulation inline.
+//! All persistent data goes through [`Disk`], so that the simulation can lose unsynced writes. Calls are synchronous: production makes them
+//! from dedicated threads, the simulation inline.
 //!
-//! What a caller may rely on after a power loss is POSIX at its strictest, which is what [`SimDisk`] plays:
+//! After a power loss, callers may rely only on the minimal POSIX guarantees, which [`SimDisk`] implements:
 //!
-//! - a write is durable once `sync_data` on its file returned; before, any of its sectors may be there;
-//! - a name (created, renamed, removed) is durable once `sync_dir` on its directory returned; before, any
-//!   of the changes may have happened, but each wholly or not at all.
+//! - a write is durable once `sync_data` on its file has returned; until then, any subset of its sectors may survive;
+//! - a creation, rename or removal is durable once `sync_dir` on its directory has returned; until then, any subset of these changes may
+//!   survive, each one atomically.
 //!
 //! The one exception is the sled engine, which opens its files itself.
 
@@ -43,7 +43,7 @@ pub trait Disk: Send + Sync + 'static {
     /// Whether anything by that name exists.
     ///
     /// # Errors
-    /// When that cannot be told.
+    /// If that cannot be determined.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
     /// The paths of everything directly in a directory, in order of name.
@@ -52,14 +52,13 @@ pub trait Disk: Send + Sync + 'static {
     /// `NotFound` when it does not exist.
     fn read_dir(&self, path: &Path) -> io::Result<Vec<PathBuf>>;
 
-    /// Creates a directory that only its owner may enter (0700), and those above it that are missing; one
-    /// that exists is left as it is.
+    /// Creates a directory and its missing parents, accessible only to the owner (0700). An existing directory is left unchanged.
     ///
     /// # Errors
-    /// When a name on the way is taken by a file, or may not be created.
+    /// If a path component is a file or cannot be created.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
-    /// Gives a file another name, atomically, replacing what had it.
+    /// Renames a file atomically, replacing any existing destination.
     ///
     /// # Errors
     /// `NotFound` when there is no such file.
@@ -74,11 +73,10 @@ pub trait Disk: Send + Sync + 'static {
     /// Makes all changes of names in a directory durable.
     ///
     /// # Errors
-    /// After an error nothing is known about what is durable, and a second try proves nothing.
+    /// After an error, durability is unknown, even if a retry succeeds.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Takes a lock that keeps every other opener out until it is dropped or its process ends, and creates
-    /// the file when it is missing.
+    /// Takes an exclusive lock on a file, creating the file if needed. The lock is held until it is dropped or its process exits.
     ///
     /// # Errors
     /// `WouldBlock` when another holds it.
@@ -99,40 +97,40 @@ pub trait DiskFile: Send + Sync {
     /// Any part of it may have been written.
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()>;
 
-    /// How long the file is.
+    /// The file's length.
     ///
     /// # Errors
-    /// When that cannot be told.
+    /// If that cannot be determined.
     fn len(&self) -> io::Result<u64>;
 
     /// Whether the file has no bytes.
     ///
     /// # Errors
-    /// When that cannot be told.
+    /// If that cannot be determined.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
 
-    /// Cuts the file or fills it with zeros up to a length.
+    /// Truncates the file, or extends it with zeros, to the given length.
     ///
     /// # Errors
     /// When the file system refuses.
     fn set_len(&self, bytes: u64) -> io::Result<()>;
 
-    /// Reserves room for the first `bytes` bytes and makes the file at least that long, so that later writes
-    /// in it need no new space. What was there stays; what was not reads as zeros.
+    /// Allocates the first `bytes` bytes, extending the file if needed, so that later writes there need no new space. Existing data is
+    /// kept, and new space reads as zeros.
     ///
     /// # Errors
-    /// When there is no room.
+    /// If the disk is full.
     fn allocate(&self, bytes: u64) -> io::Result<()>;
 
     /// Makes the file's data and its length durable.
     ///
     /// # Errors
-    /// After an error nothing is known about what is durable, and a second try proves nothing.
+    /// After an error, durability is unknown, even if a retry succeeds.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Makes the file's data and all that is kept about the file durable, its name not included.
+    /// Makes the file's data and metadata durable, but not its directory entry.
     ///
     /// # Errors
     /// As [`DiskFile::sync_data`].

@@ -2,7 +2,7 @@
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "this is the door to the file system"
+    reason = "this is the interface to the file system"
 )]
 
 use super::{Disk, DiskFile, DiskLock};
@@ -13,7 +13,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The mode of directories: what is in them is the users' data.
+/// The mode of directories, which hold user data.
 const DIRECTORY_MODE: u32 = 0o700;
 
 /// The mode of files.
@@ -97,7 +97,7 @@ impl DiskFile for RealFile {
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, bytes) {
-            // A file system without it still works; its writes only cost more.
+            // A file system without `fallocate` still works, but its writes cost more.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => {
                 if self.len()? < bytes {
                     self.0.set_len(bytes)?;
@@ -119,17 +119,17 @@ impl DiskFile for RealFile {
 
 impl DiskLock for RealLock {}
 
-/// Whether so many more bytes would fit into the file system of `dir`, for this process. False when that cannot be told.
+/// Whether the file system of `dir` has `bytes` available to this process. False if that cannot be determined.
 pub fn has_room(dir: &Path, bytes: u64) -> bool {
-    room(dir).is_some_and(|room| room >= bytes)
+    free_bytes(dir).is_some_and(|free_bytes| free_bytes >= bytes)
 }
 
-/// Whether so many more bytes would not fit. False, too, when that cannot be told.
+/// Whether the file system of `dir` has less than `bytes` available. Also false if that cannot be determined.
 pub fn lacks_room(dir: &Path, bytes: u64) -> bool {
-    room(dir).is_some_and(|room| room < bytes)
+    free_bytes(dir).is_some_and(|free_bytes| free_bytes < bytes)
 }
 
-fn room(dir: &Path) -> Option<u64> {
+fn free_bytes(dir: &Path) -> Option<u64> {
     space(dir).map(|space| space.free)
 }
 
@@ -142,12 +142,12 @@ pub struct Space {
     pub total: u64,
 }
 
-/// That of the file system of `dir`; none when it cannot be determined.
+/// The size of the file system of `dir`; none if it cannot be determined.
 pub fn space(dir: &Path) -> Option<Space> {
-    let is = rustix::fs::statvfs(dir).ok()?;
+    let stats = rustix::fs::statvfs(dir).ok()?;
     Some(Space {
-        free: is.f_bavail.saturating_mul(is.f_frsize),
-        total: is.f_blocks.saturating_mul(is.f_frsize),
+        free: stats.f_bavail.saturating_mul(stats.f_frsize),
+        total: stats.f_blocks.saturating_mul(stats.f_frsize),
     })
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn there_is_room_for_a_byte_and_not_for_all_there_are() {
+fn free_space_checks() {
     let home = tempfile::tempdir().unwrap();
     assert!(has_room(home.path(), 1));
     assert!(!has_room(home.path(), u64::MAX));
@@ -12,7 +12,7 @@ fn there_is_room_for_a_byte_and_not_for_all_there_are() {
 }
 
 #[test]
-fn files_keep_what_is_written_and_locks_keep_others_out() {
+fn file_operations_and_exclusive_locks() {
     let home = tempfile::tempdir().unwrap();
     let disk = RealDisk;
     let dir = home.path().join("a/b");

@@ -1,9 +1,8 @@
-//! A disk in memory that loses what was not synced.
+//! An in-memory disk that loses unsynced data in a crash.
 //!
-//! Every file has a live half, which reads and writes see, and a durable half, which is what a sync has
-//! covered, with the writes in between listed in order. [`SimDisk::crash`] rebuilds the live half from the
-//! durable one and a random part of that list: each write is kept, lost, or torn into sectors. Names work
-//! the same way per directory. All choices come from the seed given, so the same run loses the same bytes.
+//! Every file has a live copy, which reads and writes use, a durable copy as of the last sync, and an ordered list of the writes since
+//! then. [`SimDisk::crash`] rebuilds the live copy from the durable one and a random part of that list: each write is kept, lost, or torn
+//! into sectors. Directory entries work the same way. All choices derive from the given seed, so a run is reproducible.
 
 use super::sim_content::{Content, SplitMix, Write};
 use super::sim_mishaps::{Call, Mishaps, failed};
@@ -21,9 +20,9 @@ pub struct SimDisk {
 
 #[derive(Clone, Default)]
 struct State {
-    /// False for a disk that never crashes, which then keeps only one half.
+    /// False for a volatile disk, which keeps only the live copy.
     durable: bool,
-    /// Grows with every crash; handles of an earlier boot are dead.
+    /// Incremented by every crash, which invalidates earlier handles.
     boot: u64,
     mishaps: Mishaps,
     inodes: BTreeMap<u64, Inode>,
@@ -43,7 +42,7 @@ enum Node {
 #[derive(Clone)]
 enum NameChange {
     Link(PathBuf, Node),
-    /// Of this file only: should an earlier change be lost, another one may have the old name.
+    /// Applies only to this file: if an earlier change is lost, another file may have the old name.
     Rename(PathBuf, PathBuf, Node),
     Unlink(PathBuf),
 }
@@ -67,20 +66,20 @@ impl SimDisk {
         Self { state: Arc::new(Mutex::new(State { durable: true, ..State::default() })) }
     }
 
-    /// An empty disk that never crashes and needs no sync: memory for nodes that keep nothing.
+    /// An empty disk that never crashes and needs no sync, for nodes without persistence.
     pub fn volatile() -> Self {
         Self { state: Arc::new(Mutex::new(State::default())) }
     }
 
-    /// Another disk with what would be on this one, had it lost its power now.
+    /// A copy of this disk as it would be after a power loss now.
     pub fn copy(&self, seed: u64) -> Self {
         let copy = Self { state: Arc::new(Mutex::new(self.state().clone())) };
         copy.crash(seed);
         copy
     }
 
-    /// Loses power and comes back: all handles and locks of before are dead, and of what was not synced
-    /// only some part remains, chosen by `seed`. A volatile disk comes back empty.
+    /// Simulates a power loss and restart. All handles and locks become invalid, and `seed` chooses which unsynced changes survive. A
+    /// volatile disk restarts empty.
     pub fn crash(&self, seed: u64) {
         let mut state = self.state();
         let mut random = SplitMix::new(seed);
@@ -114,7 +113,7 @@ impl SimDisk {
         state.inodes.retain(|inode, _| used.contains(inode));
     }
 
-    /// Flips one bit of a file, as a rotting disk does.
+    /// Flips one bit of a file, to simulate bit rot.
     ///
     /// # Errors
     /// `NotFound` when there is no such file, `UnexpectedEof` when it is shorter.
@@ -130,7 +129,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Changes what is to go wrong.
+    /// Modifies the injected faults.
     pub(super) fn with_mishaps(&self, change: impl FnOnce(&mut Mishaps)) {
         change(&mut self.state().mishaps);
     }
@@ -174,7 +173,7 @@ fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-/// Does nothing when an earlier change that this one builds on was lost.
+/// Applies a directory change, unless an earlier change that it depends on was lost.
 fn apply_change(names: &mut BTreeMap<PathBuf, Node>, change: &NameChange) {
     match change {
         NameChange::Link(path, node) => {
@@ -202,8 +201,8 @@ impl Disk for SimDisk {
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.state();
-        state.mishaps.spend()?;
-        state.mishaps.room(true)?;
+        state.mishaps.count_mutation()?;
+        state.mishaps.check_space(true)?;
         state.directory(parent(path))?;
         if state.live.contains_key(path) {
             return Err(io::ErrorKind::AlreadyExists.into());
@@ -237,8 +236,8 @@ impl Disk for SimDisk {
             at = parent(at);
         }
         for directory in missing.into_iter().rev() {
-            state.mishaps.spend()?;
-            state.mishaps.room(true)?;
+            state.mishaps.count_mutation()?;
+            state.mishaps.check_space(true)?;
             state.change(NameChange::Link(directory, Node::Directory));
         }
         Ok(())
@@ -246,7 +245,7 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.mishaps.spend()?;
+        state.mishaps.count_mutation()?;
         let node = Node::File(state.file(from)?);
         state.directory(parent(to))?;
         state.change(NameChange::Rename(from.to_owned(), to.to_owned(), node));
@@ -255,7 +254,7 @@ impl Disk for SimDisk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.mishaps.spend()?;
+        state.mishaps.count_mutation()?;
         state.file(path)?;
         state.change(NameChange::Unlink(path.to_owned()));
         Ok(())
@@ -263,7 +262,7 @@ impl Disk for SimDisk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut guard = self.state();
-        guard.mishaps.spend()?;
+        guard.mishaps.count_mutation()?;
         guard.directory(path)?;
         let state = &mut *guard;
         let (now, later) = std::mem::take(&mut state.changes).into_iter().partition(|change| match change {
@@ -297,14 +296,18 @@ struct SimFile {
 }
 
 impl SimFile {
-    fn with<T>(&self, spend: bool, act: impl FnOnce(&mut Inode, bool) -> io::Result<T>) -> io::Result<T> {
+    fn with<T>(
+        &self,
+        is_mutation: bool,
+        act: impl FnOnce(&mut Inode, bool) -> io::Result<T>,
+    ) -> io::Result<T> {
         let mut guard = self.disk.state();
         let state = &mut *guard;
         if state.boot != self.boot {
             return Err(io::Error::other("the file was open before the crash"));
         }
-        if spend {
-            state.mishaps.spend()?;
+        if is_mutation {
+            state.mishaps.count_mutation()?;
         }
         // An unlinked file stays readable through its handles, as on a real disk.
         let inode = state.inodes.entry(self.inode).or_default();
@@ -324,7 +327,7 @@ impl SimFile {
 
 impl DiskFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        self.disk.state().mishaps.chance(Call::Read)?;
+        self.disk.state().mishaps.check_fault(Call::Read)?;
         self.with(false, |inode, _| inode.live.read(buffer, offset))
     }
 
@@ -333,8 +336,8 @@ impl DiskFile for SimFile {
         let error = {
             let mut state = self.disk.state();
             state.mishaps.writable()?;
-            state.mishaps.room(grows)?;
-            state.mishaps.chance(Call::Write).err()
+            state.mishaps.check_space(grows)?;
+            state.mishaps.check_fault(Call::Write).err()
         };
         if let Some(error) = error {
             self.put(&data[..data.len() / 2], offset)?;
@@ -345,7 +348,7 @@ impl DiskFile for SimFile {
         if off {
             return gone.map_or(Ok(()), Err);
         }
-        // The one write during which the power goes may leave its mark too.
+        // The write during which the power fails may still reach the disk.
         self.put(data, offset)?;
         gone.map_or(Ok(()), Err)
     }
@@ -356,7 +359,7 @@ impl DiskFile for SimFile {
 
     fn set_len(&self, bytes: u64) -> io::Result<()> {
         let grows = self.len()? < bytes;
-        self.disk.state().mishaps.room(grows)?;
+        self.disk.state().mishaps.check_space(grows)?;
         self.with(true, |inode, durable| {
             inode.live.set_len(bytes);
             if durable {
@@ -374,7 +377,7 @@ impl DiskFile for SimFile {
         let fails = std::mem::take(&mut self.disk.state().mishaps.fail_sync);
         self.with(true, |inode, _| {
             if fails {
-                // Linux shows the pages as clean from then on: read they are there, synced they never are.
+                // Linux marks the pages as clean: they remain readable but are never written to disk.
                 inode.writes.clear();
                 return Err(failed(io::Error::other("the disk could not sync")));
             }

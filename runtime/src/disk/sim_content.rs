@@ -1,4 +1,4 @@
-//! What a simulated file holds, and how a write to it can go half done.
+//! The contents of a simulated file, and torn writes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,7 +6,7 @@ use std::io;
 /// Memory is kept in pages of this size, so that a preallocated file costs nothing.
 const PAGE_BYTES: u64 = 4096;
 
-/// What a disk writes wholly or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 /// A change of a file that no sync has covered yet.
@@ -65,7 +65,7 @@ impl Content {
         }
     }
 
-    /// Keeps all, nothing, a beginning, or any sectors of a write.
+    /// Applies all, none, a prefix, or a random subset of the sectors of a write.
     pub(super) fn apply_torn(&mut self, write: &Write, random: &mut SplitMix) {
         let Write::Data { offset, data } = write else {
             if random.flip() {
@@ -83,10 +83,10 @@ impl Content {
             _ => {
                 let mut from = 0;
                 while from < data.len() {
-                    // Sectors lie at multiples of their size in the file, not in the write.
+                    // Sectors are aligned to the file, not to the write.
                     let at = offset + from as u64;
-                    let room = SECTOR_BYTES - (at % SECTOR_BYTES as u64) as usize;
-                    let to = data.len().min(from + room);
+                    let sector_left = SECTOR_BYTES - (at % SECTOR_BYTES as u64) as usize;
+                    let to = data.len().min(from + sector_left);
                     if random.flip() {
                         self.write(&data[from..to], at);
                     }
@@ -97,7 +97,7 @@ impl Content {
     }
 }
 
-/// Cuts a range at the borders of pages: page, offset in it, range in the buffer.
+/// Splits a range at page boundaries. Yields the page, the offset in it, and the range in the buffer.
 fn pieces(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut from = 0;
     std::iter::from_fn(move || {

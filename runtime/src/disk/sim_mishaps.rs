@@ -1,40 +1,40 @@
-//! What a simulated disk refuses, and when.
+//! Fault injection for the simulated disk.
 
 use super::SimDisk;
 use std::io;
 
-/// A call that can fail by itself.
+/// A kind of call that can be made to fail once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Call {
-    /// A read of a file; it shows nothing.
+    /// A file read, which returns no data.
     Read,
-    /// A write to a file; half of it is done.
+    /// A file write, of which the first half takes effect.
     Write,
 }
 
-/// What a full disk has no room for.
+/// The operations that fail on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Full {
-    /// New files and longer ones: what was allocated can be written, as on most file systems.
+    /// Creating and extending files fails. Allocated space remains writable, as on most file systems.
     ToGrow,
-    /// Anything: a file system that copies on write needs room to change a file as well.
+    /// Overwriting fails too, as on a copy-on-write file system.
     ToChange,
 }
 
-/// What is to go wrong.
+/// The injected faults.
 #[derive(Clone, Default)]
 pub(super) struct Mishaps {
-    /// Mutating calls left before the power goes; none for ever.
+    /// Mutating calls left before the power fails; `None` means never.
     pub(super) calls_left: Option<u64>,
-    /// Whether a call has met the end of the power.
+    /// Whether a call has already failed from the power loss.
     pub(super) off: bool,
     /// Whether the next sync fails.
     pub(super) fail_sync: bool,
-    /// Reads or writes that go well before one of them fails, once.
+    /// The kind of call that fails once, and how many such calls succeed first.
     pub(super) fail_call: Option<(Call, u64)>,
-    /// Whether there is no room, and for what.
+    /// Whether the disk is full, and in which mode.
     pub(super) full: Option<Full>,
-    /// Mutating calls left before the disk is read-only; none while it is to stay writable.
+    /// Mutating calls left before the disk becomes read-only; `None` means never.
     pub(super) writable_calls: Option<u64>,
 }
 
@@ -45,18 +45,17 @@ impl SimDisk {
         self.with_mishaps(|mishaps| mishaps.calls_left = Some(calls));
     }
 
-    /// Makes the next sync of a file fail, once. What it should have made durable never will be, though it can
-    /// still be read.
+    /// Makes the next file sync fail, once. The unsynced writes stay readable but never become durable.
     pub fn fail_next_sync(&self) {
         self.with_mishaps(|mishaps| mishaps.fail_sync = true);
     }
 
-    /// Lets `calls` more calls of this kind go well and makes the one after them fail, once.
+    /// Lets `calls` more calls of this kind succeed and makes the next one fail, once.
     pub fn fail_call_after(&self, call: Call, calls: u64) {
         self.with_mishaps(|mishaps| mishaps.fail_call = Some((call, calls)));
     }
 
-    /// Leaves no room on the disk, or as much as is wanted again; a crash changes nothing about it.
+    /// Makes the disk full, or frees it with `None`. The setting survives a crash.
     pub fn fill(&self, full: Option<Full>) {
         self.with_mishaps(|mishaps| mishaps.full = full);
     }
@@ -67,15 +66,14 @@ impl SimDisk {
         self.with_mishaps(|mishaps| mishaps.writable_calls = Some(calls));
     }
 
-    /// Ends what [`SimDisk::read_only_after`] began.
+    /// Undoes [`SimDisk::read_only_after`].
     pub fn make_writable(&self) {
         self.with_mishaps(|mishaps| mishaps.writable_calls = None);
     }
 }
 
 impl Mishaps {
-    /// The machine loses its power: what was to go wrong was about that boot, but there is no more room than before, and a disk
-    /// that was to be read-only is.
+    /// Clears the faults after a crash, except that a full disk stays full and a pending read-only fault takes effect.
     pub(super) fn crash(&mut self) {
         let writable_calls = self.writable_calls.map(|_| 0);
         *self = Self { full: self.full, writable_calls, ..Self::default() };
@@ -89,8 +87,8 @@ impl Mishaps {
         }
     }
 
-    /// Counts a mutating call, and fails if the disk is read-only or the power is gone.
-    pub(super) fn spend(&mut self) -> io::Result<()> {
+    /// Counts a mutating call, and fails if the disk is read-only or the power is off.
+    pub(super) fn count_mutation(&mut self) -> io::Result<()> {
         self.writable()?;
         if let Some(left) = &mut self.writable_calls {
             *left -= 1;
@@ -109,7 +107,7 @@ impl Mishaps {
     }
 
     /// Fails if this call is the one that was chosen.
-    pub(super) fn chance(&mut self, call: Call) -> io::Result<()> {
+    pub(super) fn check_fault(&mut self, call: Call) -> io::Result<()> {
         match &mut self.fail_call {
             Some((chosen, 0)) if *chosen == call => {
                 self.fail_call = None;
@@ -123,8 +121,8 @@ impl Mishaps {
         }
     }
 
-    /// Fails if there is no room to grow, or to change what is there.
-    pub(super) fn room(&self, grows: bool) -> io::Result<()> {
+    /// Fails if the disk is too full for a write. `grows` says whether it needs new space.
+    pub(super) fn check_space(&self, grows: bool) -> io::Result<()> {
         match self.full {
             Some(Full::ToGrow) if grows => Err(failed(io::ErrorKind::StorageFull.into())),
             Some(Full::ToChange) => Err(failed(io::ErrorKind::StorageFull.into())),
@@ -133,7 +131,7 @@ impl Mishaps {
     }
 }
 
-/// Says that a call fails, so that it can be counted how often one did.
+/// Logs an injected failure, so that failures can be counted.
 pub(super) fn failed(why: io::Error) -> io::Error {
     tracing::debug!(%why, "the disk fails a call");
     why

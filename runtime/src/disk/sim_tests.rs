@@ -15,7 +15,7 @@ fn disk() -> SimDisk {
     disk
 }
 
-/// Every state that crashes with many seeds leave of one file; none when it is gone.
+/// The distinct contents of one file after crashes with many seeds; `None` if the file is gone.
 fn outcomes(prepare: impl Fn(&SimDisk)) -> Vec<Option<Vec<u8>>> {
     let mut seen = Vec::new();
     for seed in 0..200 {
@@ -35,7 +35,7 @@ fn outcomes(prepare: impl Fn(&SimDisk)) -> Vec<Option<Vec<u8>>> {
 }
 
 #[test]
-fn what_was_synced_stays() {
+fn synced_data_survives_crash() {
     let seen = outcomes(|disk| {
         let file = disk.create(&path("f")).unwrap();
         file.write_at(&[7; 10_000], 0).unwrap();
@@ -46,7 +46,7 @@ fn what_was_synced_stays() {
 }
 
 #[test]
-fn what_was_not_synced_may_be_lost_kept_or_torn() {
+fn unsynced_data_may_be_lost_kept_or_torn() {
     let seen = outcomes(|disk| {
         let file = disk.create(&path("f")).unwrap();
         file.write_at(&[1; 1024], 0).unwrap();
@@ -86,7 +86,7 @@ fn a_name_needs_its_directory_synced() {
 }
 
 #[test]
-fn the_same_seed_loses_the_same() {
+fn crash_is_deterministic_per_seed() {
     let run = |seed| {
         let disk = disk();
         let file = disk.create(&path("f")).unwrap();
@@ -133,7 +133,7 @@ fn a_shortened_file_grows_again_with_zeros() {
 }
 
 #[test]
-fn a_power_cut_lets_nothing_through_after_it() {
+fn writes_and_syncs_fail_after_power_cut() {
     let disk = disk();
     let file = disk.create(&path("f")).unwrap();
     disk.power_off_after(1);
@@ -145,7 +145,7 @@ fn a_power_cut_lets_nothing_through_after_it() {
 }
 
 #[test]
-fn one_call_fails_and_a_write_that_fails_is_half_done() {
+fn injected_failure_occurs_once_and_tears_write() {
     let disk = disk();
     let file = disk.create(&path("f")).unwrap();
     file.write_at(&[1; 100], 0).unwrap();
@@ -163,7 +163,7 @@ fn one_call_fails_and_a_write_that_fails_is_half_done() {
 }
 
 #[test]
-fn a_full_disk_takes_nothing_new_until_there_is_room_whatever_crashes() {
+fn full_disk_stays_full_across_crashes_until_freed() {
     let disk = disk();
     let file = disk.create(&path("f")).unwrap();
     file.allocate(100).unwrap();

@@ -1,5 +1,4 @@
-//! How log entries lie in the write-ahead log: a tag, then the command's bytes as they are, or their number and the bytes as
-//! LZ4 has them.
+//! The encoding of log entries in the write-ahead log: a tag, followed by the raw command, or by its length and its LZ4-compressed bytes.
 
 use crate::wal::RECORD_BYTES_MAX;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -8,18 +7,18 @@ use trandb_cluster::raft::{LogId, Payload};
 
 const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
-// 2 were the members in logs of earlier versions.
+// Tag 2 was a membership entry in the logs of earlier versions.
 const COMMAND_LZ4: u8 = 3;
 const CHANGE: u8 = 4;
 
-/// What compression must save of a command, one part in so many, to be worth the time that reading it back takes.
+/// Compression must save at least this reciprocal fraction of a command to be worth the cost of decompression.
 const SAVED_MIN_PARTS: usize = 8;
 
-/// The number of bytes before compression.
+/// The size of the field that holds the uncompressed length.
 const LENGTH_BYTES: usize = 4;
 
-/// Encodes what an entry holds; its term and index stand in the record around it. Commands of `lz4_from` bytes and more are
-/// compressed where that saves something.
+/// Encodes an entry's payload; its term and index are in the enclosing record. Commands of at least `lz4_from` bytes are compressed if that
+/// saves enough.
 pub fn encode_payload(payload: &Payload, lz4_from: usize) -> Bytes {
     let (tag, bytes) = match payload {
         Payload::Blank => return Bytes::from_static(&[BLANK]),
@@ -39,10 +38,10 @@ pub fn encode_payload(payload: &Payload, lz4_from: usize) -> Bytes {
     out.freeze()
 }
 
-/// Decodes what [`encode_payload`] wrote.
+/// Decodes the output of [`encode_payload`].
 ///
 /// # Errors
-/// `InvalidData` for bytes that it never writes.
+/// `InvalidData` if the bytes are malformed.
 pub fn decode_payload(id: LogId, bytes: &Bytes) -> io::Result<Payload> {
     let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("log entry {id}: {what}"));
     let tag = *bytes.first().ok_or_else(|| bad("empty".into()))?;
@@ -55,7 +54,7 @@ pub fn decode_payload(id: LogId, bytes: &Bytes) -> io::Result<Payload> {
     })
 }
 
-/// The command in what [`encode_payload`] wrote, if it is that of one.
+/// Decodes the output of [`encode_payload`], and returns the command if the entry is one.
 ///
 /// # Errors
 /// As [`decode_payload`].
@@ -66,7 +65,7 @@ pub fn decode_command(id: LogId, bytes: &Bytes) -> io::Result<Option<Bytes>> {
     })
 }
 
-/// None if it is not worth it.
+/// Compresses a command, or returns `None` if that saves too little.
 fn compress(command: &[u8]) -> Option<Bytes> {
     let length = u32::try_from(command.len()).ok()?;
     let head = 1 + LENGTH_BYTES;
@@ -77,7 +76,7 @@ fn compress(command: &[u8]) -> Option<Bytes> {
     if compressed + command.len() / SAVED_MIN_PARTS > command.len() {
         return None;
     }
-    // Not as a part of what was allocated for the worst case: it stays until it is written.
+    // Copy instead of slicing, which would keep the worst-case allocation alive until the entry is written.
     Some(Bytes::copy_from_slice(&out[..head + compressed]))
 }
 
@@ -109,7 +108,7 @@ mod tests {
         (0..count).map(of).collect()
     }
 
-    /// Bytes without a pattern.
+    /// Incompressible bytes.
     fn noise(count: usize) -> Vec<u8> {
         let mut state = 1_u64;
         bytes(count, |_| 0)
@@ -138,13 +137,13 @@ mod tests {
             assert_eq!(
                 encode_payload(&payload(&command), usize::MAX).len(),
                 command.len() + 1,
-                "asked for never"
+                "compression is disabled"
             );
         }
     }
 
     #[test]
-    fn what_is_no_compressed_command_is_refused() {
+    fn malformed_compressed_command_is_rejected() {
         let good = encode_payload(&payload(&bytes(5000, |at| at as u8 / 32)), 0);
         let refused = |bytes: Vec<u8>| decode_payload(ID, &bytes.into()).expect_err("is damaged").to_string();
         for cut in 1..good.len() {

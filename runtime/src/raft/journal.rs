@@ -1,6 +1,6 @@
-//! One group's part of the node's write-ahead log: what was written, where it lies, and what to begin with.
+//! One group's part of the node's write-ahead log: its durable Raft state and the locations of its entries.
 //!
-//! A journal outlives the actor of its group. An actor that dies leaves nothing behind that its successor does not find here.
+//! A journal outlives its group's actor, and holds all the state that a restarted actor needs.
 
 use super::codec::{decode_payload, encode_payload};
 use super::survivor::decode;
@@ -16,13 +16,13 @@ use trandb_cluster::raft::{Archive, LogId, Membership, MembershipAt, Payload, Re
 use trandb_cluster::stored::StoredVote;
 use trandb_cluster::{NodeId, PartitionId, wire};
 
-/// Where groups' records go. Records become durable in the order of the calls.
+/// The destination of all groups' records. Records become durable in the order of the calls.
 pub trait LogSink: Send + Sync + 'static {
     /// Queues `records`; `done` is called exactly once.
     fn submit(&self, records: Vec<wal::Record>, done: Done);
 }
 
-/// What a group's log holds durably.
+/// The durable state of a group's log.
 #[derive(Debug, Clone, Default)]
 pub struct Stored {
     vote: StoredVote,
@@ -63,8 +63,7 @@ impl Stored {
         self.committed
     }
 
-    /// The last entry that is not there any more. Its members are those that the group was founded with, as long as there is no
-    /// checkpoint.
+    /// The last purged entry and its membership. Before the first checkpoint, that is the group's initial membership.
     pub fn base(&self) -> &MembershipAt {
         &self.base
     }
@@ -74,7 +73,7 @@ impl Stored {
         self.entries.values().map(|(term, _)| *term)
     }
 
-    /// The term of an entry that is there, or of the one before all of them.
+    /// The term of a stored entry, or of the last purged one.
     pub fn term_at(&self, index: u64) -> Option<u64> {
         match index == self.base.id.index {
             true => Some(self.base.id.term),
@@ -82,7 +81,7 @@ impl Stored {
         }
     }
 
-    /// The members as of an entry that a checkpoint reaches to.
+    /// The membership at a checkpoint's last entry: `at`, unless a forced recovery has since made `me` the only voter.
     pub fn members_at(&self, me: NodeId, at: MembershipAt) -> MembershipAt {
         match self.vote.alone_since {
             Some(since) if at.id.index <= since => {
@@ -111,7 +110,7 @@ impl Stored {
     }
 }
 
-/// What is remembered of a record once it is durable.
+/// The part of a record that is kept in memory once it is durable.
 enum Kept {
     Entry(LogId),
     Vote(StoredVote),
@@ -154,12 +153,12 @@ impl Journal {
         Ok(Self(Arc::new(Shared { group, sink, reader, lz4_from, stored, last: Mutex::default() })))
     }
 
-    /// What is durable now.
+    /// The current durable state.
     pub fn stored(&self) -> Stored {
         self.lock().clone()
     }
 
-    /// Waits until all that was written is durable: an actor that died may have left something on its way.
+    /// Waits until all submitted records are durable, including any that a failed actor left in flight.
     ///
     /// # Errors
     /// When the log has failed.
@@ -191,10 +190,10 @@ impl Journal {
     /// # Errors
     /// When the log has failed.
     pub async fn write_and_wait(&self, records: Vec<Record>) -> io::Result<()> {
-        let (tell, told) = oneshot::channel();
-        // A caller that is gone has stopped caring.
-        self.write(records, move |result| drop(tell.send(result)));
-        let result = told.await.map_err(|_| io::Error::other("the write-ahead log has stopped"))?;
+        let (sender, receiver) = oneshot::channel();
+        // The caller may have stopped waiting.
+        self.write(records, move |result| drop(sender.send(result)));
+        let result = receiver.await.map_err(|_| io::Error::other("the write-ahead log has stopped"))?;
         result.map_err(io::Error::other)
     }
 
@@ -229,14 +228,14 @@ impl Journal {
         }
     }
 
-    /// Entries up to that one are not needed any more.
+    /// Purges the entries up to and including `at`.
     pub fn purge(&self, at: MembershipAt) {
         let LogId { term, index } = at.id;
         let (group, payload) = (self.0.group, wire::encode(&at).into());
         let record = wal::Record { group, kind: RecordKind::PurgedTo, term, index, payload };
         let shared = self.0.clone();
         let done: Done = Box::new(move |result| {
-            // A log that has failed ends the node.
+            // An error can be ignored here, because a failed log stops the node.
             if let Ok(locations) = result {
                 let mut stored = shared.stored.lock().expect("no holder of the lock panics");
                 locations.into_iter().for_each(|location| stored.note(&Kept::Purged(at.clone()), location));
@@ -245,12 +244,12 @@ impl Journal {
         self.0.sink.submit(vec![record], done);
     }
 
-    /// Forgets the group wholly: its replica left this node.
+    /// Discards all state of the group, after its replica has left this node.
     ///
     /// # Errors
     /// When the log has failed.
     pub async fn drop_group(&self) -> io::Result<()> {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let record = wal::Record {
             group: self.0.group,
             kind: RecordKind::Dropped,
@@ -258,8 +257,8 @@ impl Journal {
             index: 0,
             payload: Bytes::new(),
         };
-        self.0.sink.submit(vec![record], Box::new(move |result| drop(tell.send(result))));
-        let result = told.await.map_err(|_| io::Error::other("the write-ahead log has stopped"))?;
+        self.0.sink.submit(vec![record], Box::new(move |result| drop(sender.send(result))));
+        let result = receiver.await.map_err(|_| io::Error::other("the write-ahead log has stopped"))?;
         result.map(drop).map_err(io::Error::other)
     }
 
@@ -283,7 +282,7 @@ impl Archive for Journal {
             return Err(format!("{location:?} holds entry {found} of {}, not {id}", record.group));
         }
         let payload = decode_payload(id, &record.payload).map_err(|error| error.to_string())?;
-        // The members that it was about are lost.
+        // A membership change from before a forced recovery refers to lost members.
         let is_void = matches!(payload, Payload::Change(_)) && alone_since >= Some(id.index);
         Ok(if is_void { Payload::Blank } else { payload })
     }

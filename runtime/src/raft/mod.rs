@@ -1,8 +1,8 @@
-//! What the Raft of a group ([`trandb_cluster::raft`]) keeps in the node's shared write-ahead log.
+//! Stores the Raft state of each group ([`trandb_cluster::raft`]) in the node's shared write-ahead log.
 //!
-//! - [`Journal`] is one group's part of the log: it writes records, reads entries back, and says what to begin with.
-//! - [`survive`] makes one node the only member of a group whose other members are lost for good.
-//! - [`witness`] tells the simulation what logs and states go through.
+//! - [`Journal`] is one group's part of the log: it writes records, reads entries back, and provides the state at startup.
+//! - [`survive`] makes one node the only member of a group whose other members are permanently lost.
+//! - [`witness`] reports appended and applied entries to the simulation.
 
 mod codec;
 mod journal;

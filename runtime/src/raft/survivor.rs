@@ -1,8 +1,7 @@
-//! Making one node the only member of a group whose other members are lost for good.
+//! Forced recovery: makes one node the only member of a group whose other members are permanently lost.
 //!
-//! A group begins with the members that its checkpoint names, and changes them with the entries that follow. So the log gets a mark
-//! that names this node as the only voter, which counts more than both ([`StoredVote`]). The next time that the group starts, this
-//! node elects itself and commits what is in its log.
+//! A group's membership comes from its checkpoint and the entries that follow. Recovery writes a mark to the log that overrides both and
+//! names this node as the only voter ([`StoredVote`]). When the group next starts, this node elects itself and commits its log.
 
 use super::codec::encode_payload;
 use crate::wal::{Record, RecordKind, RecoveredGroup};
@@ -26,8 +25,8 @@ pub fn last_entry(group: &RecoveredGroup) -> io::Result<Option<LastEntry>> {
     Ok(Some(LastEntry { term: id.term, index: id.index }))
 }
 
-/// Records after which `me` is the group's only member, with `commands` as its first entries. Without a last entry
-/// there is nothing to go on with: then the group's log is forgotten.
+/// Returns the records that make `me` the group's only member and append `commands`. If the log never had an entry, there is nothing to
+/// recover, and the records drop the group instead.
 ///
 /// # Errors
 /// `InvalidData` when the group's vote cannot be decoded.

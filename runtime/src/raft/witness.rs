@@ -1,5 +1,5 @@
-//! Tells whoever listens what a group's logs and states go through, entry by entry: the simulation holds the replicas
-//! against each other. Nothing is computed while nobody listens at the level of traces.
+//! Emits trace events for each appended and applied entry, with which the simulation compares replicas. Nothing is computed unless the
+//! events are enabled at level trace.
 
 use super::codec::encode_payload;
 use trandb_cluster::PartitionId;
@@ -9,12 +9,12 @@ use trandb_cluster::stepped::Stepped;
 /// Target of these events.
 pub const ENTRIES: &str = "trandb_entries";
 
-/// Whether somebody listens.
+/// Whether these events are enabled.
 pub fn is_heard() -> bool {
     tracing::enabled!(target: ENTRIES, tracing::Level::TRACE)
 }
 
-/// A replica's log takes an entry behind the one of `before`. Whether it is compressed there is each node's own affair.
+/// Reports an entry appended after `before`. The checksum is of the uncompressed payload, since compression may differ between nodes.
 pub(super) fn appended(group: PartitionId, before: LogId, id: LogId, payload: &Payload) {
     if !is_heard() {
         return;
@@ -25,12 +25,12 @@ pub(super) fn appended(group: PartitionId, before: LogId, id: LogId, payload: &P
     tracing::trace!(target: ENTRIES, group = u64::from(group.0), index = id.index, term = id.term, before, content, "appended");
 }
 
-/// A replica's state has taken an entry.
+/// Reports an applied entry.
 pub fn applied(group: PartitionId, id: LogId) {
     tracing::trace!(target: ENTRIES, group = u64::from(group.0), index = id.index, term = id.term, "applied");
 }
 
-/// A replica's state has taken a step of a transaction. Zero says that it was aborted.
+/// Reports an applied step of a transaction. A `decided` of zero means that it was aborted.
 pub fn stepped(group: PartitionId, stepped: &Stepped) {
     let Stepped { entry, txn, holds: held, decided } = *stepped;
     let decided = decided.map(|at| at.map_or(0, |at| at.0));

@@ -1,4 +1,4 @@
-//! The log at the end of the writer's queue: makes batches of what was submitted, and writes them.
+//! The consumer of the writer's queue: groups submissions into batches and writes them.
 
 use super::error::WalError;
 use super::format::{Location, Record};
@@ -14,16 +14,16 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Between two tries to write to a disk that is full or read-only.
+/// The pause between attempts to write to a full or read-only disk.
 const FULL_PAUSE: Duration = Duration::from_millis(250);
 
-/// What the writer is asked for.
+/// A request in the writer's queue.
 pub(super) enum Request {
     Write { records: Vec<Record>, bytes: u64, done: Done },
     Inspect(Box<dyn FnOnce(&Wal) + Send>),
 }
 
-/// Lowers what `Writer::submit` raised.
+/// Publishes the writer's status, and releases the queue space that `Writer::submit` reserved.
 pub(super) struct Gauge {
     pub(super) options: WriterOptions,
     pub(super) queued_bytes: Arc<AtomicU64>,
@@ -41,15 +41,15 @@ impl Gauge {
         }
     }
 
-    /// Says that the log waits for its disk to have room or to be writable, or does not any more.
+    /// Publishes whether the log is waiting for a full or read-only disk, and logs each transition.
     fn full(&self, why: Option<&WalError>) {
-        let news = self.full.send_if_modified(|full| {
-            let news = full.is_some() != why.is_some();
+        let changed = self.full.send_if_modified(|full| {
+            let changed = full.is_some() != why.is_some();
             *full = why.cloned();
-            news
+            changed
         });
         match why {
-            _ if !news => {}
+            _ if !changed => {}
             Some(why @ WalError::ReadOnly { .. }) => {
                 tracing::error!(%why, "the log waits until its disk is writable; nothing is acknowledged");
             }
@@ -58,7 +58,7 @@ impl Gauge {
             }
             None => tracing::info!("log writes have resumed"),
         }
-        if news {
+        if changed {
             metrics::gauge!("trandb_wal_full").set(f64::from(u8::from(why.is_some())));
         }
     }
@@ -70,13 +70,13 @@ struct Waiter {
     done: Done,
 }
 
-/// The log, and the batch that is being made of what was submitted.
+/// The log, and the batch that is being assembled.
 pub(super) struct Batches {
     wal: Wal,
     gauge: Gauge,
     records: Vec<Record>,
     waiters: Vec<Waiter>,
-    /// What came while the disk was full or read-only.
+    /// Requests that arrived while the disk was full or read-only.
     held: VecDeque<Request>,
 }
 
@@ -86,7 +86,7 @@ impl Batches {
         Self { wal, gauge, records: Vec::new(), waiters: Vec::new(), held: VecDeque::new() }
     }
 
-    /// Makes the next batch of this request and of `more` of them, as far as one goes. Its bytes.
+    /// Assembles the next batch from `first` and `more`, up to the batch size limit. Returns its size in bytes.
     fn gather(&mut self, first: Request, mut more: impl FnMut() -> Option<Request>) -> u64 {
         let mut bytes = 0;
         let mut next = Some(first);
@@ -97,10 +97,10 @@ impl Batches {
                     self.records.extend(more);
                     bytes += more_bytes;
                 }
-                Request::Inspect(look) => look(&self.wal),
+                Request::Inspect(inspect) => inspect(&self.wal),
             }
-            let goes_on = bytes < self.gauge.options.batch_bytes_max;
-            next = if goes_on { self.held.pop_front().or_else(&mut more) } else { None };
+            let has_capacity = bytes < self.gauge.options.batch_bytes_max;
+            next = if has_capacity { self.held.pop_front().or_else(&mut more) } else { None };
         }
         if !self.records.is_empty() {
             self.gauge.syncs.begin(bytes);
@@ -110,7 +110,7 @@ impl Batches {
 
     /// Writes the batch, which can be tried again if the disk is full or read-only.
     fn write(&mut self) -> Result<Vec<Location>, WalError> {
-        // A panic half way through leaves the log as unknown as a failed write does.
+        // After a panic the log's state is unknown, as after a failed write.
         let written = catch_unwind(AssertUnwindSafe(|| self.wal.write(&self.records))).unwrap_or_else(|_| {
             self.wal.poison();
             Err(WalError::Poisoned)
@@ -124,10 +124,10 @@ impl Batches {
         written
     }
 
-    /// Whether the log has failed because its disk became read-only while it wrote, and still is. Nothing will be written any more
-    /// before the log is opened anew, which such a disk does not allow. Until it does, the node can go on reading, so the failure is
-    /// not told yet: whoever waits for the batch does so as if the disk were full.
-    fn fails_later(&self, written: &Result<Vec<Location>, WalError>) -> bool {
+    /// Whether to defer reporting a failure, because the disk became read-only during the write and still is. The log must be reopened
+    /// before it can write again, which a read-only disk prevents. Until then the node can still serve reads, so the batch's submitters
+    /// wait as they would for a full disk.
+    fn defers_failure(&self, written: &Result<Vec<Location>, WalError>) -> bool {
         let Err(WalError::Io { action, file, source }) = written else { return false };
         if !self.wal.is_read_only() {
             return false;
@@ -137,17 +137,17 @@ impl Batches {
         true
     }
 
-    /// What comes while the disk is full or read-only is held, which the queue's bound covers.
+    /// Holds a write that arrives while the disk is full or read-only. It still counts against the queue's limit.
     fn hold(&mut self, request: Request) {
         match request {
-            Request::Inspect(look) => look(&self.wal),
+            Request::Inspect(inspect) => inspect(&self.wal),
             write @ Request::Write { .. } => self.held.push_back(write),
         }
     }
 
     fn end(&mut self, bytes: u64, written: Result<Vec<Location>, WalError>) {
-        if may_pass(&written) {
-            // It was closed meanwhile.
+        if is_retryable(&written) {
+            // The writer was closed while waiting for the disk.
             self.wal.poison();
         }
         if written.is_ok() {
@@ -159,11 +159,11 @@ impl Batches {
         note_failure(&self.gauge.failed, &written);
         self.records.clear();
         self.gauge.written(bytes);
-        tell(&mut self.waiters, written);
+        complete(&mut self.waiters, written);
     }
 }
 
-fn may_pass(written: &Result<Vec<Location>, WalError>) -> bool {
+fn is_retryable(written: &Result<Vec<Location>, WalError>) -> bool {
     written.as_ref().is_err_and(WalError::had_no_effect)
 }
 
@@ -171,15 +171,15 @@ pub(super) fn run(mut batches: Batches, requests: &mpsc::Receiver<Request>) {
     while let Some(first) = batches.held.pop_front().or_else(|| requests.recv().ok()) {
         let bytes = batches.gather(first, || requests.try_recv().ok());
         let mut written = batches.write();
-        while may_pass(&written) && pause(&mut batches, requests) {
+        while is_retryable(&written) && pause(&mut batches, requests) {
             written = batches.write();
         }
-        while batches.fails_later(&written) && pause(&mut batches, requests) {}
+        while batches.defers_failure(&written) && pause(&mut batches, requests) {}
         batches.end(bytes, written);
     }
 }
 
-/// Lets some time pass and holds what comes meanwhile; false when the writer is closed.
+/// Pauses before a retry, holding the requests that arrive meanwhile. Returns false if the writer is closed.
 fn pause(batches: &mut Batches, requests: &mpsc::Receiver<Request>) -> bool {
     let until = Instant::now() + FULL_PAUSE;
     loop {
@@ -210,10 +210,10 @@ pub(super) async fn run_slowly(
             sleep(takes()).await;
         }
         let mut written = batches.write();
-        while may_pass(&written) && pause_slowly(&mut batches, &mut requests).await {
+        while is_retryable(&written) && pause_slowly(&mut batches, &mut requests).await {
             written = batches.write();
         }
-        while batches.fails_later(&written) && pause_slowly(&mut batches, &mut requests).await {}
+        while batches.defers_failure(&written) && pause_slowly(&mut batches, &mut requests).await {}
         batches.end(bytes, written);
     }
 }
@@ -230,7 +230,7 @@ async fn pause_slowly(batches: &mut Batches, requests: &mut UnboundedReceiver<Re
     }
 }
 
-/// Publishes the first failure after which the log takes nothing more. What is only too large was not begun.
+/// Publishes the first fatal failure. An oversized write is not fatal, since nothing was written.
 pub(super) fn note_failure(
     failed: &watch::Sender<Option<WalError>>,
     written: &Result<Vec<Location>, WalError>,
@@ -239,14 +239,14 @@ pub(super) fn note_failure(
         && !matches!(error, WalError::TooLarge { .. })
     {
         failed.send_if_modified(|first| {
-            let news = first.is_none();
+            let changed = first.is_none();
             first.get_or_insert_with(|| error.clone());
-            news
+            changed
         });
     }
 }
 
-fn tell(waiters: &mut Vec<Waiter>, written: Result<Vec<Location>, WalError>) {
+fn complete(waiters: &mut Vec<Waiter>, written: Result<Vec<Location>, WalError>) {
     let mut locations = written.map(Vec::into_iter);
     for Waiter { records, done } in waiters.drain(..) {
         let outcome = match &mut locations {

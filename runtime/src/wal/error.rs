@@ -1,4 +1,4 @@
-//! What can go wrong with the log.
+//! Errors of the write-ahead log.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,46 +8,46 @@ use trandb_cluster::PartitionId;
 /// A failure of the write-ahead log. It concerns this node only; replicas do not share it.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum WalError {
-    /// The disk refused. The log is poisoned if this came from a write.
+    /// An I/O error. If it occurred during a write, the log is poisoned.
     #[error("could not {action} {}: {source}", file.display())]
     Io {
-        /// What was tried.
+        /// The failed operation.
         action: &'static str,
-        /// On which file.
+        /// The affected file.
         file: PathBuf,
-        /// Why not.
+        /// The operating system's error.
         source: Arc<io::Error>,
     },
-    /// There is no room on the disk. Nothing was written that counts, and the same write may be tried again.
+    /// The disk is full. The write had no effect and may be retried.
     #[error("the disk is full: could not {action} {}: {source}", file.display())]
     Full {
-        /// What was tried.
+        /// The failed operation.
         action: &'static str,
-        /// On which file.
+        /// The affected file.
         file: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: Arc<io::Error>,
     },
-    /// The disk takes no changes. Nothing was written that counts, and the same write may be tried again.
+    /// The disk is read-only. The write had no effect and may be retried.
     #[error("the disk is read-only: could not {action} {}: {source}", file.display())]
     ReadOnly {
-        /// What was tried.
+        /// The failed operation.
         action: &'static str,
-        /// On which file.
+        /// The affected file.
         file: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: Arc<io::Error>,
     },
-    /// Durable data no longer checks out. Never repaired silently.
+    /// Durable data failed validation. It is never repaired silently.
     #[error("the log is corrupt in {} at byte {offset}{}: {what}", file.display(), of_group(*group))]
     Corrupt {
         /// The segment.
         file: PathBuf,
-        /// Where in it, in bytes.
+        /// The byte offset in the segment.
         offset: u64,
-        /// Whose record, as far as that can be told.
+        /// The record's group, if known.
         group: Option<PartitionId>,
-        /// What is wrong.
+        /// A description of the damage.
         what: String,
     },
     /// Written by a newer TranDB.
@@ -60,18 +60,18 @@ pub enum WalError {
         /// The newest format known.
         known: u32,
     },
-    /// An earlier write failed, so what is on disk is not known until the log is opened anew.
+    /// An earlier write failed, so the state on disk is unknown until the log is reopened.
     #[error("the log rejects writes after a failed write")]
     Poisoned,
     /// A record or a write over its limit. Nothing was written.
     #[error("{bytes} bytes to log at once, the limit is {bytes_max}")]
     TooLarge {
-        /// What was asked for.
+        /// The requested size.
         bytes: u64,
         /// The limit.
         bytes_max: u64,
     },
-    /// The record is gone: every group had purged what its segment held.
+    /// The record's segment was removed after every group had purged its entries in it.
     #[error("log segment {segment} no longer exists")]
     Purged {
         /// The segment's sequence number.
@@ -83,7 +83,7 @@ pub enum WalError {
 }
 
 impl WalError {
-    /// Exit code of a process that cannot go on because of this (sysexits).
+    /// The sysexits code for a process that stops because of this error.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Corrupt { .. } => 65,
@@ -93,7 +93,7 @@ impl WalError {
         }
     }
 
-    /// Whether nothing was done that counts, so that the same write may be tried again.
+    /// Whether the write had no effect, so that it may be retried.
     pub fn had_no_effect(&self) -> bool {
         matches!(self, Self::Full { .. } | Self::ReadOnly { .. })
     }
@@ -103,8 +103,8 @@ impl WalError {
         move |source| Self::Io { action, file, source: Arc::new(source) }
     }
 
-    /// As [`WalError::io`] for a call after whose failure the log is as it was before, if the disk is full or read-only.
-    pub(super) fn passing(action: &'static str, file: &Path) -> impl FnOnce(io::Error) -> Self {
+    /// Like [`WalError::io`], but a full or read-only disk gives a retryable error. Only for calls whose failure leaves the log unchanged.
+    pub(super) fn retryable(action: &'static str, file: &Path) -> impl FnOnce(io::Error) -> Self {
         let file = file.to_owned();
         move |source| {
             let kind = source.kind();

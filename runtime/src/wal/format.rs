@@ -1,13 +1,13 @@
-//! The bytes of the log: see the module's own documentation for the picture.
+//! The log's on-disk format. The parent module's documentation has a diagram.
 
 use bytes::Bytes;
 use trandb_cluster::PartitionId;
 
-/// Largest payload of one record: a batch of writes that one largest value overshot, four times over. What
-/// claims more while the log is read is damage.
+/// Maximum payload of a record: four times the size of a write batch that overshoots its limit by one value of the maximum size. A record
+/// that claims more when read is corrupt.
 pub const RECORD_BYTES_MAX: usize = 32 << 20;
 
-/// Most bytes of one batch: its length must fit 32 bits, and memory must hold it. More is refused.
+/// Maximum size of a batch, whose length must fit in 32 bits and which must fit in memory. A larger one is refused.
 pub(super) const BATCH_BYTES_MAX: u64 = 1 << 30;
 
 /// Batches begin at multiples of this.
@@ -17,7 +17,7 @@ pub(super) const SEGMENT_HEADER_BYTES: usize = 64;
 pub(super) const BATCH_HEADER_BYTES: usize = 24;
 pub(super) const RECORD_HEADER_BYTES: usize = 32;
 
-/// The format written, and the newest read. 1 had no [`RecordKind::Live`].
+/// The format that is written, and the newest that can be read. Format 1 had no [`RecordKind::Live`].
 pub(super) const FORMAT: u32 = 2;
 
 /// The oldest format read.
@@ -30,24 +30,24 @@ const END_MAGIC: [u8; 4] = *b"tend";
 /// Bytes of the mark that ends a segment once its successor exists.
 pub(super) const END_MARK_BYTES: usize = BATCH_ALIGN;
 
-/// What a record says.
+/// The type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum RecordKind {
     /// A log entry. One at or below the group's last index replaces that one and drops all after it.
     Entry = 1,
-    /// The group's vote; the payload is opaque to the log, the last one counts.
+    /// The group's vote. The payload is opaque to the log, and the last record wins.
     HardState = 2,
-    /// The group's commit point; the payload is opaque to the log, the last one counts.
+    /// The group's commit point. The payload is opaque to the log, and the last record wins.
     Committed = 3,
-    /// Entries after `index` are void; `index` itself stays.
+    /// Discards the entries after `index`; `index` itself stays.
     TruncateAfter = 4,
-    /// Entries up to and with `index` are no longer needed; the payload is that log id, opaque to the log.
+    /// Entries up to and including `index` are no longer needed. The payload is that log ID, opaque to the log.
     PurgedTo = 5,
-    /// All of the group is forgotten.
+    /// Discards all state of the group.
     Dropped = 6,
-    /// Entries up to and with `index` were live when the segment was begun, in segments before it; the payload is
-    /// the first of them. Written by the log itself, so that a segment lost at the old end is missed.
+    /// Entries from the index in the payload up to and including `index` were live in earlier segments when this segment was created. The
+    /// log writes this itself, so that recovery detects the loss of the oldest segments.
     Live = 7,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn live_range(first: u64) -> Bytes {
     Bytes::copy_from_slice(&first.to_le_bytes())
 }
 
-/// The first index of a [`RecordKind::Live`]; none when the payload is no such thing.
+/// The first index of a [`RecordKind::Live`]; none if the payload is malformed.
 pub(super) fn live_first(payload: &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(payload.try_into().ok()?))
 }
@@ -73,37 +73,37 @@ impl RecordKind {
 /// One record. `term` and `index` are zero where the kind has no use for them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Whose it is.
+    /// The Raft group that it belongs to.
     pub group: PartitionId,
-    /// What it says.
+    /// The record's type.
     pub kind: RecordKind,
     /// Raft term of an entry.
     pub term: u64,
-    /// Log index that it is about.
+    /// The log index that it refers to.
     pub index: u64,
-    /// The rest, opaque to the log.
+    /// The payload, opaque to the log.
     pub payload: Bytes,
 }
 
 impl Record {
-    /// Bytes that it takes in the log.
+    /// Its size in the log, in bytes.
     pub fn bytes(&self) -> u64 {
         (RECORD_HEADER_BYTES + self.payload.len()) as u64
     }
 }
 
-/// Where a record lies.
+/// The position of a record in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Location {
     /// Sequence number of the segment.
     pub segment: u64,
-    /// Where the record begins in it, in bytes.
+    /// The record's byte offset in the segment.
     pub offset: u64,
     /// Its length, header included.
     pub bytes: u32,
 }
 
-/// The checksums of one segment: they begin with the log's salt and the segment's sequence number.
+/// The checksum seed of one segment, derived from the log's salt and the segment's sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Seal(u32);
 
@@ -257,7 +257,7 @@ fn record_crc(seal: Seal, record: &[u8]) -> u32 {
     crc32c::crc32c_append(seal.of(&record[..4]), &record[8..])
 }
 
-/// Why bytes are no record; names the group when the header could be read.
+/// The reason that a record is invalid, with its group if the header was readable.
 #[derive(Debug)]
 pub(super) struct BadRecord {
     pub(super) group: Option<PartitionId>,

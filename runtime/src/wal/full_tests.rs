@@ -1,4 +1,4 @@
-//! A disk without room: the log waits and loses nothing, and goes on when there is room again.
+//! On a full disk the log waits without losing anything, and resumes when space is freed.
 
 use super::*;
 use crate::disk::{Disk, Full, SimDisk};
@@ -28,13 +28,13 @@ pub(super) fn indices(recovered: &Recovered) -> Vec<u64> {
 }
 
 #[test]
-fn a_write_that_found_no_room_is_written_when_there_is_some() {
+fn write_to_full_disk_succeeds_after_space_is_freed() {
     for full in [Full::ToGrow, Full::ToChange] {
         let disk = SimDisk::new();
         let (mut wal, _) = open(&disk).unwrap();
         let mut refused = 0;
         for index in 1..=40 {
-            // At some of these a segment is to be made, at others one that is there is written to.
+            // Some of these writes create a segment; others append to an existing one.
             disk.fill(Some(full));
             for _ in 0..index % 3 {
                 match wal.write(&[entry(index)]) {
@@ -44,7 +44,7 @@ fn a_write_that_found_no_room_is_written_when_there_is_some() {
                 }
             }
             disk.fill(None);
-            // Once more where it was written: that replaces it by the same.
+            // If the entry was already written, this replaces it with an identical one.
             wal.write(&[entry(index)]).unwrap();
         }
         assert!(refused > 3);
@@ -57,7 +57,7 @@ fn a_write_that_found_no_room_is_written_when_there_is_some() {
 }
 
 #[test]
-fn a_crash_while_there_is_no_room_leaves_what_was_acknowledged() {
+fn crash_on_full_disk_keeps_acknowledged_writes() {
     for seed in 0..50 {
         let disk = SimDisk::new();
         let (mut wal, _) = open(&disk).unwrap();
@@ -85,57 +85,57 @@ fn a_crash_while_there_is_no_room_leaves_what_was_acknowledged() {
     }
 }
 
-/// Waits for a watched value to become so.
+/// Waits until the watched error is set (`is_full`) or cleared.
 pub(super) async fn becomes(full: &mut tokio::sync::watch::Receiver<Option<WalError>>, is_full: bool) {
     let waited = full.wait_for(|full| full.is_some() == is_full);
     tokio::time::timeout(Duration::from_secs(60), waited).await.expect("soon").expect("the writer runs");
 }
 
 #[tokio::test]
-async fn a_writer_waits_for_room_and_says_so() {
+async fn writer_reports_full_disk_and_waits() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
     let writer = Writer::threaded(wal, WriterOptions::default()).unwrap();
     writer.write(vec![entry(1)]).await.unwrap();
     disk.fill(Some(Full::ToChange));
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     for index in 2..=20 {
-        let tell = tell.clone();
-        let done: Done = Box::new(move |written| tell.send((index, written.is_ok())).unwrap());
+        let sender = sender.clone();
+        let done: Done = Box::new(move |written| sender.send((index, written.is_ok())).unwrap());
         assert!(writer.submit(vec![entry(index)], done).is_ok());
     }
     let mut full = writer.full();
     becomes(&mut full, true).await;
-    // It answers other questions meanwhile.
+    // The writer still answers inspection requests.
     assert!(writer.stats().await.unwrap().segments > 0);
-    assert!(told.try_recv().is_err(), "nothing is acknowledged");
+    assert!(receiver.try_recv().is_err(), "nothing is acknowledged");
     assert!(writer.failed().borrow().is_none());
     disk.fill(None);
     becomes(&mut full, false).await;
     writer.close();
-    assert!(told.try_iter().eq((2..=20).map(|index| (index, true))));
+    assert!(receiver.try_iter().eq((2..=20).map(|index| (index, true))));
     assert!(indices(&open(&disk).unwrap().1).into_iter().eq(1..=20));
 }
 
 #[tokio::test]
-async fn a_writer_that_is_closed_waits_for_no_room() {
+async fn closing_writer_stops_waiting_for_space() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
     let writer = Writer::threaded(wal, WriterOptions::default()).unwrap();
     disk.fill(Some(Full::ToChange));
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     for index in 1..=2 {
-        let tell = tell.clone();
-        let done: Done = Box::new(move |written| tell.send(written.is_ok()).unwrap());
+        let sender = sender.clone();
+        let done: Done = Box::new(move |written| sender.send(written.is_ok()).unwrap());
         assert!(writer.submit(vec![entry(index)], done).is_ok());
     }
     becomes(&mut writer.full(), true).await;
     writer.close();
-    assert_eq!(told.try_iter().collect::<Vec<_>>(), [false, false]);
+    assert_eq!(receiver.try_iter().collect::<Vec<_>>(), [false, false]);
 }
 
 #[tokio::test]
-async fn a_failed_sync_is_not_room_to_wait_for() {
+async fn failed_sync_is_not_treated_as_full_disk() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
     let writer = Writer::threaded(wal, WriterOptions::default()).unwrap();

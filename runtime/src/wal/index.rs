@@ -1,4 +1,4 @@
-//! What of the log is still needed: per group its small state and in which segments its entries lie.
+//! Tracks the live part of the log: each group's metadata, and the segments that hold its entries.
 
 use super::format::{Record, RecordKind, live_range};
 use bytes::Bytes;
@@ -8,9 +8,9 @@ use trandb_cluster::PartitionId;
 /// A group that keeps old segments alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pinned {
-    /// Which one.
+    /// The group.
     pub group: PartitionId,
-    /// Its last entry in a segment that is too old: once all up to it are purged, the group pins nothing.
+    /// Its last entry in a segment that is too old. Purging up to this index releases those segments.
     pub upto: u64,
 }
 
@@ -38,7 +38,7 @@ struct Run {
 }
 
 impl Index {
-    /// Takes in one record written to `segment`; the payload is copied where it is kept.
+    /// Applies a record written to `segment`. Payloads that must be retained are copied.
     pub(super) fn note(
         &mut self,
         segment: u64,
@@ -58,7 +58,7 @@ impl Index {
             RecordKind::Committed => group.committed = Some(Bytes::copy_from_slice(payload)),
             RecordKind::TruncateAfter => group.truncate_after(index),
             RecordKind::PurgedTo => group.purge(index, payload),
-            // Says what the segments before this one hold, which is known from them or missed by recovery.
+            // `Live` describes earlier segments, which are either indexed already or reported as missing by recovery.
             RecordKind::Live | RecordKind::Dropped => {}
         }
     }
@@ -77,7 +77,7 @@ impl Index {
         self.groups.iter().filter_map(pinned).collect()
     }
 
-    /// What a new segment must open with to be complete without those before it.
+    /// The carry: the records that a new segment begins with, so that it does not depend on earlier segments for metadata.
     pub(super) fn carry(&self) -> Vec<Record> {
         let mut records = Vec::new();
         for (&group, state) in &self.groups {
@@ -106,7 +106,7 @@ impl Group {
         self.runs.front().map(|run| run.segment)
     }
 
-    /// The live entries as unbroken ranges, whatever segments they lie in.
+    /// The live entries as contiguous ranges, regardless of their segments.
     fn live(&self) -> Vec<(u64, u64)> {
         let mut ranges: Vec<(u64, u64)> = Vec::new();
         for run in &self.runs {
@@ -119,7 +119,7 @@ impl Group {
     }
 
     fn append(&mut self, segment: u64, index: u64) {
-        // An entry may follow its own purge when a segment is replayed that the purge had not let go yet.
+        // Replay can reach an entry after its purge, if the purge had not yet retired the entry's segment.
         if self.purged.as_ref().is_some_and(|(purged, _)| index <= *purged) {
             return;
         }

@@ -1,4 +1,4 @@
-//! The log itself: the one writer of the segments.
+//! The log itself, which is the only writer of the segments.
 
 use super::error::WalError;
 use super::format::{
@@ -17,23 +17,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 
-/// How the log is laid out.
+/// Options for the log's layout.
 #[derive(Debug, Clone, Copy)]
 pub struct WalOptions {
     /// Bytes of a segment. A batch that needs more gets a segment of its own size.
     pub segment_bytes: u64,
-    /// A random number that clients cannot know, used for segments made from now on: no value can be
-    /// crafted to look like part of the log.
+    /// A random number, unknown to clients, for the checksums of new segments. It prevents values from being crafted to look like part of
+    /// the log.
     pub salt: u64,
 }
 
 impl WalOptions {
-    /// Big enough for three of the largest values, and that a rotation comes every other second under small writes; small
-    /// enough that a log of few live data is short.
+    /// Large enough for three values of the maximum size, and to rotate only every other second under small writes. Small enough that a log
+    /// with little live data stays short.
     pub const SEGMENT_BYTES_DEFAULT: u64 = 16 << 20;
 }
 
-/// How big the log is.
+/// The size of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WalStats {
     /// Segments in use.
@@ -42,12 +42,12 @@ pub struct WalStats {
     pub bytes: u64,
 }
 
-/// The last batch of a log that is durable; 0 if there is none. Clones show the same log.
+/// The number of a log's last durable batch, or 0 if there is none. Clones share the value.
 #[derive(Debug, Clone, Default)]
 pub struct Durable(Arc<AtomicU64>);
 
 impl Durable {
-    /// Its number now.
+    /// The current batch number.
     pub fn batch(&self) -> u64 {
         self.0.load(Ordering::Acquire)
     }
@@ -94,15 +94,15 @@ pub struct Wal {
     meters: Meters,
 }
 
-/// What the buffer keeps between batches: room for a full batch, whose memory would take longer to fault in anew than
-/// its bytes to copy; no more, so that one oversized batch does not hold its memory for ever.
+/// Maximum buffer capacity retained between batches. It fits a full batch, since faulting in new memory takes longer than copying the
+/// batch, but an oversized batch does not hold its memory forever.
 const BUFFER_BYTES_KEPT: usize = 16 << 20;
 
 impl Wal {
-    /// Opens or creates the log in `dir`, replays it, and cuts a torn tail.
+    /// Opens or creates the log in `dir`, replays it, and truncates a torn tail.
     ///
     /// # Errors
-    /// [`WalError::Corrupt`] when something that was durable does not check out.
+    /// [`WalError::Corrupt`] if durable data fails validation.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, options: WalOptions) -> Result<(Self, Recovered), WalError> {
         let (mut segments, found) = Segments::open(disk, dir, options.segment_bytes)?;
         let open = OpenSegments::default();
@@ -137,14 +137,13 @@ impl Wal {
         Ok((log, recovered))
     }
 
-    /// Writes all records as one batch and syncs once; durable on return. Each record's location comes back, in
-    /// order. Nothing to write is no write.
+    /// Writes all records as one batch and syncs once, so they are durable on return. Returns their locations in order. An empty slice
+    /// writes nothing.
     ///
     /// # Errors
-    /// [`WalError::TooLarge`] before anything is written. After [`WalError::Full`] and [`WalError::ReadOnly`] the same records
-    /// may be written again, and nothing else may: some of their bytes may be on the disk already. After any other error the
-    /// records may or may not be in the log, and the log refuses everything until it is opened anew: a failed sync is
-    /// never retried, since the second one would succeed without the lost pages.
+    /// [`WalError::TooLarge`] before anything is written. After [`WalError::Full`] or [`WalError::ReadOnly`] only the same records may be
+    /// retried, because some of their bytes may already be on disk. After any other error the records may or may not be in the log, and all
+    /// writes fail until it is reopened. A failed sync is never retried, since the retry would succeed without the lost pages.
     pub fn write(&mut self, records: &[Record]) -> Result<Vec<Location>, WalError> {
         if self.poisoned {
             return Err(WalError::Poisoned);
@@ -163,12 +162,12 @@ impl Wal {
         written
     }
 
-    /// Reads records that were written, from any thread.
+    /// Returns a reader that any thread can use.
     pub fn reader(&self) -> WalReader {
         WalReader { open: self.open.clone(), cipher: None }
     }
 
-    /// How far the log is durable, from now on.
+    /// Returns a handle that tracks the last durable batch.
     pub fn durable(&self) -> Durable {
         self.durable.clone()
     }
@@ -179,18 +178,18 @@ impl Wal {
         self.index.older_than(self.current.header.sequence.saturating_sub(segments_behind as u64))
     }
 
-    /// How big the log is.
+    /// The size of the log.
     pub fn stats(&self) -> WalStats {
         let (segments, bytes) = self.open.count();
         WalStats { segments, bytes }
     }
 
-    /// Whether the disk takes no changes now.
+    /// Whether the disk is currently read-only.
     pub(super) fn is_read_only(&self) -> bool {
         self.segments.is_read_only()
     }
 
-    /// Refuses everything from now on, as after a failed write.
+    /// Makes all further writes fail, as after a failed write.
     pub(super) fn poison(&mut self) {
         self.poisoned = true;
     }
@@ -199,7 +198,7 @@ impl Wal {
         let mut carry = self.carry_if_empty();
         let mut bytes = batch_bytes(carry.iter().chain(records));
         if self.offset + bytes + END_MARK_BYTES as u64 > self.current.bytes {
-            // The next segment needs the carry, this one's records included, unless it is this one's own.
+            // A new segment always begins with the carry.
             carry = self.index.carry();
             bytes = batch_bytes(carry.iter().chain(records));
             self.rotate(bytes)?;
@@ -209,7 +208,7 @@ impl Wal {
         let places = encode_batch(seal, self.next_batch, carry.iter().chain(records), &mut self.buffer);
 
         let path = &self.current.path;
-        self.current.file.write_at(&self.buffer, self.offset).map_err(WalError::passing("write", path))?;
+        self.current.file.write_at(&self.buffer, self.offset).map_err(WalError::retryable("write", path))?;
         let began = Instant::now();
         if !is_planted(Planted::AckBeforeSync) {
             self.current.file.sync_data().map_err(WalError::io("sync", path))?;
@@ -236,7 +235,7 @@ impl Wal {
         Ok(locations)
     }
 
-    /// A segment that holds no batch yet opens with the carry: also one that a crash left so.
+    /// The carry, if the current segment has no batch yet, which can also be the case after a crash.
     fn carry_if_empty(&self) -> Vec<Record> {
         if self.offset == SEGMENT_HEADER_BYTES as u64 { self.index.carry() } else { Vec::new() }
     }
@@ -262,14 +261,13 @@ impl Wal {
     fn mark_previous(&mut self) -> Result<(), WalError> {
         let Some(Unmarked { segment, offset }) = &self.unmarked else { return Ok(()) };
         let mark = segment.header.end_mark(self.current.header.first_batch);
-        segment.file.write_at(&mark, *offset).map_err(WalError::passing("write", &segment.path))?;
+        segment.file.write_at(&mark, *offset).map_err(WalError::retryable("write", &segment.path))?;
         segment.file.sync_data().map_err(WalError::io("sync", &segment.path))?;
         self.unmarked = None;
         Ok(())
     }
 
-    /// Lets go, oldest first, of segments without a live entry. Called after a batch was synced, so the
-    /// current segment holds the carry.
+    /// Retires segments without live entries, oldest first. It is called after a batch was synced, so the current segment holds the carry.
     fn retire_segments(&mut self) -> Result<(), WalError> {
         let needed = self.index.oldest().unwrap_or(u64::MAX).min(self.current.header.sequence);
         while let Some(oldest) = self.open.first() {

@@ -1,58 +1,55 @@
 //! The write-ahead log: one per node, for all its Raft groups.
 //!
-//! A write is one batch of records of any groups: one write to the file, one `fdatasync`, and then all of
-//! it is durable. [`Writer`] gathers what many actors want written into such batches.
+//! A write is one batch of records from any groups, made durable by one file write and one `fdatasync`. [`Writer`] combines the submissions
+//! of many actors into such batches.
 //!
 //! # On disk
 //!
 //! Segments, named by their sequence number, each preallocated (integers are little-endian):
 //!
 //! ```text
-//! segment  header 64 B │ batch │ … │ end mark 64 B │ anything (zeros, or what the file held in an earlier life)
+//! segment  header 64 B │ batch │ … │ end mark 64 B │ anything (zeros, or the old contents of a recycled file)
 //! batch    magic u32 │ crc u32 │ number u64 │ bytes u32 │ records u32 │ record … │ padding to 64 B
 //! record   payload bytes u32 │ crc u32 │ kind u8, 3 zeros │ group u32 │ term u64 │ index u64 │ payload
 //! ```
 //!
-//! Every checksum is CRC32C and begins with the log's salt and the segment's sequence number, so what a
-//! recycled file held before can never pass for part of it. Batches are numbered without gaps over the whole log, and a
-//! segment's header says with which number it begins: a batch missing between two segments is noticed.
+//! Every checksum is a CRC32C seeded with the log's salt and the segment's sequence number, so the old contents of a recycled file are
+//! never valid. Batches are numbered consecutively across the whole log, and a segment's header holds the number of its first batch, so a
+//! batch missing between two segments is detected.
 //!
-//! A new segment opens with the hard state, commit point, and purge mark of every group (the *carry*), so any
-//! run of the newest segments is complete by itself. The carry also says which entries live in the segments before
-//! it: those that recovery finds neither there nor purged since were in a segment that is lost. Segments go from the
-//! oldest on, when no group has a live entry in them; one or two are kept to be recycled.
+//! A new segment begins with the hard state, commit point and purge mark of every group (the *carry*), so any suffix of the segments is
+//! self-contained. The carry also lists the live entries of earlier segments: if recovery finds such an entry neither present nor purged, a
+//! segment has been lost. Segments are retired oldest first, once no group has a live entry in them; up to two are kept for recycling.
 //!
-//! The newest segment has no successor to vouch for it. So its header holds its size, and the segment before it gets an *end mark*
-//! after the new one is durable and before it holds a batch. A last segment that is too short, or that has an end mark, is damage.
-//! Earlier releases ignore both.
+//! The newest segment has no successor that would reveal its loss. Its header therefore holds its size, and its predecessor gets an *end
+//! mark* after the new segment is durable and before it holds a batch. A last segment that is too short or has an end mark indicates
+//! corruption. Earlier releases ignore both.
 //!
-//! # A torn tail, or rot?
+//! # Torn writes and corruption
 //!
-//! A batch is written only after the one before it is durable, and after any failure nothing is written at
-//! all until the log was opened anew. So a crash can damage the last batch only, though in any of its sectors.
-//! When a batch does not check out, then:
+//! A batch is written only after the previous one is durable, and after a failure nothing is written until the log is reopened. A crash can
+//! therefore damage only the last batch, though in any of its sectors. If a batch fails validation:
 //!
-//! - a valid header of a *later* batch anywhere after it, or a later segment, proves that it was durable
-//!   once: the disk rotted, and opening fails with [`WalError::Corrupt`];
-//! - otherwise it was never acknowledged: it is cut, its place zeroed, and the log goes on from there.
+//! - a valid header of a *later* batch anywhere after it, or a later segment, proves that it was once durable: the disk has corrupted it,
+//!   and opening fails with [`WalError::Corrupt`];
+//! - otherwise it was never acknowledged: it is zeroed, and the log continues from its position.
 //!
-//! Batches begin at multiples of 64 bytes, so that search is quick, and the salt keeps clients from planting
-//! such a header in a value. The last batch found valid is written once more and synced before anything else: after
-//! a failed sync the page cache may show what the disk does not hold.
+//! Batches begin at multiples of 64 bytes, which makes that search fast, and the salt keeps clients from forging such a header in a value.
+//! The last valid batch is rewritten and synced before anything else, because after a failed sync the page cache may hold data that is not
+//! on the disk.
 //!
 //! # A disk that is full or read-only
 //!
-//! A write that meets one has no effect: a segment that could not be made is taken away again, and what was written of a batch is
-//! written over by the same batch. So [`Writer`] tries it again until it succeeds, and says meanwhile why it waits.
+//! A write that hits such a disk has no effect: an incomplete segment is removed, and a partly written batch is overwritten by its retry.
+//! [`Writer`] therefore retries until the write succeeds, and reports why it is waiting.
 //!
-//! A sync that fails is another matter, whatever the reason: it is never tried again. When the disk has become read-only between a
-//! write and its sync, [`Writer`] holds the failure back until the disk is writable. Only then can the log be opened anew, and
-//! until then the node serves reads.
+//! A failed sync is never retried, whatever its cause. If the disk becomes read-only between a write and its sync, [`Writer`] defers the
+//! failure until the disk is writable. Only then can the log be reopened, and until then the node serves reads.
 //!
 //! # Caveats
 //!
-//! Rot of the very last batch cannot be told from a tear, so it is cut. The other replicas still have it, and nodes that have
-//! heard of it do not link to who lacks it. To tell the two apart would take a second write after every sync.
+//! Corruption of the very last batch is indistinguishable from a torn write, so the batch is discarded. The other replicas still have it,
+//! and peers that know of it refuse to link to this node. Distinguishing the two cases would need a second write after every sync.
 
 mod batches;
 mod error;

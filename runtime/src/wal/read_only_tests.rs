@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 #[test]
-fn whenever_the_disk_becomes_read_only_what_was_acknowledged_is_there() {
+fn acknowledged_writes_survive_read_only_disk_at_any_point() {
     let (mut passed, mut failed) = (0, 0);
     for calls in 0..60 {
         let disk = SimDisk::new();
@@ -24,7 +24,7 @@ fn whenever_the_disk_becomes_read_only_what_was_acknowledged_is_there() {
                     wal.write(&[entry(index)]).unwrap();
                     passed += 1;
                 }
-                // Between a write and its sync, which is not tried again.
+                // The disk became read-only between a write and its sync, which is not retried.
                 Err(WalError::Io { .. }) => {
                     assert!(wal.is_read_only());
                     disk.make_writable();
@@ -56,34 +56,34 @@ async fn a_writer_waits_until_the_disk_is_writable() {
     let writer = Writer::threaded(open(&disk).unwrap().0, WriterOptions::default()).unwrap();
     writer.write(vec![entry(1)]).await.unwrap();
     disk.read_only_after(0);
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     for index in 2..=5 {
-        let tell = tell.clone();
-        let done: Done = Box::new(move |written| tell.send((index, written.is_ok())).unwrap());
+        let sender = sender.clone();
+        let done: Done = Box::new(move |written| sender.send((index, written.is_ok())).unwrap());
         assert!(writer.submit(vec![entry(index)], done).is_ok());
     }
     let mut waits = writer.full();
     becomes(&mut waits, true).await;
     assert!(matches!(&*waits.borrow(), Some(WalError::ReadOnly { .. })));
-    assert!(told.try_recv().is_err() && writer.failed().borrow().is_none());
+    assert!(receiver.try_recv().is_err() && writer.failed().borrow().is_none());
     disk.make_writable();
     becomes(&mut waits, false).await;
     writer.close();
-    assert!(told.try_iter().eq((2..=5).map(|index| (index, true))));
+    assert!(receiver.try_iter().eq((2..=5).map(|index| (index, true))));
     assert!(indices(&open(&disk).unwrap().1).into_iter().eq(1..=5));
 }
 
 #[tokio::test]
-async fn a_sync_that_a_read_only_disk_refused_is_told_when_the_log_can_be_opened_anew() {
+async fn sync_failure_is_deferred_until_disk_is_writable() {
     let disk = SimDisk::new();
     let writer = Writer::threaded(open(&disk).unwrap().0, WriterOptions::default()).unwrap();
     writer.write(vec![entry(1)]).await.unwrap();
-    // The write, and not its sync.
+    // Let the write succeed and its sync fail.
     disk.read_only_after(1);
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let submit = |index| {
-        let tell = tell.clone();
-        let done: Done = Box::new(move |written| tell.send((index, written.is_ok())).unwrap());
+        let sender = sender.clone();
+        let done: Done = Box::new(move |written| sender.send((index, written.is_ok())).unwrap());
         assert!(writer.submit(vec![entry(index)], done).is_ok());
     };
     submit(2);
@@ -91,11 +91,11 @@ async fn a_sync_that_a_read_only_disk_refused_is_told_when_the_log_can_be_opened
     becomes(&mut waits, true).await;
     submit(3);
     tokio::time::sleep(Duration::from_millis(600)).await;
-    assert!(told.try_recv().is_err() && writer.failed().borrow().is_none(), "it waits");
+    assert!(receiver.try_recv().is_err() && writer.failed().borrow().is_none(), "it waits");
     disk.make_writable();
     becomes(&mut writer.failed(), true).await;
     writer.close();
-    assert_eq!(told.try_iter().collect::<Vec<_>>(), [(2, false), (3, false)]);
+    assert_eq!(receiver.try_iter().collect::<Vec<_>>(), [(2, false), (3, false)]);
     let found = indices(&open(&disk).unwrap().1);
     assert!(found == [1] || found == [1, 2], "{found:?}");
 }

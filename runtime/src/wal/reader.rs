@@ -1,4 +1,4 @@
-//! Reading single records back, beside the writer and on any thread.
+//! Reads single records on any thread, concurrently with the writer.
 
 use super::error::WalError;
 use super::format::{Location, RECORD_BYTES_MAX, RECORD_HEADER_BYTES, Record, RecordKind, RecordView};
@@ -26,7 +26,7 @@ impl OpenSegments {
         self.0.read().expect("no holder of this lock panics").values().next().cloned()
     }
 
-    /// How many there are, and their bytes.
+    /// The number of segments and their total size in bytes.
     pub(super) fn count(&self) -> (usize, u64) {
         let open = self.0.read().expect("no holder of this lock panics");
         (open.len(), open.values().map(|segment| segment.bytes).sum())
@@ -44,38 +44,38 @@ pub struct WalReader {
     pub(super) cipher: Option<Arc<Cipher>>,
 }
 
-/// The first byte of an entry that is encrypted; none of those that are not begins so.
+/// The first byte of an encrypted entry. No plaintext entry begins with it.
 const SEALED: u8 = 0xc5;
 
-/// An encrypted entry opens only where it was put.
-fn about(group: PartitionId, term: u64, index: u64) -> [u8; 20] {
-    let mut about = [0; 20];
-    about[..4].copy_from_slice(&group.0.to_be_bytes());
-    about[4..12].copy_from_slice(&term.to_be_bytes());
-    about[12..].copy_from_slice(&index.to_be_bytes());
-    about
+/// The associated data of an encrypted entry, which binds it to its position in the group's log.
+fn associated_data(group: PartitionId, term: u64, index: u64) -> [u8; 20] {
+    let mut associated_data = [0; 20];
+    associated_data[..4].copy_from_slice(&group.0.to_be_bytes());
+    associated_data[4..12].copy_from_slice(&term.to_be_bytes());
+    associated_data[12..].copy_from_slice(&index.to_be_bytes());
+    associated_data
 }
 
 impl WalReader {
-    /// One that reads entries that are encrypted, too.
+    /// Sets the cipher for encrypted entries.
     #[must_use]
     pub fn with_cipher(self, cipher: Option<Arc<Cipher>>) -> Self {
         Self { cipher, ..self }
     }
 
-    /// An entry's payload as it is to be written: encrypted, if this log is.
+    /// Prepares an entry's payload for writing: encrypts it if the log has a cipher.
     pub fn sealed(&self, group: PartitionId, term: u64, index: u64, payload: Bytes) -> Bytes {
         match &self.cipher {
-            Some(cipher) => cipher.seal(&[SEALED], &about(group, term, index), &payload).into(),
+            Some(cipher) => cipher.seal(&[SEALED], &associated_data(group, term, index), &payload).into(),
             None => payload,
         }
     }
 
-    fn opened(&self, record: &Record) -> Result<Bytes, String> {
+    fn decrypt(&self, record: &Record) -> Result<Bytes, String> {
         match (&self.cipher, record.payload.split_first()) {
             (Some(cipher), Some((&SEALED, sealed))) if record.kind == RecordKind::Entry => {
-                let about = about(record.group, record.term, record.index);
-                cipher.open(&about, sealed).map(Bytes::from)
+                let associated_data = associated_data(record.group, record.term, record.index);
+                cipher.open(&associated_data, sealed).map(Bytes::from)
             }
             _ => Ok(record.payload.clone()),
         }
@@ -84,7 +84,7 @@ impl WalReader {
     /// Reads one record and checks it.
     ///
     /// # Errors
-    /// [`WalError::Purged`] when its segment is gone, [`WalError::Corrupt`] when it does not check out.
+    /// [`WalError::Purged`] if its segment has been retired, [`WalError::Corrupt`] if it fails validation.
     pub fn read(&self, location: Location) -> Result<Record, WalError> {
         let Location { segment: sequence, offset, bytes } = location;
         let segment = self.open.get(sequence).ok_or(WalError::Purged { segment: sequence })?;
@@ -108,7 +108,7 @@ impl WalReader {
                 let record = Record { group, kind, term, index, payload };
                 let damaged =
                     |what| WalError::Corrupt { file: segment.path, offset, group: Some(group), what };
-                Ok(Record { payload: self.opened(&record).map_err(damaged)?, ..record })
+                Ok(Record { payload: self.decrypt(&record).map_err(damaged)?, ..record })
             }
             // The segment may have been recycled while it was read.
             Err(_) if self.open.get(sequence).is_none() => Err(WalError::Purged { segment: sequence }),

@@ -1,4 +1,4 @@
-//! Replaying the log: what it holds, where it ends, and whether it is whole.
+//! Replays the log: recovers its contents, finds its end, and checks its integrity.
 
 use super::error::WalError;
 use super::format::{
@@ -13,16 +13,16 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use trandb_cluster::PartitionId;
 
-/// What the log held.
+/// The recovered contents of the log.
 #[derive(Debug, Default)]
 pub struct Recovered {
     /// Every group that was not dropped.
     pub groups: BTreeMap<PartitionId, RecoveredGroup>,
-    /// Segment and offset where a batch that was never acknowledged had been begun, and was cut.
+    /// The segment and offset of a partly written, unacknowledged batch that was discarded.
     pub torn_tail: Option<(u64, u64)>,
 }
 
-/// What the log held of one group.
+/// The recovered state of one group.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct RecoveredGroup {
     /// The last vote.
@@ -31,13 +31,13 @@ pub struct RecoveredGroup {
     pub committed: Option<Bytes>,
     /// Index and log id up to which entries were purged.
     pub purged: Option<(u64, Bytes)>,
-    /// Term and place of every entry neither purged nor truncated, by index.
+    /// Term and location of every entry that is neither purged nor truncated, by index.
     pub entries: BTreeMap<u64, (u64, Location)>,
-    /// Entries that a segment says are live before it and that were not seen: purged later, or lost.
+    /// Entries that a segment's carry lists as live but that were not found. They are either purged later or lost.
     missing: Missing,
 }
 
-/// Where to go on writing.
+/// The position at which writing continues.
 pub(super) struct Tail {
     pub(super) current: Segment,
     pub(super) offset: u64,
@@ -68,7 +68,7 @@ pub(super) fn replay(
         let (current, bytes) = load(segments, *sequence, path)?;
         let is_last = position + 1 == found.len();
         if let Some(before) = &tail {
-            follows(before, &current)?;
+            check_contiguous(before, &current)?;
         }
         let scan = Scan { seal: current.header.seal(), sequence: *sequence, bytes: &bytes };
         let mut at = Position { offset: SEGMENT_HEADER_BYTES, batch: current.header.first_batch };
@@ -98,7 +98,7 @@ pub(super) fn replay(
                 let what = format!("{}, though a later batch follows at byte {later}", bad.what);
                 return Err(corrupt(path, bad.offset, bad.group, what));
             }
-            heal(&current, &bytes, last_batch, begun.clone())?;
+            repair_tail(&current, &bytes, last_batch, begun.clone())?;
             if begun.is_some() {
                 recovered.torn_tail = Some((*sequence, at.offset as u64));
             }
@@ -115,15 +115,15 @@ pub(super) fn replay(
         });
     }
     if let Some(path) = oldest {
-        recovered.whole(&path)?;
+        recovered.check_complete(&path)?;
     }
     recovered.groups.retain(|_, group| *group != RecoveredGroup::default());
     Ok((tail, recovered))
 }
 
 impl Recovered {
-    /// Checks that no group misses an entry: the segments before `oldest` hold none that is still needed.
-    fn whole(&self, oldest: &Path) -> Result<(), WalError> {
+    /// Checks that no group is missing an entry, that is, that no segment before `oldest` is still needed.
+    fn check_complete(&self, oldest: &Path) -> Result<(), WalError> {
         for (&group, state) in &self.groups {
             if let Some((first, last)) = state.missing.first() {
                 let what =
@@ -163,7 +163,7 @@ impl Recovered {
                 }
             }
             RecordKind::Live => {
-                // Only the oldest segment's can name what was not seen; those after it say the same again.
+                // Only the oldest segment's carry can list entries that were not found; later carries repeat them.
                 if let Some(first) = live_first(record.payload) {
                     group.missing.expect(first, index, &group.entries);
                 }
@@ -178,7 +178,7 @@ impl Recovered {
 struct Missing(Vec<(u64, u64)>);
 
 impl Missing {
-    /// What of `first` to `last` is not among `entries`; what was noted of it before is replaced.
+    /// Records which of `first` to `last` are not in `entries`, replacing any overlapping ranges.
     fn expect(&mut self, first: u64, last: u64, entries: &BTreeMap<u64, (u64, Location)>) {
         self.0.retain(|&(from, to)| to < first || from > last);
         let mut next = first;
@@ -230,7 +230,7 @@ fn load(segments: &Segments, sequence: u64, path: &Path) -> Result<(Segment, Vec
 }
 
 /// Checks that nothing is missing between where one segment ended and where the next begins.
-fn follows(before: &Tail, next: &Segment) -> Result<(), WalError> {
+fn check_contiguous(before: &Tail, next: &Segment) -> Result<(), WalError> {
     let wanted = before.current.header.sequence + 1;
     if next.header.sequence != wanted {
         return Err(corrupt(&next.path, 0, None, format!("segment {wanted} before it is missing")));
@@ -247,7 +247,7 @@ fn follows(before: &Tail, next: &Segment) -> Result<(), WalError> {
 
 /// Checks that the last segment has not been shortened. Its size is durable before its name is, so no crash shortens it.
 fn check_length(last: &Segment, bad: &BadBatch, at: Position) -> Result<(), WalError> {
-    /// The smallest segment that the releases whose headers hold no size could be configured with.
+    /// The minimum segment size of the releases whose headers hold no size.
     const EARLIER_BYTES_MIN: u64 = 16 << 20;
 
     let allocated = if last.header.allocated == 0 { EARLIER_BYTES_MIN } else { last.header.allocated };
@@ -260,8 +260,8 @@ fn check_length(last: &Segment, bad: &BadBatch, at: Position) -> Result<(), WalE
     Ok(())
 }
 
-/// Makes what was found durable beyond doubt, and clears the place of a torn batch.
-fn heal(
+/// Rewrites the last valid batch to ensure that it is durable, and zeroes a torn batch.
+fn repair_tail(
     current: &Segment,
     bytes: &[u8],
     last_batch: Option<std::ops::Range<usize>>,
@@ -298,8 +298,8 @@ struct BadBatch {
 }
 
 impl BadBatch {
-    /// The bytes to clear, when the batch was begun as far as can be told. A recycled segment holds old bytes
-    /// after its end, so only a valid header proves it; they do no harm where they are.
+    /// The range to zero, if a write of the batch is known to have begun. Only a valid header proves that, because a recycled segment holds
+    /// old bytes after its end, which are harmless.
     fn begun(&self, scan: &Scan<'_>, at: Position) -> Option<std::ops::Range<usize>> {
         let header = self.header?;
         let end = (at.offset as u64 + header.stride()).min(scan.bytes.len() as u64) as usize;
@@ -314,7 +314,7 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    /// Checks the whole batch at a position, then hands out its records. Returns where the next one begins.
+    /// Validates the whole batch at a position, then passes its records to `take`. Returns the position of the next batch.
     fn batch(
         &self,
         at: Position,
@@ -354,8 +354,7 @@ impl Scan<'_> {
         Ok(Position { offset: at.offset + header.stride() as usize, batch: at.batch + 1 })
     }
 
-    /// Where a header of a batch later than the one expected at `at` lies: proof that the expected one was
-    /// durable once.
+    /// The offset of a header of a batch later than the one expected at `at`, which proves that the expected one was once durable.
     fn later_batch(&self, at: Position) -> Option<usize> {
         (at.offset..self.bytes.len()).step_by(BATCH_ALIGN).find(|&offset| {
             BatchHeader::decode(self.seal, &self.bytes[offset..])

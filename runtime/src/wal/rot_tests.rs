@@ -1,5 +1,5 @@
-//! Every byte of a small log flipped in turn: without effect, or found and refused, or, in the last batch, cut like
-//! a torn one. Never another record than was written.
+//! Corrupts each byte of a small log in turn. The corruption must be harmless, be reported, or discard the last batch as if it were torn.
+//! It must never yield a record that was not written.
 
 use super::*;
 use crate::disk::{Disk, SimDisk};
@@ -12,7 +12,7 @@ use trandb_cluster::PartitionId;
 const DIR: &str = "/wal";
 const SEGMENT_BYTES: u64 = 2048;
 
-/// What a log held: of every group its small state and its entries with their payloads.
+/// The contents of a log: each group's metadata and its entries with their payloads.
 type Held = BTreeMap<PartitionId, (Option<Bytes>, Option<(u64, Bytes)>, BTreeMap<u64, Record>)>;
 
 fn open(disk: &SimDisk) -> Result<(Held, bool), WalError> {
@@ -83,7 +83,7 @@ fn a_flipped_byte_never_gives_another_value() {
             disk.rot(file, offset).unwrap();
             match open(&disk) {
                 Ok((held, false)) if held == whole => unharmed += 1,
-                // Its header may be what rotted, so the cut is not always told apart from the log's end.
+                // If the batch's header is corrupt, it looks like the end of the log rather than a torn tail.
                 Ok((held, _)) if held == without_last && Some(file) == files.last() => cut += 1,
                 Ok((held, _)) => panic!("byte {offset} of {} gave {held:?}", file.display()),
                 Err(WalError::Corrupt { file: named, .. }) if named == *file => refused += 1,

@@ -1,7 +1,6 @@
-//! The files of the log: their names, how a new one comes to be, and how an old one goes.
+//! The log's segment files: naming, creation and retirement.
 //!
-//! A segment gets its final name only once its header is durable, so a file by that name always has a
-//! header, and one that does not check out is damage:
+//! A segment gets its final name only once its header is durable, so an invalid header in a file with such a name is corruption:
 //!
 //! ```text
 //! fresh:     create …new, allocate, write header, sync ─┐
@@ -39,8 +38,7 @@ pub(super) struct Segment {
 }
 
 impl Segments {
-    /// Opens the directory, makes it if needed, clears what an interrupted rotation left, and lists the
-    /// segments' files by sequence number.
+    /// Opens or creates the directory, removes the leftovers of an interrupted rotation, and lists the segment files by sequence number.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -67,7 +65,7 @@ impl Segments {
             }
         }
         if removed || !found.is_empty() {
-            // Before a name is used again, or relied on: the last process may have ended between a rename and its sync.
+            // Sync before a name is reused or relied on: the previous process may have stopped between a rename and its sync.
             disk.sync_dir(dir).map_err(WalError::io("sync", dir))?;
         }
         // A segment is retired only after its successor is durable.
@@ -83,10 +81,9 @@ impl Segments {
         self.disk.open(path).map_err(WalError::io("open", path))
     }
 
-    /// Makes a segment that has room for at least `content_bytes` after its header. Durable on return.
+    /// Creates a segment of at least `bytes_min` bytes. Durable on return.
     ///
-    /// Where the disk is full or read-only, the log is as it was before. What was begun is taken away again, by the next try at the
-    /// latest.
+    /// If the disk is full or read-only, the log is unchanged. An incomplete file is removed, at the latest by the next attempt.
     pub(super) fn create(&mut self, header: SegmentHeader, bytes_min: u64) -> Result<Segment, WalError> {
         let bytes = self.segment_bytes.max(bytes_min);
         let header = SegmentHeader { allocated: bytes, ..header };
@@ -99,12 +96,12 @@ impl Segments {
             }
         };
         let prepared = self.prepare(&raw, header, bytes).and_then(|file| {
-            self.disk.rename(&raw, &path).map_err(WalError::passing("rename", &raw))?;
+            self.disk.rename(&raw, &path).map_err(WalError::retryable("rename", &raw))?;
             Ok(file)
         });
         let file = match prepared {
             Err(error) if error.had_no_effect() => {
-                return match self.take_away(&raw) {
+                return match self.remove_incomplete(&raw) {
                     Ok(()) | Err(WalError::ReadOnly { .. }) => Err(error),
                     Err(worse) => Err(worse),
                 };
@@ -118,41 +115,41 @@ impl Segments {
         Ok(Segment { path, file, header, bytes })
     }
 
-    /// Removes what is left of a segment that was not finished. Until then it is only in the way.
-    fn take_away(&self, raw: &Path) -> Result<(), WalError> {
+    /// Removes an incomplete segment file, if it exists.
+    fn remove_incomplete(&self, raw: &Path) -> Result<(), WalError> {
         if self.disk.exists(raw).map_err(WalError::io("look for", raw))? {
-            self.disk.remove(raw).map_err(WalError::passing("remove", raw))?;
+            self.disk.remove(raw).map_err(WalError::retryable("remove", raw))?;
         }
         Ok(())
     }
 
-    /// Whether the disk takes no changes now. Tried out by making a file: a file system may not say that it has become read-only,
-    /// and may find out itself only when something is to be changed.
+    /// Whether the disk is currently read-only. This creates a probe file, because a file system may not report that it has become
+    /// read-only, and may itself notice only on a write.
     pub(super) fn is_read_only(&self) -> bool {
         let tried = self.path(0, "new");
         let made = self.disk.create(&tried).map(drop);
-        // One that cannot be removed is when the log is opened.
-        let _ = self.take_away(&tried);
+        // A probe file that cannot be removed now is removed when the log is opened.
+        let _ = self.remove_incomplete(&tried);
         made.is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem)
     }
 
-    /// A file that is a segment but for its name.
+    /// Prepares a complete segment file under its temporary name.
     fn prepare(&self, raw: &Path, header: SegmentHeader, bytes: u64) -> Result<Arc<dyn DiskFile>, WalError> {
         let file = if raw.extension().is_some_and(|extension| extension == "free") {
-            self.disk.open(raw).map_err(WalError::passing("open", raw))?
+            self.disk.open(raw).map_err(WalError::retryable("open", raw))?
         } else {
-            self.take_away(raw)?;
-            self.disk.create(raw).map_err(WalError::passing("create", raw))?
+            self.remove_incomplete(raw)?;
+            self.disk.create(raw).map_err(WalError::retryable("create", raw))?
         };
         // A recycled file of another size (the setting was changed) is brought to this one.
-        file.allocate(bytes).map_err(WalError::passing("allocate", raw))?;
-        file.write_at(&header.encode(), 0).map_err(WalError::passing("write", raw))?;
-        // Some file systems look for room only now. Nothing was promised of this file yet.
-        file.sync_all().map_err(WalError::passing("sync", raw))?;
+        file.allocate(bytes).map_err(WalError::retryable("allocate", raw))?;
+        file.write_at(&header.encode(), 0).map_err(WalError::retryable("write", raw))?;
+        // Some file systems allocate space only on sync. Nothing depends on this file yet, so a retry is safe.
+        file.sync_all().map_err(WalError::retryable("sync", raw))?;
         Ok(file)
     }
 
-    /// Lets a segment go. Durable on return, so the next older one is never left behind a gap.
+    /// Recycles or removes a segment. Durable on return, so that a crash never leaves a gap between segments.
     pub(super) fn retire(&mut self, segment: &Segment) -> Result<(), WalError> {
         if self.free.len() < FREE_SEGMENTS_MAX && segment.bytes == self.segment_bytes {
             let free = self.path(segment.header.sequence, "free");

@@ -10,9 +10,9 @@ const BYTES_PER_MICROSECOND: u64 = 25;
 /// The syncs since the last [`SyncMeter::take`].
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Syncs {
-    /// Those that have ended.
+    /// The number of completed syncs.
     pub count: u64,
-    /// Those of them that were slow.
+    /// The number of those that were slow.
     pub slow: u64,
     /// The total time of the slow ones.
     pub slow_time: Duration,

@@ -30,7 +30,7 @@ fn indices(recovered: &Recovered, group: u32) -> Vec<u64> {
 }
 
 #[test]
-fn what_is_written_is_found_again_and_read_back() {
+fn written_records_are_recovered_and_readable() {
     let disk = SimDisk::new();
     let (mut wal, recovered) = open(&disk).unwrap();
     assert!(recovered.groups.is_empty() && recovered.torn_tail.is_none());
@@ -75,12 +75,12 @@ fn truncated_purged_and_dropped_entries_do_not_come_back() {
     assert_eq!(indices(&recovered, 1), [4, 5], "an entry replaces all from its index on");
     assert_eq!(recovered.groups[&PartitionId(1)].purged, Some((3, Bytes::from_static(b"id 3"))));
     assert_eq!(indices(&recovered, 2), [21]);
-    assert_eq!(indices(&recovered, 3), [1], "a group may be made anew after it was dropped");
+    assert_eq!(indices(&recovered, 3), [1], "a group may be recreated after it was dropped");
     assert!(!recovered.groups.contains_key(&PartitionId(4)));
 }
 
 #[test]
-fn segments_go_when_nobody_needs_them_and_are_recycled() {
+fn unneeded_segments_are_retired_and_recycled() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write(&[record(2, RecordKind::HardState, 0, b"vote of 2"), entry(2, 1)]).unwrap();
@@ -98,7 +98,7 @@ fn segments_go_when_nobody_needs_them_and_are_recycled() {
     let names = disk.read_dir(Path::new(DIR)).unwrap();
     assert_eq!(names.iter().filter(|name| name.extension().unwrap() == "free").count(), 2);
 
-    // Rotations through the recycled files, and openings in the middle of them.
+    // Rotate through the recycled files, and reopen the log while they are partly filled.
     for index in 200..400 {
         wal.write(&[entry(1, index), record(1, RecordKind::PurgedTo, index - 1, b"")]).unwrap();
         if index % 7 == 0 {
@@ -198,7 +198,7 @@ fn rot_at_the_end_of_an_older_segment_is_refused() {
 }
 
 #[test]
-fn a_lost_oldest_segment_is_missed_unless_nobody_needs_it() {
+fn lost_oldest_segment_is_detected_unless_purged() {
     for lost in 1..=3 {
         let disk = SimDisk::new();
         let (mut wal, _) = open(&disk).unwrap();
@@ -219,7 +219,7 @@ fn a_lost_oldest_segment_is_missed_unless_nobody_needs_it() {
         assert_eq!(error.exit_code(), 65);
     }
 
-    // Purged meanwhile, the same entries are not missed.
+    // The same entries are not reported as missing if they have been purged.
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     for index in 1..200 {
@@ -262,7 +262,7 @@ fn a_segment_without_an_end_mark_gets_one_before_the_next_write() {
     drop(wal);
     let last = locations.iter().rfind(|location| location.segment == 1).unwrap();
     let end = (last.offset + u64::from(last.bytes)).next_multiple_of(64);
-    // As an earlier release, or a crash during the rotation, leaves it.
+    // Remove the end mark, as after an earlier release or a crash during the rotation.
     disk.open(&segment(1)).unwrap().write_at(&[0; 64], end).unwrap();
     assert_eq!(open(&disk).unwrap().0.write(&[entry(1, 40)]).unwrap()[0].segment, 2);
     disk.remove(&segment(2)).unwrap();
@@ -306,7 +306,7 @@ fn after_a_failed_sync_nothing_more_is_written() {
     assert!(matches!(wal.write(&[entry(1, 2)]), Err(WalError::Io { action: "sync", .. })));
     assert!(matches!(wal.write(&[entry(1, 2)]), Err(WalError::Poisoned)));
     drop(wal);
-    // The file shows the batch, though the disk does not have it: opening makes sure of it.
+    // The batch is in the page cache but not on the disk. Opening the log makes it durable.
     let (wal, recovered) = open(&disk).unwrap();
     assert_eq!(indices(&recovered, 1), [1, 2]);
     drop(wal);
@@ -339,10 +339,10 @@ async fn a_threaded_writer_batches_in_order_on_a_real_disk() {
     let options = WalOptions { segment_bytes: 1 << 14, salt: 1 };
     let (wal, _) = Wal::open(Arc::new(RealDisk), &dir, options).unwrap();
     let writer = Writer::threaded(wal, WriterOptions::default()).unwrap();
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     for index in 1..=1000 {
-        let tell = tell.clone();
-        let done: Done = Box::new(move |written| tell.send((index, written.unwrap()[0])).unwrap());
+        let sender = sender.clone();
+        let done: Done = Box::new(move |written| sender.send((index, written.unwrap()[0])).unwrap());
         assert!(writer.submit(vec![entry(1, index)], done).is_ok());
     }
     let last = writer.write(vec![entry(1, 1001)]).await.unwrap()[0];
@@ -351,18 +351,18 @@ async fn a_threaded_writer_batches_in_order_on_a_real_disk() {
     assert!(writer.pinned_by(1001).await.unwrap().is_empty());
     writer.close();
     assert!(matches!(writer.write(vec![entry(1, 1002)]).await, Err(WalError::Closed)));
-    let told: Vec<_> = told.try_iter().collect();
-    assert!(told.iter().map(|(index, _)| *index).eq(1..=1000));
+    let receiver: Vec<_> = receiver.try_iter().collect();
+    assert!(receiver.iter().map(|(index, _)| *index).eq(1..=1000));
 
     let (wal, recovered) = Wal::open(Arc::new(RealDisk), &dir, options).unwrap();
     assert!(indices(&recovered, 1).into_iter().eq(1..=1001));
-    for (index, location) in told {
+    for (index, location) in receiver {
         assert_eq!(wal.reader().read(location).unwrap().index, index);
     }
 }
 
 #[test]
-fn a_full_queue_refuses_and_says_when_to_hold_back() {
+fn full_queue_refuses_and_signals_back_pressure() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
     let entry_bytes = entry(1, 1).bytes();
@@ -394,10 +394,10 @@ async fn an_inline_writer_has_written_when_it_returns() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
     let writer = Writer::inline(wal);
-    let (tell, told) = mpsc::channel();
-    let done: Done = Box::new(move |written| tell.send(written.unwrap().len()).unwrap());
+    let (sender, receiver) = mpsc::channel();
+    let done: Done = Box::new(move |written| sender.send(written.unwrap().len()).unwrap());
     assert!(writer.submit(vec![entry(1, 1), entry(1, 2)], done).is_ok());
-    assert_eq!(told.try_recv(), Ok(2));
+    assert_eq!(receiver.try_recv(), Ok(2));
     disk.fail_next_sync();
     assert!(matches!(writer.write(vec![entry(1, 3)]).await, Err(WalError::Io { .. })));
     assert!(matches!(writer.write(vec![entry(1, 3)]).await, Err(WalError::Poisoned)));
@@ -411,7 +411,7 @@ async fn an_inline_writer_has_written_when_it_returns() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_writer_gathers_while_it_writes_and_loses_what_it_has_not_written() {
+async fn slow_writer_batches_and_loses_unwritten_records_on_close() {
     const TAKES: Duration = Duration::from_millis(10);
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
@@ -422,7 +422,7 @@ async fn a_slow_writer_gathers_while_it_writes_and_loses_what_it_has_not_written
         began.elapsed()
     };
     let later = async {
-        // While the first is on its way.
+        // Submit while the first write is in progress.
         tokio::time::sleep(TAKES / 2).await;
         tokio::join!(write(2), write(3))
     };
@@ -442,18 +442,18 @@ async fn a_slow_writer_gathers_while_it_writes_and_loses_what_it_has_not_written
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_writer_waits_for_room() {
+async fn slow_writer_waits_for_free_space() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
     let writer = Writer::slow(wal, || Duration::from_millis(1));
     disk.fill(Some(Full::ToChange));
-    let room = async {
+    let free_space = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert!(writer.full().borrow().is_some());
         assert!(writer.stats().await.is_ok(), "it answers meanwhile");
         disk.fill(None);
     };
-    let (written, ()) = tokio::join!(writer.write(vec![entry(1, 1)]), room);
+    let (written, ()) = tokio::join!(writer.write(vec![entry(1, 1)]), free_space);
     assert_eq!(written.unwrap().len(), 1);
     assert!(writer.full().borrow().is_none());
     writer.close();

@@ -1,5 +1,4 @@
-//! The log against a dumb twin that keeps everything in maps, through reopenings and power cuts at every
-//! possible call.
+//! Compares the log with a simple model that keeps everything in maps, across reopenings and power cuts at every possible call.
 
 use super::*;
 use crate::disk::SimDisk;
@@ -15,19 +14,19 @@ const OPTIONS: WalOptions = WalOptions { segment_bytes: 2048, salt: 42 };
 #[derive(Debug, Clone)]
 enum Step {
     Write(Vec<Record>),
-    /// The power goes once more after so many calls of the opening itself, and it is tried again.
+    /// Reopens the log, with another power cut after `calls` disk calls of the first attempt.
     Reopen {
         calls: u64,
         seed: u64,
     },
-    /// The power goes after so many calls to the disk, or right after the writes that the log gets in that time.
+    /// Cuts the power after `calls` disk calls, or at the next reopening if that comes first.
     PowerCut {
         calls: u64,
         seed: u64,
     },
 }
 
-/// What one group should look like. Entries are kept with term and payload.
+/// The expected state of one group. Entries are kept with term and payload.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Twin {
     hard_state: Option<Bytes>,
@@ -88,7 +87,7 @@ fn run(steps: Vec<Step>) {
     let disk = SimDisk::new();
     let (mut wal, mut found) = open(&disk);
     let mut acknowledged = Twins::new();
-    // The one write that failed, if any: it may be there wholly or not at all.
+    // The state if the failed write, if any, took effect. It must be applied completely or not at all.
     let mut unknown: Option<Twins> = None;
     let mut cut: Option<u64> = None;
     for step in steps {
@@ -173,7 +172,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_log_holds_what_it_acknowledged_and_nothing_else(
+    fn log_matches_model_of_acknowledged_writes(
         steps in prop::collection::vec(step(), 1..80)
     ) {
         run(steps);

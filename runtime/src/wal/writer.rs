@@ -1,7 +1,7 @@
-//! Runs the log: gathers what is submitted while a sync is under way into the next batch.
+//! Group commit: submissions that arrive during a sync are combined into the next batch.
 //!
-//! On a thread of its own in real nodes. In a simulation, which has no threads, inside whoever submits, so that nothing happens
-//! between a write and its sync; or in a task, where a batch takes as long as its plan says.
+//! A real node runs the log on a dedicated thread. A simulation has no threads, so it runs the log either inline in the submitter, where
+//! nothing happens between a write and its sync, or in a task, where each batch takes a simulated time.
 
 use super::batches::{Batches, Gauge, Request, note_failure, run, run_slowly};
 use super::error::WalError;
@@ -17,17 +17,16 @@ use tokio::sync::mpsc::unbounded_channel;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-/// Called once with the outcome of a submission, on the writer's thread or inline: everyone behind it waits, so it
-/// only passes the word on. It must not close the writer.
+/// Called once with the outcome of a submission, on the writer's thread or inline. It blocks later submissions, so it should only forward
+/// the result. It must not close the writer.
 pub type Done = Box<dyn FnOnce(Result<Vec<Location>, WalError>) + Send>;
 
 /// The bounds of a writer.
 #[derive(Debug, Clone, Copy)]
 pub struct WriterOptions {
-    /// Bytes of records waiting to be written. Beyond, submissions are refused; from half of it on,
-    /// [`Writer::pressure`] asks the callers to hold back.
+    /// Maximum bytes of queued records; further submissions are refused. Above half of it, [`Writer::pressure`] signals back-pressure.
     pub queue_bytes_max: u64,
-    /// A batch is closed once it holds this many bytes: bounds the wait of those in it.
+    /// A batch is closed once it holds this many bytes, which bounds the latency of its submissions.
     pub batch_bytes_max: u64,
 }
 
@@ -38,13 +37,13 @@ impl Default for WriterOptions {
     }
 }
 
-/// A submission that was not taken.
+/// A rejected submission.
 pub struct Refused {
-    /// Whether there was no room, as opposed to a writer that has stopped.
+    /// True if the queue was full, false if the writer has stopped.
     pub full: bool,
-    /// What was to be written.
+    /// The submitted records.
     pub records: Vec<Record>,
-    /// Whom to tell.
+    /// The completion callback, which has not been called.
     pub done: Done,
 }
 
@@ -67,15 +66,15 @@ struct Shared {
 }
 
 enum Mode {
-    Queued { queue: Mutex<Option<Queue>>, runs: Mutex<Option<Runs>> },
+    Queued { queue: Mutex<Option<Queue>>, consumer: Mutex<Option<Consumer>> },
     Inline(Box<Mutex<Option<Wal>>>),
 }
 
-/// Gives the request back when nobody takes any more.
+/// Sends a request to the queue, or returns it if the consumer has stopped.
 type Queue = Box<dyn Fn(Request) -> Result<(), Request> + Send>;
 
-/// What takes from the queue.
-enum Runs {
+/// The consumer of the queue.
+enum Consumer {
     Thread(Thread),
     Task(JoinHandle<()>),
 }
@@ -87,33 +86,33 @@ impl Writer {
     /// Runs the log on a thread of its own.
     ///
     /// # Errors
-    /// When the system gives no thread.
+    /// If the thread cannot be spawned.
     #[allow(clippy::disallowed_methods, reason = "the log's own thread")]
     pub fn threaded(wal: Wal, options: WriterOptions) -> std::io::Result<Self> {
         let (queue, requests) = mpsc::channel();
         let queue: Queue = Box::new(move |request| queue.send(request).map_err(|refused| refused.0));
         Self::queued(wal, options, queue, |batches| {
             let thread = std::thread::Builder::new().name("wal".into());
-            Ok(Runs::Thread(thread.spawn(move || run(batches, &requests))?))
+            Ok(Consumer::Thread(thread.spawn(move || run(batches, &requests))?))
         })
     }
 
-    /// Runs the log in a task, where each batch takes as long as `takes` says before it is written: for the simulation. What is
-    /// not written when it is closed never is, as if the power had been cut.
+    /// Runs the log in a task that delays each batch by `takes`, for the simulation. Closing it discards unwritten records, as a power cut
+    /// would.
     pub fn slow(wal: Wal, takes: impl FnMut() -> Duration + Send + 'static) -> Self {
         let (queue, requests) = unbounded_channel();
         let queue: Queue = Box::new(move |request| queue.send(request).map_err(|refused| refused.0));
         Self::queued(wal, WriterOptions::default(), queue, |batches| {
-            Ok(Runs::Task(tokio::spawn(run_slowly(batches, requests, takes))))
+            Ok(Consumer::Task(tokio::spawn(run_slowly(batches, requests, takes))))
         })
-        .expect("a task is always given")
+        .expect("spawning a task cannot fail")
     }
 
     fn queued(
         wal: Wal,
         options: WriterOptions,
         queue: Queue,
-        begin: impl FnOnce(Batches) -> std::io::Result<Runs>,
+        begin: impl FnOnce(Batches) -> std::io::Result<Consumer>,
     ) -> std::io::Result<Self> {
         let (reader, durable) = (wal.reader(), wal.durable());
         let queued_bytes = Arc::new(AtomicU64::new(0));
@@ -129,14 +128,14 @@ impl Writer {
             failed: failed.clone(),
             full: full.clone(),
         };
-        let runs = begin(Batches::new(wal, gauge))?;
-        let mode = Mode::Queued { queue: Mutex::new(Some(queue)), runs: Mutex::new(Some(runs)) };
+        let consumer = begin(Batches::new(wal, gauge))?;
+        let mode = Mode::Queued { queue: Mutex::new(Some(queue)), consumer: Mutex::new(Some(consumer)) };
         let shared = Arc::new(Shared { mode, options, queued_bytes, syncs, pressure, failed, full });
         Ok(Self { shared, reader, durable })
     }
 
-    /// Runs the log inside the callers: everything is written before [`Writer::submit`] returns. For the simulation,
-    /// where nobody can wait: a disk that is full or read-only ends the log like any other failure.
+    /// Runs the log in its callers: everything is written before [`Writer::submit`] returns. For the simulation. Callers cannot wait, so a
+    /// full or read-only disk is fatal like any other failure.
     pub fn inline(wal: Wal) -> Self {
         let (reader, durable) = (wal.reader(), wal.durable());
         let shared = Shared {
@@ -151,11 +150,11 @@ impl Writer {
         Self { shared: Arc::new(shared), reader, durable }
     }
 
-    /// Queues records to be written together, in order after all that were submitted before; `done` is called once
-    /// they are durable or have failed. Submissions larger than the queue are taken when it is empty.
+    /// Queues records to be written together, after all earlier submissions. `done` is called once they are durable or have failed. A
+    /// submission larger than the queue is accepted if the queue is empty.
     ///
     /// # Errors
-    /// Gives everything back when the queue is full or the writer has stopped; nothing was written then.
+    /// Returns the submission, unwritten, if the queue is full or the writer has stopped.
     pub fn submit(&self, records: Vec<Record>, done: Done) -> Result<(), Refused> {
         match &self.shared.mode {
             Mode::Inline(wal) => {
@@ -173,7 +172,7 @@ impl Writer {
                 Ok(())
             }
             Mode::Queued { queue, .. } => {
-                // Under the queue's lock, so that two callers cannot both take the last room.
+                // Checked under the queue's lock, so that two callers cannot both claim the remaining space.
                 let guard = lock(queue);
                 let Some(send) = guard.as_ref() else {
                     return Err(Refused { full: false, records, done });
@@ -211,10 +210,10 @@ impl Writer {
     /// # Errors
     /// Those of [`Wal::write`]; [`WalError::Closed`] when the writer has stopped or its queue is full.
     pub async fn write(&self, records: Vec<Record>) -> Result<Vec<Location>, WalError> {
-        let (tell, told) = oneshot::channel();
-        let done: Done = Box::new(move |written| drop(tell.send(written)));
+        let (sender, receiver) = oneshot::channel();
+        let done: Done = Box::new(move |written| drop(sender.send(written)));
         self.submit(records, done).map_err(|_| WalError::Closed)?;
-        told.await.unwrap_or(Err(WalError::Closed))
+        receiver.await.unwrap_or(Err(WalError::Closed))
     }
 
     /// True while the queue is more than half full: callers should hold back new work.
@@ -222,13 +221,13 @@ impl Writer {
         self.shared.pressure.subscribe()
     }
 
-    /// Why the log takes no more writes, once that is so: the first failure, which says more than those after it.
+    /// Set once the log has failed. It holds the first failure, which is more informative than later ones.
     pub fn failed(&self) -> watch::Receiver<Option<WalError>> {
         self.shared.failed.subscribe()
     }
 
-    /// Why the log waits, as long as it does: its disk is full or read-only. What was submitted is written when that is over, unless the
-    /// disk became read-only in the middle of a write: then the log fails when it is writable again, and is to be opened anew.
+    /// Set while the log waits for a full or read-only disk. Queued records are written afterwards, unless the disk became read-only in the
+    /// middle of a write: then the log fails once the disk is writable, and must be reopened.
     pub fn full(&self) -> watch::Receiver<Option<WalError>> {
         self.shared.full.subscribe()
     }
@@ -269,17 +268,17 @@ impl Writer {
         self.inspect(Wal::stats).await
     }
 
-    /// Writes what was submitted, then stops and waits for the thread to end. Blocks for that long. A slow one stops at once.
+    /// Writes all queued records and blocks until the thread has ended. A `slow` writer stops immediately instead.
     pub fn close(&self) {
         match &self.shared.mode {
             Mode::Inline(wal) => drop(lock(wal).take()),
-            Mode::Queued { queue, runs } => {
+            Mode::Queued { queue, consumer } => {
                 drop(lock(queue).take());
-                let runs = lock(runs).take();
-                match runs {
+                let consumer = lock(consumer).take();
+                match consumer {
                     // The thread's panics were caught and reported where they happened.
-                    Some(Runs::Thread(thread)) => drop(thread.join()),
-                    Some(Runs::Task(task)) => task.abort(),
+                    Some(Consumer::Thread(thread)) => drop(thread.join()),
+                    Some(Consumer::Task(task)) => task.abort(),
                     None => {}
                 }
             }
@@ -288,20 +287,20 @@ impl Writer {
 
     async fn inspect<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&Wal) -> T + Send + 'static,
+        inspect: impl FnOnce(&Wal) -> T + Send + 'static,
     ) -> Result<T, WalError> {
-        let told = match &self.shared.mode {
-            Mode::Inline(wal) => return lock(wal).as_ref().map(look).ok_or(WalError::Closed),
+        let receiver = match &self.shared.mode {
+            Mode::Inline(wal) => return lock(wal).as_ref().map(inspect).ok_or(WalError::Closed),
             Mode::Queued { queue, .. } => {
-                let (tell, told) = oneshot::channel();
-                let request = Request::Inspect(Box::new(move |wal| drop(tell.send(look(wal)))));
+                let (sender, receiver) = oneshot::channel();
+                let request = Request::Inspect(Box::new(move |wal| drop(sender.send(inspect(wal)))));
                 let guard = lock(queue);
                 let send = guard.as_ref().ok_or(WalError::Closed)?;
                 send(request).map_err(|_| WalError::Closed)?;
-                told
+                receiver
             }
         };
-        told.await.map_err(|_| WalError::Closed)
+        receiver.await.map_err(|_| WalError::Closed)
     }
 }
 
