@@ -1,8 +1,8 @@
-//! Tells the programs which commit they were built from, and aligns the node's code for huge pages.
+//! Embeds the git commit in the programs, and aligns the node's code for huge pages.
 
 use std::process::Command;
 
-/// What a git command prints, if there is git and a repository.
+/// The output of a git command, if git and a repository are available.
 fn git(args: &[&str]) -> Option<String> {
     let output = Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
     let text = String::from_utf8(output.stdout).ok()?;

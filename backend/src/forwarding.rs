@@ -20,7 +20,7 @@ pub struct Leader {
 pub struct ForwardedStatement {
     /// The input of [`SqlService::run_forwarded`](crate::SqlService::run_forwarded).
     pub request: Bytes,
-    /// If not, it needs no transaction ID, and can run again after a lost reply.
+    /// Whether it may write. A read-only statement needs no transaction ID, and can be retried after a lost reply.
     pub may_write: bool,
     /// Passed on to the leader while the statement runs.
     pub is_cancelled: Arc<AtomicBool>,

@@ -1,6 +1,9 @@
 //! The interfaces between the key-value node and the layers above it, so that neither imports the other.
 //!
 //! The node implements [`Backend`], which protocols and SQL call. SQL implements [`SqlService`], which the node calls.
+//!
+//! Read `traits/mod.rs` first: it composes [`Backend`] from one trait per concern. Requests carry a [`RequestContext`], SQL sessions use a
+//! [`SessionTransaction`], and [`Startup`] is the backend of a node that does not serve yet. [`rules`] has the shared request checks.
 
 mod catalog_lease;
 mod forwarding;

@@ -7,7 +7,7 @@ pub trait Probed: Send + Sync {
     /// Whether it should receive requests.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason why it is not ready.
     fn ready(&self) -> Result<(), String>;
 
     /// Whether every group keeps a majority without it, or why not.

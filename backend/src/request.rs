@@ -5,8 +5,8 @@ use tokio::time::Instant;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
 
-/// A frame or body above this counts as large: it is received on its own budget and executed alone, so
-/// that it never stands in front of small requests.
+/// A frame or body above this size is large: it is received on a separate budget and executed alone, so that it never delays small
+/// requests.
 pub const LARGE_BYTES: usize = 64 << 10;
 
 /// The deadline and origin of a request.

@@ -25,7 +25,7 @@ pub fn value_bytes(bytes: usize) -> Result<(), Error> {
     Ok(())
 }
 
-/// The same write of a value that stays for so long; none: as its keyspace says.
+/// Checks a lifetime (TTL) and sets it on a write. `None` uses the keyspace's default.
 #[inline]
 pub fn ending(write: Write, lifetime: Option<Lifetime>) -> Result<Write, Error> {
     check_lifetime(lifetime)?;
@@ -36,14 +36,14 @@ fn check_lifetime(lifetime: Option<Lifetime>) -> Result<(), Error> {
     lifetime.map_or(Ok(()), Lifetime::check)
 }
 
-/// A checked write. Zero is the version of nothing: waiting for it would look like "absent" and never hold.
+/// Checks and builds a write. A condition on version zero is refused: it would look like "absent" but never hold.
 #[inline]
 pub fn write(key: EncodedKey, value: Option<Bytes>, condition: Condition) -> Result<Write, Error> {
     check_write(value.as_ref(), condition)?;
     Ok(Write::new(key, value, condition))
 }
 
-/// A checked change.
+/// Checks and builds a change.
 pub fn change(key: EncodedKey, change: Change, condition: Condition) -> Result<Write, Error> {
     value_bytes(change.bytes())?;
     check_write(None, condition)?;
@@ -58,7 +58,7 @@ fn check_write(value: Option<&Bytes>, condition: Condition) -> Result<(), Error>
     Ok(())
 }
 
-/// Checks what is asked of transactions: every key, value, and keyspace in it, before a coordinator is troubled.
+/// Checks every key, value and keyspace of a transaction request before it reaches a coordinator.
 pub fn txn(request: &TxnRequest, backend: &dyn Backend) -> Result<(), Error> {
     match request {
         TxnRequest::Begin { read_only: false, at: Some(_), .. } => {
@@ -116,8 +116,8 @@ fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
     }
 }
 
-/// Whether what was asked may have been done when no answer came, so that asking again is not the same. Beginning
-/// again only leaves a transaction behind that ends by itself; reads, locks, aborts and outcomes are the same twice.
+/// Whether a request is unsafe to retry when its response is lost. A repeated begin only leaves behind a transaction that expires; reads,
+/// locks, aborts and outcome queries are idempotent.
 pub fn txn_is_write(request: &TxnRequest) -> bool {
     matches!(
         request,
@@ -127,7 +127,7 @@ pub fn txn_is_write(request: &TxnRequest) -> bool {
     )
 }
 
-/// A failed condition as the error that listeners answer. Within a transaction version 0 is what it has written itself.
+/// The client error for a failed condition. Within a transaction, version 0 denotes its own write.
 pub fn condition_failed(current: Option<Timestamp>) -> Error {
     Error::condition_failed(match current {
         Some(Timestamp::ZERO) => "the transaction itself has written the key".to_owned(),
@@ -136,7 +136,7 @@ pub fn condition_failed(current: Option<Timestamp>) -> Error {
     })
 }
 
-/// The key that an operation's condition is about, if it has one.
+/// The key of a conditional write.
 pub fn condition_key(op: &TxnOp) -> Option<Bytes> {
     match op {
         TxnOp::Write(write) if write.condition != Condition::Any => Some(write.key.key.clone()),
@@ -144,7 +144,7 @@ pub fn condition_key(op: &TxnOp) -> Option<Bytes> {
     }
 }
 
-/// What is wrong with one operation of a batch, by its number from zero on, and with its key if its condition did not hold.
+/// Prefixes an error with the operation's zero-based index in its batch, and with its key if its condition failed.
 pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
     let message = match key {
         Some(key) if error.code == ErrorCode::ConditionFailed => {
@@ -155,12 +155,12 @@ pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
     Error { message, ..error }
 }
 
-/// A write that a transaction stood in the way of. The key's partition waits for its end, so listeners hardly see one.
+/// The error for a write that a transaction blocks. It is rare, because the key's partition waits for the transaction to end.
 pub fn blocked(blocker: &Blocker) -> Error {
     Error::unavailable(format!("transaction {} is being committed and holds the key", blocker.txn))
 }
 
-/// A write for a keyspace that was dropped. The key's partition says so itself, so listeners hardly see one.
+/// The error for a write to a dropped keyspace. It is rare, because the key's partition usually reports that itself.
 pub fn keyspace_dropped() -> Error {
     Error::not_found("the keyspace was dropped")
 }
@@ -185,7 +185,7 @@ pub fn response(result: KeyResult) -> Result<Response, Error> {
     }
 }
 
-/// What a request that was not answered in time is told: a write may have been done.
+/// The error for a request that missed its deadline. A write's outcome is then unknown.
 pub fn overdue(is_write: bool) -> Error {
     let message = "no response within the deadline";
     if is_write { Error::unknown(message) } else { Error::unavailable(message) }

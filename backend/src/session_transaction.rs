@@ -19,7 +19,7 @@ pub const IN_KEYSPACE: &str = ", in the keyspace ";
 pub struct BeginSession {
     /// The ID that another node has chosen for it. A read-only transaction takes its own.
     pub id: Option<TxnId>,
-    /// What it may see of others.
+    /// Its isolation level.
     pub isolation: Isolation,
     /// It neither writes nor locks.
     pub read_only: bool,
@@ -44,7 +44,7 @@ pub enum KeyReading {
     Checked,
 }
 
-/// Keys of one keyspace, and the lock that is wanted on each.
+/// Keys of one keyspace, and the lock requested on each.
 #[derive(Debug, Clone, Copy)]
 pub struct KeyLocks<'a> {
     /// The keyspace.
@@ -53,14 +53,14 @@ pub struct KeyLocks<'a> {
     pub keys: &'a [Bytes],
     /// The strength of the locks.
     pub mode: LockMode,
-    /// Which of them stay.
+    /// Which of the locks are retained.
     pub keep: Keep,
 }
 
 /// How a lock request waits.
 #[derive(Debug, Clone, Copy)]
 pub struct LockWait<'a> {
-    /// Zero: not at all.
+    /// The longest wait; zero does not wait.
     pub limit: Duration,
     /// The other transactions of the same session, for deadlock detection.
     pub siblings: &'a [TxnId],
@@ -77,9 +77,9 @@ pub struct SessionWrite {
     pub key: Bytes,
     /// None deletes.
     pub value: Option<Bytes>,
-    /// What must hold of the key.
+    /// The condition on the key's current version.
     pub condition: Condition,
-    /// None: as the keyspace says.
+    /// The value's lifetime; `None` uses the keyspace's default.
     pub lifetime: Option<Lifetime>,
     /// Writes a change record instead, whose home is the key.
     pub record: Option<RecordWrite>,
@@ -105,7 +105,7 @@ pub enum SessionOp<'a> {
         keyspace: &'a str,
         /// The keys.
         keys: &'a [Bytes],
-        /// As of when.
+        /// The time as of which the keys are read.
         reading: KeyReading,
     },
     /// Locks keys. Returns their newest values, or [`SessionReply::TimedOut`].
@@ -123,10 +123,10 @@ pub enum SessionOp<'a> {
     LockInOrder {
         /// The keys.
         locks: &'a [KeyLocks<'a>],
-        /// It also ends before the first key whose lock does not stay.
+        /// Whether to also stop before the first key whose lock would not be retained.
         ends_at_unwanted: bool,
     },
-    /// Locks ahead the first so many keys that are free. Returns [`SessionReply::Busy`].
+    /// Locks ahead up to the given number of keys that are free. Returns [`SessionReply::Busy`].
     LockFirstFree(KeyLocks<'a>, usize),
     /// Locks ahead the rows that the statement's snapshot shows and that pass a filter.
     LockRows {
@@ -178,7 +178,7 @@ pub enum SessionReply {
     Written(usize),
     /// The statement's snapshot.
     Snapshot(Timestamp),
-    /// To [`SessionOp::Other`].
+    /// The response to [`SessionOp::Other`].
     Other(TxnResponse),
 }
 

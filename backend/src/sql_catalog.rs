@@ -17,7 +17,7 @@ pub const CATALOG_OBJECTS: &[u8] = b"object/";
 /// The key of the counter from which OIDs are allocated.
 pub const OID_COUNTER: &[u8] = b"next-id";
 
-/// The catalog of all databases at one moment. Snapshots that meet in a call must come from the same service.
+/// The catalog of all databases at one moment. Snapshots that are used together in a call must come from the same service.
 ///
 /// A table is identified by its database and name. None is the built-in database.
 pub trait CatalogSnapshot: Any + Send + Sync {

@@ -53,7 +53,7 @@ impl Startup {
         self.progress().reason.clone()
     }
 
-    /// Sets what `/readyz` and refusals say.
+    /// Sets the reason that `/readyz` and refusals report.
     pub fn set_reason(&self, reason: String) {
         self.progress().reason = reason;
     }

@@ -6,8 +6,8 @@ use trandb_cluster::NodeId;
 use trandb_cluster::wire::TraceContext;
 use trandb_runtime::telemetry::{current_trace_context, span_with_parent};
 
-/// A request's span on this node, and the context that its further steps are part of: the span where traces
-/// are exported, else whatever the client sent, so that a node without export does not cut a trace.
+/// Returns a request's span on this node, and the trace context for its further steps. That is the span's context if traces are exported,
+/// and otherwise the client's, so that a node without export does not break a trace.
 pub fn request_span(
     name: &'static str,
     parent: Option<TraceContext>,

@@ -1,9 +1,9 @@
-//! The server's allocator, which keeps count of what it gives out: the listener to jemalloc.
+//! The server's allocator, jemalloc, and the interface to its statistics.
 //!
-//! What the system's allocator was asked for it does not say, and what it has is not given back for long. jemalloc counts
-//! exactly, gives back within seconds what nobody uses, by a thread of its own, and takes less for the same data.
+//! The system allocator does not report how much is allocated, and is slow to return freed memory. jemalloc counts exactly, returns unused
+//! memory within seconds from a background thread, and needs less memory for the same data.
 
-#![allow(unsafe_code, reason = "jemalloc's figures are asked for in C")]
+#![allow(unsafe_code, reason = "jemalloc's statistics have a C interface")]
 
 use std::ffi::{CStr, c_char};
 use std::ptr;
@@ -13,26 +13,25 @@ use trandb_runtime::memory::{Meter, SystemMeter, mapped_bytes};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// What jemalloc reads when it starts: a thread of its own gives pages back that were not used for two seconds (it is
-/// ten by default, and whoever allocates does the work). Each thread looks through what it keeps for itself after every MiB, not after
-/// every 64 KiB: that was 3 % of the work for a write.
+/// jemalloc's startup options. A background thread returns pages that have been unused for two seconds (by default, allocating threads do
+/// that after ten). Each thread's cache is garbage-collected after every MiB instead of every 64 KiB, which cost 3 % of a write.
 const OPTIONS: &CStr =
     c"background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,tcache_gc_incr_bytes:1048576";
 
-/// A C string, as jemalloc looks for it.
+/// A C string in the layout that jemalloc expects.
 #[repr(transparent)]
 pub(crate) struct Options(*const c_char);
 
 // SAFETY: what it points to is constant.
 unsafe impl Sync for Options {}
 
-/// Found by jemalloc under this name.
+/// jemalloc finds its options under this symbol.
 // SAFETY: jemalloc declares `const char *_rjem_malloc_conf`, and nothing else has that name.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 #[used]
 pub(crate) static CONFIGURATION: Options = Options(OPTIONS.as_ptr());
 
-/// What jemalloc counts, and what the system says of the process.
+/// Combines jemalloc's statistics with the operating system's figures for the process.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct JemallocMeter;
 
@@ -55,9 +54,9 @@ impl Meter for JemallocMeter {
     }
 }
 
-/// Bytes that were asked for and not given back; none should jemalloc refuse to say.
+/// The bytes currently allocated; none if jemalloc does not report them.
 fn allocated() -> Option<u64> {
-    // Its figures are as of the last time that this was written.
+    // Writing `epoch` refreshes jemalloc's statistics.
     let mut epoch = 1_u64;
     // SAFETY: `epoch` is 64 bits wide, read and written here; the length says so.
     let refreshed = unsafe {
@@ -80,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_allocated_is_counted_and_given_back() {
+    fn meter_tracks_allocation_and_release() {
         const BYTES: u64 = 256 << 20;
         let usage = || JemallocMeter.usage().expect("tests run on Linux");
         let before = usage();
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_options_are_taken() {
+    fn jemalloc_options_are_applied() {
         let mut decay_ms = 0_isize;
         // SAFETY: `opt.dirty_decay_ms` is an `ssize_t`, and is only read.
         let read = unsafe {

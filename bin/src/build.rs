@@ -1,4 +1,4 @@
-//! Which build this is.
+//! The version and commit of this build.
 
 /// The version of the workspace.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -1,7 +1,7 @@
 //! Maps the program's code with huge pages.
 //!
-//! The functions of one request are spread over tens of megabytes, so with small pages the processor often misses its cache of address
-//! translations. The pages stay those of the program's file: processes share them, and profilers find their symbols. `build.rs` aligns the file for that.
+//! The code of one request is spread over tens of megabytes, so small pages cause frequent TLB misses. The pages remain backed by the
+//! program's file: processes share them, and profilers find their symbols. `build.rs` aligns the file for that.
 
 #![allow(unsafe_code, reason = "`madvise` takes an address")]
 
@@ -11,7 +11,7 @@ use std::{fs, io, ptr, thread};
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
 
-/// All code becomes resident, which a smaller node cannot spare.
+/// The smallest memory limit at which huge pages are used. They make all code resident, which a smaller node cannot afford.
 const MEMORY_LIMIT_MIN: u64 = 2 << 30;
 
 /// The same on all architectures. The C libraries name it only in recent versions.

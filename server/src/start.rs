@@ -12,10 +12,10 @@ use trandb_runtime::scratch::Scratch;
 use trandb_runtime::strangers::Places;
 use trandb_sql_service::{Sessions, SqlEngine, SqlOptions, sql_service};
 
-/// Bytes of a large disk that stay free for the log. Statements that sort on disk end with an error before they take them.
+/// Bytes of a large disk that are kept free for the log. A statement that spills to disk fails before it uses them.
 const SCRATCH_FREE_MIN: u64 = 1 << 30;
 
-/// Starts a node. When this is done, it is a member of its cluster and serves all protocols. That takes as long as its seeds take to start.
+/// Starts a node. On return it is a member of its cluster and serves all protocols. This waits for its seeds to start.
 ///
 /// # Errors
 /// See [`StartError`]; nothing of the node is left running.

@@ -1,4 +1,4 @@
-//! A node alone on a simulated disk, for tests that need a whole one.
+//! A single node on a simulated disk, for tests that need a complete node.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use trandb_runtime::disk::SimDisk;
 use trandb_runtime::engine::MemoryEngine;
 use trandb_runtime::memory::NoMeter;
 
-/// A node with few partitions, on free ports, and what `set` changes of its settings.
+/// The options for a node with few partitions on free ports. `set` adjusts its settings.
 pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOptions {
     let mut config = Config::default();
     config.node.partitions = 4;
@@ -50,7 +50,7 @@ pub(crate) async fn wait_ready(node: &RunningNode) {
     }
 }
 
-/// Writes so many bytes.
+/// A write of a value of the given size.
 pub(crate) fn write(key: &str, bytes: usize) -> KeyOp {
     let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, key.as_bytes());
     KeyOp::Write(Write::new(key, Some(vec![b'v'; bytes].into()), Condition::Any))

@@ -1,15 +1,15 @@
-//! A start that meets a disk that is full or read-only waits until it takes writes.
+//! Delays a node's startup while its disk is full or read-only.
 //!
-//! A running node waits in its log, which is not there yet while the storage engine is opened and partitions load; and an
-//! engine that has met such a disk is good for nothing. So what was started is ended, and all of it is started again once
-//! the disk takes writes. Meanwhile the HTTP listener says why at `/readyz`, and refuses all else.
+//! A running node waits in its log writer, but that does not exist yet while the storage engine opens and partitions load, and an engine
+//! that has hit such a disk is unusable. So the partly started node is stopped, and started from scratch once the disk is writable.
+//! Meanwhile the HTTP listener reports the reason at `/readyz` and refuses other requests.
 //!
-//! A node does not serve reads from a disk that was read-only before it started: it writes down what it promises to others before
-//! it takes part, and locks its directory.
+//! A node does not serve reads from a disk that was already read-only at startup, because it must first lock its directory and persist its
+//! promises to other nodes.
 //!
 //! # Caveats
 //!
-//! Room is what the file system says is free. A quota is not seen, and ends the node.
+//! Free space is taken from the file system. A quota is not detected, and exceeding it stops the node.
 
 use crate::start::{http_options, start};
 use futures_util::future::BoxFuture;
@@ -29,17 +29,17 @@ use trandb_runtime::tls::Nets;
 /// The released name of this module in logs and `RUST_LOG`.
 const LOG_TARGET: &str = "trandb_actors::node::waiting";
 
-/// Between two looks at the disk.
-const LOOK: Duration = Duration::from_secs(1);
+/// The interval between checks of the disk.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Exit code of what a full or read-only disk fails with.
+/// The exit code of a failure caused by a full or read-only disk.
 const EX_IOERR: u8 = 74;
 
-/// [`start`], again as soon as the disk takes writes, should it have failed because that was full or read-only. `options` is asked for what each try is
-/// started with. To be dropped if it is not wanted any more.
+/// Calls [`start`], and retries once the disk is writable if it failed because the disk was full or read-only. `options` is called for each
+/// attempt. Drop the future to cancel.
 ///
 /// # Errors
-/// See [`StartError`], if the disk took writes.
+/// A [`StartError`] that is not caused by a full or read-only disk.
 #[inline(never)]
 pub fn start_when_there_is_room(
     options: &(dyn Fn() -> NodeOptions + Sync),
@@ -47,10 +47,10 @@ pub fn start_when_there_is_room(
     Box::pin(async move {
         loop {
             let options = options();
-            let lobby = Lobby::of(&options);
-            match (start(options).await, lobby) {
-                (Err(error), Some(lobby)) if error.exit_code() == EX_IOERR && lobby.has_reason() => {
-                    lobby.wait(&error).await?;
+            let waiter = DiskWaiter::of(&options);
+            match (start(options).await, waiter) {
+                (Err(error), Some(waiter)) if error.exit_code() == EX_IOERR && waiter.is_disk_unusable() => {
+                    waiter.wait(&error).await?;
                 }
                 (started, _) => return started,
             }
@@ -58,8 +58,8 @@ pub fn start_when_there_is_room(
     })
 }
 
-/// Where a node waits.
-struct Lobby {
+/// The state needed to wait for the disk and answer probes meanwhile.
+struct DiskWaiter {
     directory: PathBuf,
     net: Arc<dyn Net>,
     addr: String,
@@ -67,7 +67,7 @@ struct Lobby {
     status: Arc<NodeStatus>,
 }
 
-impl Lobby {
+impl DiskWaiter {
     /// None for a node without a directory.
     fn of(options: &NodeOptions) -> Option<Self> {
         let config = &options.config;
@@ -89,12 +89,12 @@ impl Lobby {
         })
     }
 
-    /// Whether the disk is full or read-only. A directory that is none is another trouble.
-    fn has_reason(&self) -> bool {
+    /// Whether the disk is full or read-only. An invalid directory is a different error.
+    fn is_disk_unusable(&self) -> bool {
         is_read_only(&self.directory) || lacks_room(&self.directory, ENGINE_ROOM)
     }
 
-    fn takes_writes(&self) -> bool {
+    fn is_disk_writable(&self) -> bool {
         has_room(&self.directory, ENGINE_ROOM) && !is_read_only(&self.directory)
     }
 
@@ -104,18 +104,18 @@ impl Lobby {
         let listener = self.net.bind(&self.addr).await.map_err(failed)?;
         tracing::error!(target: LOG_TARGET, "{why}");
         let closing = CancellationToken::new();
-        // Also when this is dropped.
+        // The guard also stops the server if this future is dropped.
         let close = closing.clone().drop_guard();
         let startup = Startup::new(why);
         self.status.set_starting(startup.clone());
         startup.allow_monitoring();
         let serving = tokio::spawn(serve_waiting(listener, startup, self.http.clone(), closing));
-        while !self.takes_writes() {
-            tokio::time::sleep(LOOK).await;
+        while !self.is_disk_writable() {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         tracing::info!(target: LOG_TARGET, directory = %self.directory.display(), "the disk is writable again; the node starts");
         drop(close);
-        // The next start needs its port. A listener that panicked has let go of it.
+        // The next attempt needs the port. A listener that panicked has released it.
         let _ = serving.await;
         Ok(())
     }

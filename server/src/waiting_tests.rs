@@ -5,7 +5,7 @@ use tokio::net::TcpStream;
 use trandb_runtime::disk::SimDisk;
 use trandb_runtime::net::{Net, RealNet};
 
-async fn ask(addr: &str, path: &str) -> String {
+async fn http_get(addr: &str, path: &str) -> String {
     let mut stream = loop {
         // The listener may not be open yet.
         match TcpStream::connect(addr).await {
@@ -21,32 +21,32 @@ async fn ask(addr: &str, path: &str) -> String {
 }
 
 #[tokio::test]
-async fn who_waits_says_why_and_goes_on_when_there_is_room() {
+async fn reports_reason_and_resumes_when_space_is_free() {
     let home = tempfile::tempdir().unwrap();
-    // The directory does not exist yet. So the node cannot find out how much room it has, and takes the disk for full.
+    // The directory does not exist yet, so its free space is unknown and the node keeps waiting.
     let directory = home.path().join("later");
     let free = RealNet.bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let mut options = testing::options(&SimDisk::new(), |config| {
         config.node.data_dir = directory.clone();
         config.http.addr = free.to_string();
     });
-    assert!(Lobby::of(&options).is_none(), "it has no directory");
+    assert!(DiskWaiter::of(&options).is_none(), "it has no directory");
     options.storage = StorageSource::Configured;
-    let lobby = Lobby::of(&options).unwrap();
+    let waiter = DiskWaiter::of(&options).unwrap();
     let waiting = tokio::spawn(async move {
         let full = std::io::Error::from(std::io::ErrorKind::StorageFull);
-        lobby.wait(&StartError::Checkpoint(full)).await
+        waiter.wait(&StartError::Checkpoint(full)).await
     });
     let addr = free.to_string();
-    let told = tokio::time::timeout(Duration::from_secs(20), ask(&addr, "/readyz"));
-    let told = told.await.expect("an answer");
-    assert!(told.starts_with("HTTP/1.1 503"), "{told}");
+    let response = tokio::time::timeout(Duration::from_secs(20), http_get(&addr, "/readyz"));
+    let response = response.await.expect("an answer");
+    assert!(response.starts_with("HTTP/1.1 503"), "{response}");
     for part in ["64 MiB of free space", "no storage space", &*directory.to_string_lossy()] {
-        assert!(told.contains(part), "{told}");
+        assert!(response.contains(part), "{response}");
     }
-    let refused = ask(&addr, "/keys/k").await;
+    let refused = http_get(&addr, "/keys/k").await;
     assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("64 MiB of free space"), "{refused}");
-    assert!(ask(&addr, "/healthz").await.starts_with("HTTP/1.1 200"));
+    assert!(http_get(&addr, "/healthz").await.starts_with("HTTP/1.1 200"));
     assert!(!waiting.is_finished());
 
     std::fs::create_dir(&directory).unwrap();

@@ -9,7 +9,7 @@ use yasna::{ASN1Result, BERReader, Tag};
 
 const SUBJECT_ALT_NAME: [u64; 4] = [2, 5, 29, 17];
 
-/// What a certificate is valid for, and until when. Its signature is not checked.
+/// A certificate's names and expiry time. Its signature is not checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     /// DNS names and IP addresses.
@@ -22,7 +22,7 @@ impl Certificate {
     /// Reads all certificates of a PEM file: at least one.
     ///
     /// # Errors
-    /// [`TlsError`] for a file that is missing or damaged.
+    /// [`TlsError`] if the file is missing or malformed.
     pub fn read_all(path: &Path) -> Result<Vec<Self>, TlsError> {
         let malformed =
             |error| TlsError::File { path: path.to_owned(), reason: format!("malformed: {error}") };

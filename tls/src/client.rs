@@ -1,4 +1,4 @@
-//! The side that dials.
+//! The client side of TLS.
 
 use crate::files;
 use crate::stream::{Io, TlsStream, explained};
@@ -12,41 +12,41 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 
-/// What a client trusts, and shows.
+/// A client's trusted authorities and its optional certificate.
 #[derive(Clone)]
 pub struct ClientTls(TlsConnector);
 
 impl ClientTls {
-    /// From a directory with `ca.pem` and, to be known by nodes that ask, `client.pem` and `client.key`.
+    /// Loads `ca.pem` from a directory, and `client.pem` and `client.key` if they exist, for nodes that require a client certificate.
     ///
     /// # Errors
-    /// [`TlsError`] for files that are missing, damaged, or do not belong together.
+    /// [`TlsError`] if files are missing, malformed or mismatched.
     pub fn from_directory(directory: &Path) -> Result<Self, TlsError> {
-        let shows = directory.join("client.pem").exists();
-        let read = || Self::of(directory, shows.then_some("client"), &Policy::default());
-        // They may just be renewed, one file after the other.
+        let has_certificate = directory.join("client.pem").exists();
+        let read = || Self::of(directory, has_certificate.then_some("client"), &Policy::default());
+        // Retry, because a renewal may be replacing the files one by one.
         (0..3).find_map(|_| read().ok()).map_or_else(read, Ok)
     }
 
-    /// What programs on this machine trust, as `SSL_CERT_FILE` or the system says: for servers that are not ours.
+    /// Trusts the system's authorities, or those in `SSL_CERT_FILE`. For servers other than TranDB.
     ///
     /// # Errors
     /// [`TlsError`] if there is no authority that can be trusted.
     pub fn of_this_machine() -> Result<Self, TlsError> {
         let store = files::machine_authorities()?;
-        let trusting = ClientConfig::builder_with_provider(provider())
+        let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::NoAuthority(error.to_string()))?;
-        let config = trusting.with_root_certificates(store).with_no_client_auth();
+        let config = builder.with_root_certificates(store).with_no_client_auth();
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 
     /// For a PostgreSQL server. `own` names the files of a client certificate and its key.
     ///
     /// # Errors
-    /// [`TlsError`] for files that are missing, damaged, or do not belong together.
+    /// [`TlsError`] if files are missing, malformed or mismatched.
     pub fn verifying(verification: Verification<'_>, own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
-        let trusting = ClientConfig::builder_with_provider(provider())
+        let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("the provider supports the default versions")
             .dangerous()
@@ -54,9 +54,9 @@ impl ClientTls {
         let config = match own {
             Some((certificate, key_file)) => {
                 let files::Own { chain, key } = files::own_in(certificate, key_file)?;
-                trusting.with_client_auth_cert(chain, key).map_err(|error| files::wrong(key_file, error))?
+                builder.with_client_auth_cert(chain, key).map_err(|error| files::wrong(key_file, error))?
             }
-            None => trusting.with_no_client_auth(),
+            None => builder.with_no_client_auth(),
         };
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
@@ -66,24 +66,24 @@ impl ClientTls {
             directory: directory.to_owned(),
             reason: error.to_string(),
         };
-        let trusting = ClientConfig::builder_with_provider(policy.0.clone())
+        let builder = ClientConfig::builder_with_provider(policy.0.clone())
             .with_protocol_versions(&policy.versions())
             .map_err(unfit)?
             .with_root_certificates(files::authorities(directory)?);
         let config = match name {
             Some(name) => {
                 let files::Own { chain, key } = files::own(directory, name)?;
-                trusting.with_client_auth_cert(chain, key).map_err(unfit)?
+                builder.with_client_auth_cert(chain, key).map_err(unfit)?
             }
-            None => trusting.with_no_client_auth(),
+            None => builder.with_no_client_auth(),
         };
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 
-    /// Speaks TLS over a stream, with a node whose certificate must be valid for `host`: a name or an IP address.
+    /// Starts TLS on a stream. The server's certificate must be valid for `host`, a DNS name or an IP address.
     ///
     /// # Errors
-    /// `InvalidInput` for what is no host. What else is wrong is said by the stream.
+    /// `InvalidInput` if `host` is invalid. Handshake errors are returned when the stream is used.
     pub fn open<S: Io + 'static>(&self, stream: S, host: &str) -> io::Result<TlsStream> {
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let name = ServerName::try_from(host)

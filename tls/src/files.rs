@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// A certificate, those between it and the authority's, and its key.
+/// A certificate chain and its private key.
 pub(crate) struct Own {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
@@ -29,7 +29,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     }
 }
 
-/// The authorities whose signatures count.
+/// The trusted authorities in a directory's `ca.pem`.
 pub(crate) fn authorities(directory: &Path) -> Result<Arc<RootCertStore>, TlsError> {
     authorities_in(&directory.join("ca.pem"))
 }
@@ -65,7 +65,7 @@ pub(crate) fn own_in(certificate: &Path, key: &Path) -> Result<Own, TlsError> {
     })
 }
 
-/// When the files of a directory were written last; what is not there counts as never.
+/// The modification times of a node's certificate files; none for a missing file.
 pub(crate) fn written(directory: &Path) -> Vec<(PathBuf, Option<SystemTime>)> {
     let files = ["ca.pem", "node.pem", "node.key"].map(|name| directory.join(name));
     let at = |path: PathBuf| {
@@ -75,7 +75,7 @@ pub(crate) fn written(directory: &Path) -> Vec<(PathBuf, Option<SystemTime>)> {
     files.into_iter().map(at).collect()
 }
 
-/// Fails unless a server with this chain would be trusted at a time, by the authorities in a directory.
+/// Verifies a server's chain at time `now` against the authorities in a directory.
 pub(crate) fn verify(directory: &Path, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), TlsError> {
     let unfit = |error: rustls::Error| TlsError::Unfit {
         directory: directory.to_owned(),

@@ -1,15 +1,14 @@
-//! TLS as clients and nodes use it, from certificates in one directory:
+//! TLS for clients ([`ClientTls`], in `client`) and nodes ([`NodeTls`], in `node`; read it first). The certificates are in one directory:
 //!
-//! | file | what | who needs it |
+//! | file | contents | needed by |
 //! |---|---|---|
-//! | `ca.pem` | the certificate that all others are signed with | everybody |
+//! | `ca.pem` | the authority that signs all other certificates | nodes and clients |
 //! | `node.pem`, `node.key` | certificate and key of nodes, valid for the hosts that clients dial, and for [`NODE_NAME`] | nodes |
-//! | `client.pem`, `client.key` | certificate and key of a client | clients, where nodes ask for it |
+//! | `client.pem`, `client.key` | certificate and key of a client | clients, if nodes require it |
 //!
-//! A client checks that a node's certificate is valid for the host that it dials. A node that dials another one checks for [`NODE_NAME`]
-//! instead, wherever that is, and the other one checks the same of its certificate. So a client's certificate opens no link between nodes,
-//! although the same authority has signed it. A client's certificate says which user he is: it is valid for the name of the user before
-//! [`USER_SUFFIX`].
+//! A client verifies that a node's certificate is valid for the host that it dials. Between nodes, both sides verify [`NODE_NAME`] instead,
+//! regardless of the address. A client certificate therefore cannot open a peer link, although the same authority has signed it. A client
+//! certificate identifies a user: it is valid for the user's name followed by [`USER_SUFFIX`].
 
 mod certificate;
 mod client;
@@ -36,32 +35,32 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What stands in the certificates of nodes and in no other.
+/// The name that only node certificates contain.
 pub const NODE_NAME: &str = "node.trandb.internal";
 
-/// What follows the user's name in the certificate of a client that signs in with it.
+/// The suffix after the user's name in a client certificate that is used for authentication.
 pub const USER_SUFFIX: &str = ".user.trandb.internal";
 
-/// Why there is no TLS.
+/// An error in loading or creating certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file that cannot be read, or holds no such thing.
+    /// A file is unreadable or does not have the expected contents.
     #[error("{}: {reason}", path.display())]
     File {
         /// Its path.
         path: PathBuf,
-        /// What is wrong.
+        /// The cause.
         reason: String,
     },
-    /// Files that do not belong together.
+    /// The files do not match each other.
     #[error("the certificates in {} cannot be used: {reason}", directory.display())]
     Unfit {
-        /// Where they are.
+        /// Their directory.
         directory: PathBuf,
-        /// What is wrong.
+        /// The cause.
         reason: String,
     },
-    /// The machine names no authority.
+    /// The system has no trusted authorities.
     #[error(
         "this machine trusts no authority for certificates (SSL_CERT_FILE, or the package ca-certificates) {0}"
     )]
@@ -74,7 +73,7 @@ impl From<TlsError> for io::Error {
     }
 }
 
-/// The cryptography behind it all.
+/// The cryptography provider.
 #[allow(
     deprecated,
     reason = "aws-lc-rs, which has post-quantum key exchange, compiles C for a minute; ring takes seconds"

@@ -1,4 +1,4 @@
-//! Makes certificates, for people who have no authority of their own.
+//! Generates certificates, for operators who have no certificate authority of their own.
 
 use crate::{Certificate, NODE_NAME, TlsError, USER_SUFFIX};
 use rcgen::{
@@ -12,34 +12,33 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// What the authority of a key is called. A certificate names who has signed it, so the name must be the same each time, and that of another
-/// cluster's authority another one.
+/// The authority's name, derived from its key. A certificate names its issuer, so the name must be stable, and differ between clusters.
 fn authority_name(key: &KeyPair) -> String {
     format!("TranDB authority {:08x}", crc32c::crc32c(key.public_key_raw()))
 }
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// How many days the authority is good for: as long as anybody keeps a cluster.
+/// The authority's validity in days, chosen to outlast a cluster.
 const AUTHORITY_DAYS: u32 = 20 * 365;
 
 /// The names that every node's certificate has.
 const NODE_NAMES: [&str; 4] = [NODE_NAME, "localhost", "127.0.0.1", "::1"];
 
-/// What is asked for.
+/// The parameters of the certificates to issue.
 #[derive(Debug, Clone)]
 pub struct Wanted<'a> {
     /// Host names and IP addresses under which clients reach the nodes. This machine's own are included.
     pub hosts: &'a [String],
     /// The client's name.
     pub client: &'a str,
-    /// How many days the certificates are good for.
+    /// The certificates' validity in days.
     pub days: u32,
-    /// What time it is.
+    /// The current time.
     pub now: SystemTime,
 }
 
-/// What the certificates in a directory were issued for.
+/// The names for which the certificates in a directory were issued.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Issued {
     /// The hosts of `node.pem`, apart from the names that it always has.
@@ -48,7 +47,7 @@ pub struct Issued {
     pub client: Option<String>,
 }
 
-/// Reads what a renewal has to keep.
+/// Reads the names that a renewal must keep.
 ///
 /// # Errors
 /// [`TlsError`] for a certificate that exists and cannot be read.
@@ -67,18 +66,18 @@ pub fn issued(directory: &Path) -> Result<Issued, TlsError> {
     Ok(Issued { hosts, client })
 }
 
-/// Makes all files that the [crate] names, and `ca.key`. The authority is kept if it is there.
+/// Creates all files that the [crate] documentation lists, and `ca.key`. An existing authority is kept.
 ///
 /// # Errors
-/// [`TlsError`] for an authority without its key, and for what cannot be read or written.
+/// [`TlsError`] if the authority has no key, or a file cannot be read or written.
 pub fn make(directory: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
     let issuer = authority(directory, wanted.now)?;
     let mut names = NODE_NAMES.to_vec();
     names.extend(wanted.hosts.iter().map(String::as_str));
     let mut node =
-        params(&names, "node", wanted.days, wanted.now).map_err(|error| wrong(directory, error))?;
+        params(&names, "node", wanted.days, wanted.now).map_err(|error| file_error(directory, error))?;
     node.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let client = client_params(wanted).map_err(|error| wrong(directory, error))?;
+    let client = client_params(wanted).map_err(|error| file_error(directory, error))?;
     issue(directory, "node", &node, &issuer)?;
     issue(directory, "client", &client, &issuer)
 }
@@ -89,32 +88,32 @@ pub fn make(directory: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
 /// As [`make`].
 pub fn make_client(directory: &Path, target: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
     let issuer = authority(directory, wanted.now)?;
-    let client = client_params(wanted).map_err(|error| wrong(target, error))?;
-    fs::create_dir_all(target).map_err(|error| wrong(target, error))?;
-    fs::copy(directory.join("ca.pem"), target.join("ca.pem")).map_err(|error| wrong(target, error))?;
+    let client = client_params(wanted).map_err(|error| file_error(target, error))?;
+    fs::create_dir_all(target).map_err(|error| file_error(target, error))?;
+    fs::copy(directory.join("ca.pem"), target.join("ca.pem")).map_err(|error| file_error(target, error))?;
     issue(target, "client", &client, &issuer)
 }
 
 /// The authority of a directory, which is created if there is none.
 fn authority(directory: &Path, now: SystemTime) -> Result<Issuer<'static, KeyPair>, TlsError> {
     let (certificate, key) = (directory.join("ca.pem"), directory.join("ca.key"));
-    fs::create_dir_all(directory).map_err(|error| wrong(directory, error))?;
+    fs::create_dir_all(directory).map_err(|error| file_error(directory, error))?;
     let is_new = !certificate.exists();
     let signer = match (is_new, key.exists()) {
         (false, true) => {
-            let text = fs::read_to_string(&key).map_err(|error| wrong(&key, error))?;
-            KeyPair::from_pem(&text).map_err(|error| wrong(&key, error))?
+            let text = fs::read_to_string(&key).map_err(|error| file_error(&key, error))?;
+            KeyPair::from_pem(&text).map_err(|error| file_error(&key, error))?
         }
-        (true, false) => KeyPair::generate().map_err(|error| wrong(directory, error))?,
+        (true, false) => KeyPair::generate().map_err(|error| file_error(directory, error))?,
         (false, false) => {
-            return Err(wrong(
+            return Err(file_error(
                 &certificate,
                 "its private key ca.key, which is needed to sign certificates, is missing",
             ));
         }
-        (true, true) => return Err(wrong(&key, "its certificate ca.pem is missing")),
+        (true, true) => return Err(file_error(&key, "its certificate ca.pem is missing")),
     };
-    let unfit = |error: rcgen::Error| wrong(directory, error);
+    let unfit = |error: rcgen::Error| file_error(directory, error);
     let mut authority = params(&[], &authority_name(&signer), AUTHORITY_DAYS, now).map_err(unfit)?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -125,14 +124,14 @@ fn authority(directory: &Path, now: SystemTime) -> Result<Issuer<'static, KeyPai
         [&key, &certificate].into_iter().try_for_each(|path| put_in_place(path))?;
     }
 
-    // Another authority has another name, and what is signed under this one would lock everybody out.
+    // A foreign authority has a different name, so certificates issued here would fail verification and lock everyone out.
     let (issuer, probe_key) = (Issuer::new(authority, signer), KeyPair::generate().map_err(unfit)?);
     let probe = params(&[NODE_NAME], "node", 1, now)
         .and_then(|probe| probe.signed_by(&probe_key, &issuer))
         .map_err(unfit)?;
     let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     crate::files::verify(directory, std::slice::from_ref(probe.der()), now).map_err(|_| {
-        wrong(&certificate, "this authority was not created by TranDB with ca.key, so issue the certificates with its own tools")
+        file_error(&certificate, "this authority was not created by TranDB with ca.key, so issue the certificates with its own tools")
     })?;
     Ok(issuer)
 }
@@ -151,38 +150,38 @@ fn issue(
     params: &CertificateParams,
     issuer: &Issuer<'_, KeyPair>,
 ) -> Result<(), TlsError> {
-    let key = KeyPair::generate().map_err(|error| wrong(directory, error))?;
-    let signed = params.signed_by(&key, issuer).map_err(|error| wrong(directory, error))?;
+    let key = KeyPair::generate().map_err(|error| file_error(directory, error))?;
+    let signed = params.signed_by(&key, issuer).map_err(|error| file_error(directory, error))?;
     let files = [format!("{name}.key"), format!("{name}.pem")].map(|name| directory.join(name));
     prepare(&files[0], &key.serialize_pem())?;
     prepare(&files[1], &signed.pem())?;
-    // Right after each other: for a moment they do not belong together.
+    // Rename back to back, since key and certificate are mismatched in between.
     files.iter().try_for_each(|path| put_in_place(path))
 }
 
-fn wrong(path: &Path, reason: impl ToString) -> TlsError {
+fn file_error(path: &Path, reason: impl ToString) -> TlsError {
     TlsError::File { path: path.to_owned(), reason: reason.to_string() }
 }
 
-/// Of a certificate that is valid for these hosts, from a day ago on: clocks differ.
+/// The parameters of a certificate for these hosts. It is valid from one day ago, to allow for clock skew.
 fn params(hosts: &[&str], name: &str, days: u32, now: SystemTime) -> Result<CertificateParams, rcgen::Error> {
     let hosts: Vec<String> = hosts.iter().map(|&host| host.to_owned()).collect();
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
-    // Strict clients, as of Python 3.13 on, want to be told which key has signed.
+    // Strict clients, such as Python 3.13 and later, require the authority key identifier.
     params.use_authority_key_identifier_extension = true;
     params.not_before = (now - DAY).into();
     params.not_after = (now + DAY * days).into();
     Ok(params)
 }
 
-/// Writes a file beside its place, so that nobody reads half of it. Keys are for their owner only.
+/// Writes a file under a temporary name, so that readers never see it incomplete. Keys are readable only by their owner.
 fn prepare(path: &Path, text: &str) -> Result<(), TlsError> {
     let is_key = path.extension().is_some_and(|extension| extension == "key");
-    let new = beside(path);
+    let new = temporary_path(path);
     let put = || -> io::Result<()> {
-        // Left by somebody who was interrupted, perhaps with other rights.
+        // An interrupted run may have left the file, possibly with other permissions.
         match fs::remove_file(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -190,14 +189,14 @@ fn prepare(path: &Path, text: &str) -> Result<(), TlsError> {
         let mode = if is_key { 0o600 } else { 0o644 };
         OpenOptions::new().write(true).create_new(true).mode(mode).open(&new)?.write_all(text.as_bytes())
     };
-    put().map_err(|error| wrong(path, error))
+    put().map_err(|error| file_error(path, error))
 }
 
 fn put_in_place(path: &Path) -> Result<(), TlsError> {
-    fs::rename(beside(path), path).map_err(|error| wrong(path, error))
+    fs::rename(temporary_path(path), path).map_err(|error| file_error(path, error))
 }
 
-fn beside(path: &Path) -> PathBuf {
+fn temporary_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     name.into()

@@ -1,4 +1,4 @@
-//! The sides of a node: it accepts clients and other nodes, and dials other nodes.
+//! A node's TLS: accepting clients and peers, and dialing peers.
 
 use crate::certificate::expires_s;
 use crate::client::ClientTls;
@@ -18,17 +18,17 @@ use tokio::time::Instant;
 use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 use webpki::EndEntityCert;
 
-/// How often the directory is looked at for new certificates, while anybody connects.
-const LOOK: Duration = Duration::from_secs(1);
+/// The minimum interval between checks for new certificates, which are triggered by connections.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Which certificate a node asks for.
+/// The certificate that a node requires of an incoming connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asks {
-    /// None. One that is shown must be valid.
+    /// None, but one that is presented must be valid.
     Nobody,
-    /// That of a client.
+    /// A client certificate.
     Clients,
-    /// That of another node.
+    /// A node certificate.
     Nodes,
 }
 
@@ -42,7 +42,7 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// None if the dates cannot be parsed, which is no reason to refuse certificates that rustls accepts.
+    /// Returns `None` if the dates cannot be parsed, since that is no reason to refuse certificates that rustls accepts.
     fn of(directory: &Path) -> Option<Self> {
         let times = |file| {
             Some(Certificate::read_all(&directory.join(file)).ok()?.into_iter().map(|it| it.expires_s))
@@ -51,16 +51,16 @@ impl Expiry {
     }
 }
 
-/// What is made of the files.
+/// The TLS configurations built from the files.
 #[derive(Clone)]
-struct Made {
-    nobody: Arc<ServerConfig>,
-    clients: Arc<ServerConfig>,
-    dials: ClientTls,
+struct Configs {
+    optional_auth: Arc<ServerConfig>,
+    required_auth: Arc<ServerConfig>,
+    dialer: ClientTls,
     expiry: Option<Expiry>,
 }
 
-/// The certificates of a node. New ones count from the next connection on, without a restart.
+/// The certificates of a node. New ones apply to later connections, without a restart.
 pub struct NodeTls {
     directory: PathBuf,
     policy: Policy,
@@ -68,12 +68,12 @@ pub struct NodeTls {
 }
 
 struct State {
-    made: Made,
+    configs: Configs,
     written: Vec<(PathBuf, Option<SystemTime>)>,
-    looked: Instant,
+    checked_at: Instant,
 }
 
-impl Made {
+impl Configs {
     fn of(directory: &Path, policy: &Policy) -> Result<Self, TlsError> {
         let unfit = |reason: String| TlsError::Unfit { directory: directory.to_owned(), reason };
         let authorities = files::authorities(directory)?;
@@ -98,15 +98,15 @@ impl Made {
             )));
         }
         Ok(Self {
-            nobody: accept(verifier().allow_unauthenticated().build())?,
-            clients: accept(verifier().build())?,
-            dials: ClientTls::of(directory, Some("node"), policy)?,
+            optional_auth: accept(verifier().allow_unauthenticated().build())?,
+            required_auth: accept(verifier().build())?,
+            dialer: ClientTls::of(directory, Some("node"), policy)?,
             expiry: Expiry::of(directory),
         })
     }
 }
 
-/// Whether the first certificate is one of a node. Who signed it has been checked before.
+/// Whether the first certificate is a node certificate. The caller is responsible for verifying its signature.
 fn is_node(chain: &[CertificateDer<'_>]) -> bool {
     let name = ServerName::try_from(NODE_NAME).expect("it is a name");
     let parsed = chain.first().and_then(|first| ParsedCertificate::try_from(first).ok());
@@ -120,10 +120,10 @@ fn user_of(certificate: &CertificateDer<'_>) -> Option<String> {
 }
 
 impl NodeTls {
-    /// From a directory with `ca.pem`, `node.pem` and `node.key`.
+    /// Loads `ca.pem`, `node.pem` and `node.key` from a directory.
     ///
     /// # Errors
-    /// [`TlsError`] for files that are missing, damaged, or do not belong together.
+    /// [`TlsError`] if files are missing, malformed or mismatched.
     pub fn from_directory(directory: &Path) -> Result<Self, TlsError> {
         Self::with_policy(directory, Policy::default())
     }
@@ -134,23 +134,23 @@ impl NodeTls {
     /// As [`from_directory`](Self::from_directory).
     pub fn with_policy(directory: &Path, policy: Policy) -> Result<Self, TlsError> {
         let written = files::written(directory);
-        let state = State { made: Made::of(directory, &policy)?, written, looked: Instant::now() };
+        let state = State { configs: Configs::of(directory, &policy)?, written, checked_at: Instant::now() };
         Ok(Self { directory: directory.to_owned(), policy, state: Mutex::new(state) })
     }
 
-    /// The certificates as they are now, and why new ones cannot be used, if somebody has just put such there.
-    fn made(&self) -> (Made, Option<TlsError>) {
+    /// The current configurations, reloaded if the files have changed, and the error if that reload failed.
+    fn configs(&self) -> (Configs, Option<TlsError>) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut failed = None;
-        if state.looked.elapsed() >= LOOK {
-            state.looked = Instant::now();
+        if state.checked_at.elapsed() >= RELOAD_INTERVAL {
+            state.checked_at = Instant::now();
             let written = files::written(&self.directory);
             if written != state.written {
                 let verified = files::own(&self.directory, "node")
                     .and_then(|own| files::verify(&self.directory, &own.chain, UnixTime::now()));
-                match verified.and_then(|()| Made::of(&self.directory, &self.policy)) {
-                    Ok(made) => state.made = made,
-                    // They may be written at this moment, one after the other: the next look tells.
+                match verified.and_then(|()| Configs::of(&self.directory, &self.policy)) {
+                    Ok(configs) => state.configs = configs,
+                    // The files may be in the middle of being replaced, so the next check retries.
                     Err(error) => failed = Some(error),
                 }
                 if failed.is_none() {
@@ -158,23 +158,23 @@ impl NodeTls {
                 }
             }
         }
-        (state.made.clone(), failed)
+        (state.configs.clone(), failed)
     }
 
-    /// Why the files in the directory cannot be used, if they are new and cannot.
+    /// Reloads changed certificates, and returns the error if they cannot be used.
     pub fn renew(&self) -> Option<TlsError> {
-        self.made().1
+        self.configs().1
     }
 
     /// When the certificates in use expire.
     pub fn expiry(&self) -> Option<Expiry> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).made.expiry
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).configs.expiry
     }
 
-    /// Accepts TLS on a stream. Says which user the client's certificate is one of.
+    /// Accepts TLS on a stream. Also returns the user that the client's certificate names.
     ///
     /// # Errors
-    /// What is wrong with the other side, or its certificate.
+    /// If the handshake fails or the other side's certificate is rejected.
     pub async fn accept<S: Io + 'static>(
         &self,
         stream: S,
@@ -193,27 +193,27 @@ impl NodeTls {
         asks: Asks,
         alpn: Option<&str>,
     ) -> io::Result<(Box<dyn Io>, Option<String>, Option<i64>)> {
-        let (made, _) = self.made();
-        let mut config = if asks == Asks::Nobody { made.nobody } else { made.clients };
+        let (configs, _) = self.configs();
+        let mut config = if asks == Asks::Nobody { configs.optional_auth } else { configs.required_auth };
         if let Some(protocol) = alpn {
             Arc::make_mut(&mut config).alpn_protocols = vec![protocol.into()];
         }
         let stream = TlsAcceptor::from(config).accept(stream.compat()).await.map_err(explained)?;
-        let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        if asks == Asks::Nodes && !is_node(shown) {
+        let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        if asks == Asks::Nodes && !is_node(presented) {
             let why = "TLS: the certificate is not a node certificate";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
-        let user = shown.first().and_then(user_of);
-        let expiry = shown.iter().filter_map(|certificate| expires_s(certificate)).min();
+        let user = presented.first().and_then(user_of);
+        let expiry = presented.iter().filter_map(|certificate| expires_s(certificate)).min();
         Ok((Box::new(stream.compat()), user, expiry))
     }
 
-    /// Speaks TLS with another node over a stream.
+    /// Starts TLS on a stream to another node.
     ///
     /// # Errors
     /// None before the stream is used.
     pub fn dial<S: Io + 'static>(&self, stream: S) -> io::Result<crate::TlsStream> {
-        self.made().0.dials.open(stream, NODE_NAME)
+        self.configs().0.dialer.open(stream, NODE_NAME)
     }
 }

@@ -1,6 +1,6 @@
-//! An encrypted stream that opens by itself: whoever reads or writes first drives the handshake.
+//! An encrypted stream with a lazy handshake, which the first read or write drives.
 //!
-//! So nobody waits for a client that is slow to begin, and the time that a protocol gives for its first message covers the handshake.
+//! The accept loop thus never waits for a slow client, and a protocol's timeout for its first message also covers the handshake.
 
 use futures_util::future::BoxFuture;
 use rustls::{AlertDescription, CertificateError};
@@ -21,15 +21,15 @@ enum State {
     Failed(io::ErrorKind, String),
 }
 
-/// A connection under TLS that can be used at once: the first read or write waits for the handshake.
+/// A TLS connection that is usable immediately: the first read or write waits for the handshake.
 pub struct TlsStream {
     state: State,
-    /// Something was written that may wait for room in the socket.
+    /// Whether written data may still be buffered, waiting for space in the socket.
     unflushed: bool,
 }
 
 impl TlsStream {
-    /// A stream that is there when `opening` is done.
+    /// Creates a stream whose handshake is performed by `opening`.
     pub fn new(opening: impl Future<Output = io::Result<Box<dyn Io>>> + Send + 'static) -> Self {
         Self { state: State::Opening(Box::pin(opening)), unflushed: false }
     }
@@ -49,7 +49,7 @@ impl TlsStream {
     }
 }
 
-/// What TLS complains of, in words that help.
+/// Rewords common TLS errors into actionable messages.
 pub(crate) fn explained(error: io::Error) -> io::Error {
     let inner = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
     let Some(inner) = inner else { return error };
@@ -78,7 +78,7 @@ impl AsyncRead for TlsStream {
     ) -> Poll<io::Result<()>> {
         let unflushed = self.unflushed;
         let stream = ready!(self.open(context))?;
-        // What was written to a socket lies in the kernel; here it may lie in the stream, and nobody else would push it on.
+        // Unlike a socket, a TLS stream may buffer written data. Flush it here, since the caller may only read from now on.
         let is_flushed = unflushed && Pin::new(&mut *stream).poll_flush(context)?.is_ready();
         let read = Pin::new(stream).poll_read(context, buffer).map_err(explained);
         self.unflushed &= !is_flushed;
@@ -104,7 +104,7 @@ impl AsyncWrite for TlsStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Nobody is told good-bye who was never greeted.
+        // After a failed handshake there is no session to close.
         if matches!(self.state, State::Failed(..)) {
             return Poll::Ready(Ok(()));
         }

@@ -18,7 +18,7 @@ fn now() -> SystemTime {
     SystemTime::now()
 }
 
-/// What each side says when something is sent there and back.
+/// Exchanges a message, and returns the outcome on each side.
 async fn talk(
     node: &NodeTls,
     asks: Asks,
@@ -59,7 +59,7 @@ fn refused(said: &[String; 2], words: &str) {
 }
 
 #[tokio::test]
-async fn clients_and_nodes_know_each_other_by_their_authority() {
+async fn clients_and_nodes_verify_authority_and_host() {
     let (ours, others) = (directory(now()), directory(now()));
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     for host in ["db.example.org", "localhost", "127.0.0.1", "[::1]"] {
@@ -68,20 +68,20 @@ async fn clients_and_nodes_know_each_other_by_their_authority() {
     refused(&client(&node, Asks::Clients, ours.path(), "other.example.org").await, "not valid for name");
     refused(&client(&node, Asks::Clients, others.path(), "localhost").await, "is not signed by");
 
-    let stranger = tempfile::tempdir().expect("a folder");
-    std::fs::copy(ours.path().join("ca.pem"), stranger.path().join("ca.pem")).expect("is copied");
-    fine(client(&node, Asks::Nobody, stranger.path(), "localhost").await);
-    refused(&client(&node, Asks::Clients, stranger.path(), "localhost").await, "certificate is required");
+    let anonymous = tempfile::tempdir().expect("a folder");
+    std::fs::copy(ours.path().join("ca.pem"), anonymous.path().join("ca.pem")).expect("is copied");
+    fine(client(&node, Asks::Nobody, anonymous.path(), "localhost").await);
+    refused(&client(&node, Asks::Clients, anonymous.path(), "localhost").await, "certificate is required");
 }
 
 #[tokio::test]
-async fn a_certificate_of_a_client_opens_no_link_between_nodes() {
+async fn client_certificate_cannot_open_peer_link() {
     let ours = directory(now());
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     let (near, far) = duplex(4096);
     fine(talk(&node, Asks::Nodes, node.dial(near), far).await);
     refused(&client(&node, Asks::Nodes, ours.path(), NODE_NAME).await, "not a node certificate");
-    // Nor does a node start with it.
+    // A node does not start with a client certificate either.
     for kind in ["pem", "key"] {
         let file = |name: &str| ours.path().join(format!("{name}.{kind}"));
         std::fs::copy(file("client"), file("node")).expect("is copied");
@@ -91,21 +91,21 @@ async fn a_certificate_of_a_client_opens_no_link_between_nodes() {
 }
 
 #[tokio::test]
-async fn what_has_expired_is_refused() {
+async fn expired_certificate_is_refused() {
     let old = directory(now() - Duration::from_secs(60 * 86_400));
     let node = NodeTls::from_directory(old.path()).expect("certificates");
     refused(&client(&node, Asks::Clients, old.path(), "localhost").await, "expired");
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_certificates_count_without_a_restart() {
+async fn certificates_reload_without_restart() {
     let (ours, next) = (directory(now()), directory(now()));
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "is not signed by");
     let take = |name: &str| {
         std::fs::copy(next.path().join(name), ours.path().join(name)).expect("is copied");
     };
-    // Half of them are there for a while: the old ones go on.
+    // While only some files are replaced, the old certificates stay in use.
     take("node.key");
     tokio::time::advance(Duration::from_secs(2)).await;
     assert!(node.renew().is_some());
@@ -120,7 +120,7 @@ async fn new_certificates_count_without_a_restart() {
 }
 
 #[tokio::test]
-async fn a_certificate_says_which_user_its_client_is() {
+async fn client_certificate_identifies_user() {
     let ours = directory(now());
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     let client = ClientTls::from_directory(ours.path()).expect("certificates");

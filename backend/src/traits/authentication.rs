@@ -17,12 +17,12 @@ pub enum SignInMethod {
     Scram {
         /// The salt and iteration count.
         challenge: Challenge,
-        /// If not, the password may have been stored without SASLprep, and a right one may fail the exchange.
+        /// Whether the password is known to be stored with SASLprep. Otherwise a correct password may fail the exchange.
         is_normalized: bool,
     },
 }
 
-/// A place among a user's connections, free again when dropped.
+/// A slot in a user's connection limit, released when dropped.
 pub type Place = Box<dyn Send + Sync>;
 
 /// Establishes the user of a connection.
@@ -43,6 +43,6 @@ pub trait Authentication {
     /// Authenticates the user that a certificate names, if a certificate is sufficient.
     fn by_certificate(&self, user: &str) -> Option<SignedIn>;
 
-    /// Takes a place among a user's connections.
+    /// Takes a slot in a user's connection limit.
     fn enter(&self, user: SignedIn) -> Result<Place, Error>;
 }

@@ -6,7 +6,7 @@ use trandb_cluster::{Timestamp, TxnId};
 
 /// Orders SQL commits and schema changes across nodes.
 pub trait CatalogLeases {
-    /// An SQL commit begins. It runs until the answer is dropped.
+    /// Registers an SQL commit as running until the returned guard is dropped.
     fn begin_commit(&self) -> Box<dyn Send>;
 
     /// How often this node's copy of SQL's catalog has been invalidated, and the node's uptime in milliseconds.

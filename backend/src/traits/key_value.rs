@@ -16,7 +16,7 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
 pub struct OpReply {
     /// The result, or why there is none.
     pub result: Result<KeyResult, Error>,
-    /// It was done on another node.
+    /// Whether it was executed on another node.
     pub forwarded: bool,
 }
 
@@ -99,6 +99,6 @@ pub trait KeyValue {
     /// Whether this node leads the partitions of all these keys.
     fn leads(&self, keyspace: &str, keys: &[Bytes]) -> bool;
 
-    /// The connection from which this user used these has ended.
+    /// Reports that the connection on which this user used these transactions has closed.
     fn leave(&self, txns: Vec<TxnId>, user: Option<SignedIn>);
 }

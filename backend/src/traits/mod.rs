@@ -1,6 +1,6 @@
 //! The database interface, with one trait per concern. Calls are per batch, so boxed futures cost little.
 //!
-//! No method has a default: an implementation cannot omit authentication, authorization or audit by accident.
+//! No method for authentication, authorization or audit has a default, so an implementation cannot omit them by accident.
 
 mod administration;
 mod audit;

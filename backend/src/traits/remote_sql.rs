@@ -11,7 +11,7 @@ use trandb_cluster::{Error, NodeId, PartitionId};
 
 /// Requests to the SQL service of any node.
 pub trait RemoteSql {
-    /// The partitions that can have keys of a range, and who leads them, as far as that is known.
+    /// The partitions that may contain keys of a range, and their leaders if known.
     fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error>;
 
     /// The node that leads the partition of a key, as far as that is known.

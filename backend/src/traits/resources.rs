@@ -11,13 +11,13 @@ use trandb_cluster::txn::Bounds;
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 use trandb_memory::{Account, Owner};
 
-/// Between two attempts to reserve memory.
+/// The interval between attempts to reserve memory.
 const RETRY: Duration = Duration::from_millis(10);
 
 /// The copies of a request's bytes that exist at once: as received, decoded, in a log entry, and in the log's buffer.
 pub const REQUEST_COPIES: u64 = 4;
 
-/// How the message begins when the node has no room for a statement or a request.
+/// The prefix of the error message when the node has no memory for a statement or request.
 pub const NODE_USES: &str = "the node uses ";
 
 /// Repeats an attempt to get memory while it fails with `overloaded`, up to a deadline.
@@ -25,7 +25,7 @@ pub const NODE_USES: &str = "the node uses ";
 /// There is no queue, in which a waiter that is not being polled would block the others.
 ///
 /// # Errors
-/// That of the last attempt.
+/// The error of the last attempt.
 pub async fn wait_for_memory<T>(
     deadline: Instant,
     attempt: impl Fn() -> Result<T, Error>,
@@ -39,12 +39,12 @@ pub async fn wait_for_memory<T>(
     }
 }
 
-/// Memory that is promised to a request until this is dropped.
+/// Memory that is reserved for a request until this is dropped.
 #[derive(Debug, Default)]
 pub struct MemoryReservation(Option<(Arc<AtomicU64>, u64)>);
 
 impl MemoryReservation {
-    /// Adds so many bytes to the node's total. Also returns the new total.
+    /// Adds `bytes` to the node's total. Also returns the new total.
     pub fn add_to(total: &Arc<AtomicU64>, bytes: u64) -> (Self, u64) {
         (Self(Some((total.clone(), bytes))), total.fetch_add(bytes, Ordering::Relaxed) + bytes)
     }
@@ -60,7 +60,7 @@ impl Drop for MemoryReservation {
 
 /// The memory and size limits of the node.
 pub trait Resources {
-    /// Whether a statement may take so many more bytes of the node's memory.
+    /// Checks that a statement may use `bytes` more of the node's memory.
     ///
     /// # Errors
     /// `overloaded`, with the figures.
@@ -99,7 +99,7 @@ pub trait Resources {
         Timestamp::ZERO
     }
 
-    /// Has the replicas of these keyspaces merge away their garbage, in the background. Only for SQL.
+    /// Starts a background compaction of these keyspaces on their replicas. Only for SQL.
     fn compact(&self, _keyspaces: Vec<String>, _context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(std::future::ready(Err(Error::unavailable("the node has no storage"))))
     }

@@ -1,4 +1,4 @@
-//! Shows how far checkpoints are copied to another storage engine: a bar on a terminal, else a line of the log now and then.
+//! Shows the progress of copying checkpoints to another storage engine: as a bar on a terminal, otherwise as periodic log lines.
 
 use std::io::IsTerminal;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,19 +6,19 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_runtime::engine::{Conversion, Told};
 
-/// Between two lines of the log.
+/// The interval between log lines.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
-/// What is told of a conversion, and shows it.
-pub(super) fn told() -> Told {
+/// Returns the callback that displays a conversion's progress.
+pub(super) fn progress_callback() -> Told {
     if std::io::stderr().is_terminal() {
-        // Made when there is something to show.
+        // Created on the first progress report.
         let bar = std::sync::OnceLock::new();
         return Arc::new(move |conversion| show(bar.get_or_init(|| new_bar(conversion)), conversion));
     }
     let last = Mutex::new(None);
     Arc::new(move |conversion| {
-        // What is guarded is whole at any time.
+        // The guarded value is always consistent, so poisoning can be ignored.
         let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
         if is_due(&mut last, conversion, Instant::now()) {
             let Conversion { copied, partitions, versions, .. } = conversion;
@@ -43,7 +43,7 @@ fn show(bar: &indicatif::ProgressBar, conversion: &Conversion) {
     }
 }
 
-/// Whether a line is to be logged: at the beginning, now and then, and at the end.
+/// Whether to log a line: at the start, periodically, and at the end.
 fn is_due(last: &mut Option<Instant>, conversion: &Conversion, now: Instant) -> bool {
     let done = conversion.copied == conversion.partitions;
     let due = done || last.is_none_or(|last| now - last >= LINE_EVERY);
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_at_the_beginning_now_and_then_and_at_the_end() {
+    fn logs_at_start_periodically_and_at_end() {
         let start = Instant::now();
         let mut last = None;
         let due = [(0, 0), (0, 1), (5, 1), (6, 2), (9, 2), (10, 2), (11, 3)]
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bar_stands_where_the_conversion_does() {
+    fn bar_tracks_conversion_progress() {
         let bar = new_bar(&conversion(0));
         bar.set_draw_target(indicatif::ProgressDrawTarget::hidden());
         show(&bar, &conversion(2));

@@ -1,4 +1,4 @@
-//! From a running node to the exit code.
+//! Supervises a node from its start to the process's exit code.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -7,25 +7,25 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// Exit code after a second signal, as shells know it from ctrl-c.
+/// The exit code after a second signal, the same that shells report for Ctrl-C.
 pub(super) const EX_INTERRUPTED: u8 = 130;
 
-/// A node as the frame sees it.
+/// A node, as seen by the process that runs it.
 pub trait Service: Send + Sized {
-    /// What it is bound to.
+    /// The addresses that it listens on.
     fn addresses(&self) -> Addresses;
 
-    /// Ends only if the node cannot go on, with the reason.
+    /// Completes only if the node cannot continue, and returns the reason.
     fn ended(&mut self) -> impl Future<Output = Failure> + Send;
 
-    /// Not ready, leadership handed over, drained, synced. Bounded by the configured drain time.
+    /// Reports not ready, transfers leadership, drains and syncs. Bounded by the configured drain time.
     ///
     /// # Errors
-    /// What could not be done; the data is as safe as after a crash.
+    /// If a step fails. The data is then as safe as after a crash.
     fn shutdown(self) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
-/// What a node is bound to, ports as they really are.
+/// A node's listen addresses, with the ports actually bound.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Addresses {
     /// The native protocol.
@@ -47,7 +47,7 @@ impl fmt::Display for Addresses {
     }
 }
 
-/// Why a node does not start or go on.
+/// The reason why a node cannot start or continue.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
@@ -55,7 +55,7 @@ pub struct Failure {
     pub message: String,
     /// The process's exit code (sysexits).
     pub exit_code: u8,
-    /// Whether a node that is started anew, from what is on disk, may do better.
+    /// Whether restarting the node from its data on disk may help.
     pub rebuild: bool,
 }
 
@@ -66,28 +66,27 @@ impl Failure {
     }
 }
 
-/// Exit code of a node whose data is not what was written.
+/// The exit code for corrupt data.
 pub(super) const EX_DATAERR: u8 = 65;
 
-/// Times that a node is started anew within [`REBUILDS_WITHIN`]; one more ends the process, since something is wrong that
-/// does not go away.
+/// Maximum restarts within [`REBUILDS_WITHIN`]. A further failure is considered permanent and ends the process.
 const REBUILDS_MAX: usize = 5;
 const REBUILDS_WITHIN: Duration = Duration::from_secs(600);
 
-/// Exit codes for what may be otherwise in a moment: a port or directory in use, an I/O error.
-const MAY_PASS: [u8; 3] = [69, 74, 75];
+/// The exit codes of possibly transient failures: a port or directory in use, or an I/O error.
+const TRANSIENT_EXIT_CODES: [u8; 3] = [69, 74, 75];
 
-/// How long a node that cannot go on may take to let go of what it holds.
-const LET_GO_MAX: Duration = Duration::from_secs(30);
+/// How long a failed node may take to release its resources.
+const RELEASE_MAX: Duration = Duration::from_secs(30);
 
-/// Before a node is started anew: a disk that is just failing may need a moment, and so do ports.
+/// The pause before a restart, which gives a failing disk time to recover and ports time to be released.
 const REBUILD_PAUSE: Duration = Duration::from_millis(500);
 
-/// Starts a node, announces it, and sees it to its end. One that cannot go on, though what is on disk is good, is
-/// started anew; so is one whose data is damaged, where `mend` says that it has done something about that.
+/// Starts a node, announces it, and runs it until it stops. A failed node is restarted if its data on disk is intact, or if the data is
+/// corrupt and `repair` reports that it has dealt with that.
 pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
     mut start: impl FnMut() -> F,
-    mut mend: impl FnMut(&Failure) -> Result<bool, Failure>,
+    mut repair: impl FnMut(&Failure) -> Result<bool, Failure>,
     signals: &mut mpsc::Receiver<&'static str>,
     mut announce: impl FnMut(&Addresses),
 ) -> u8 {
@@ -112,19 +111,19 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
                 if failure.exit_code == 0 {
                     break ("decommission", service);
                 }
-                let anew = failure.rebuild || failure.exit_code == EX_DATAERR;
-                if anew && tokio::time::timeout(LET_GO_MAX, service.shutdown()).await.is_err() {
+                let may_restart = failure.rebuild || failure.exit_code == EX_DATAERR;
+                if may_restart && tokio::time::timeout(RELEASE_MAX, service.shutdown()).await.is_err() {
                     tracing::warn!("the node still holds some of its resources");
                 }
                 (failure, "fatal error")
             }
-            // What it had may not be free yet, and a disk may fail again.
-            Err(failure) if !rebuilds.is_empty() && MAY_PASS.contains(&failure.exit_code) => {
+            // After a restart, the previous node's resources may not be free yet, or the disk may fail again.
+            Err(failure) if !rebuilds.is_empty() && TRANSIENT_EXIT_CODES.contains(&failure.exit_code) => {
                 (Failure { rebuild: true, ..failure }, "cannot start")
             }
             Err(failure) => (failure, "cannot start"),
         };
-        match mend(&failure) {
+        match repair(&failure) {
             Ok(true) => {
                 tokio::time::sleep(REBUILD_PAUSE).await;
                 continue;
@@ -162,7 +161,7 @@ fn failed(failure: &Failure, what: &str) -> u8 {
     failure.exit_code
 }
 
-/// The next signal; waits for ever once there can be none.
+/// Waits for the next signal, forever if the channel is closed.
 async fn next(signals: &mut mpsc::Receiver<&'static str>) -> &'static str {
     match signals.recv().await {
         Some(signal) => signal,
@@ -177,7 +176,7 @@ mod tests {
     use std::future::{pending, ready};
     use std::time::Duration;
 
-    /// A node that ends by itself after `ends_ms` and takes `drain_ms` to shut down.
+    /// A node that fails after `ends_ms` and takes `drain_ms` to shut down.
     #[derive(Default, Clone, Copy)]
     struct Fake {
         ends_ms: u64,
@@ -206,14 +205,14 @@ mod tests {
         }
     }
 
-    /// An hour: what is meant not to happen within a test.
+    /// An hour, for events that must not happen during a test.
     const NEVER_MS: u64 = 3_600_000;
 
-    fn nothing(_: &Failure) -> Result<bool, Failure> {
+    fn no_repair(_: &Failure) -> Result<bool, Failure> {
         Ok(false)
     }
 
-    /// Exit code and what was announced.
+    /// Returns the exit code and the announced addresses.
     async fn run(fake: Fake, signals_at_ms: &[u64]) -> (u8, Option<String>) {
         let (sender, mut signals) = mpsc::channel(4);
         let at = signals_at_ms.to_vec();
@@ -221,14 +220,14 @@ mod tests {
         tokio::spawn(async move {
             for ms in at {
                 tokio::time::sleep_until(started + Duration::from_millis(ms)).await;
-                sender.send("SIGTERM").await.expect("somebody listens");
+                sender.send("SIGTERM").await.expect("the receiver is open");
             }
             pending::<()>().await;
         });
         let mut announced = None;
         let code = drive(
             || ready(Ok(fake)),
-            nothing,
+            no_repair,
             &mut signals,
             |addresses| announced = Some(addresses.to_string()),
         )
@@ -251,29 +250,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_cannot_go_on_ends_with_its_code() {
+    async fn fatal_failure_exits_with_its_code() {
         let (code, _) = run(Fake { ends_ms: 5, drain_ms: NEVER_MS, ..Fake::default() }, &[]).await;
         assert_eq!(code, 74);
     }
 
     #[tokio::test]
-    async fn a_node_that_may_do_better_is_started_anew_but_not_for_ever() {
+    async fn recoverable_failure_restarts_up_to_limit() {
         let (_sender, mut signals) = mpsc::channel(1);
         let starts = Cell::new(0);
         let start = |fake: Fake| {
             starts.set(starts.get() + 1);
-            // The first attempt of each rebuild finds a port that is not free yet.
+            // The first restart finds a port that is not free yet.
             let in_use = starts.get() == 2;
             ready(if in_use { Err(Failure::new("port 7400 is in use", 69)) } else { Ok(fake) })
         };
         let broken = Fake { ends_ms: 5, drain_ms: 5, rebuild: true };
-        let code = drive(|| start(broken), nothing, &mut signals, |_| ()).await;
+        let code = drive(|| start(broken), no_repair, &mut signals, |_| ()).await;
         assert_eq!((code, starts.get()), (74, 1 + REBUILDS_MAX));
     }
 
     #[tokio::test]
-    async fn a_node_that_was_mended_is_started_again() {
-        for mended in [Ok(true), Err(Failure::new("nobody to rebuild it from", 65))] {
+    async fn repaired_node_is_restarted() {
+        for repaired in [Ok(true), Err(Failure::new("nobody to rebuild it from", 65))] {
             let (_sender, mut signals) = mpsc::channel(1);
             let starts = Cell::new(0);
             let start = || {
@@ -283,11 +282,11 @@ mod tests {
                     _ => Ok(Fake { ends_ms: 5, ..Fake::default() }),
                 })
             };
-            let mend = |failure: &Failure| {
-                if failure.exit_code == EX_DATAERR { mended.clone() } else { Ok(false) }
+            let repair = |failure: &Failure| {
+                if failure.exit_code == EX_DATAERR { repaired.clone() } else { Ok(false) }
             };
-            let code = drive(start, mend, &mut signals, |_| ()).await;
-            assert_eq!((code, starts.get()), if mended.is_ok() { (74, 2) } else { (65, 1) });
+            let code = drive(start, repair, &mut signals, |_| ()).await;
+            assert_eq!((code, starts.get()), if repaired.is_ok() { (74, 2) } else { (65, 1) });
         }
     }
 
@@ -295,13 +294,13 @@ mod tests {
     async fn a_node_that_does_not_start_is_not_announced() {
         let (_sender, mut signals) = mpsc::channel(1);
         let start = || ready(Err::<Fake, _>(Failure::new("port 7400 is in use", 69)));
-        let code = drive(start, nothing, &mut signals, |_| panic!("it did not start")).await;
+        let code = drive(start, no_repair, &mut signals, |_| panic!("it did not start")).await;
         assert_eq!(code, 69);
 
         let (sender, mut signals) = mpsc::channel(1);
-        sender.send("SIGTERM").await.expect("there is room");
+        sender.send("SIGTERM").await.expect("the channel has capacity");
         let code =
-            drive(pending::<Result<Fake, _>>, nothing, &mut signals, |_| panic!("it did not start")).await;
+            drive(pending::<Result<Fake, _>>, no_repair, &mut signals, |_| panic!("it did not start")).await;
         assert_eq!(code, 0);
     }
 }

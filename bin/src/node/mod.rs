@@ -1,4 +1,4 @@
-//! The frame of `trandb-node`: everything around the node itself.
+//! The life cycle of the `trandb-node` process around the node itself.
 //!
 //! ```text
 //!   flags ─▶ configuration ─▶ file descriptors ─▶ telemetry ─▶ runtime ─▶ start ─▶ "ready" line
@@ -8,7 +8,7 @@
 //!                       exit with the failure's code ◀─ the node ended ◀───┘
 //! ```
 //!
-//! The node is given as a [`Service`], so that the frame's promises can be tested without one.
+//! The node is passed in as a [`Service`], so that the life cycle can be tested without a real node.
 
 mod conversion;
 mod drive;

@@ -1,4 +1,4 @@
-//! What belongs to the process rather than to the node in it: signals, panics, file descriptors.
+//! Process-wide concerns: signals, panics and file descriptors.
 
 use super::drive::EX_INTERRUPTED;
 use std::io;
@@ -10,14 +10,13 @@ use trandb_runtime::config::Config;
 use trandb_runtime::descriptors;
 use trandb_runtime::process_control::ProcessControl;
 
-/// Signals that may wait. The first two decide everything; later ones may be lost.
+/// The capacity of the signal channel. Only the first two signals matter, so later ones may be dropped.
 const SIGNALS_WAITING: usize = 2;
 
-/// How long the frame may take to end in order after the second signal. It answers at once unless something
-/// in the node blocks the thread that it runs on.
-const SECOND_SIGNAL_PATIENCE: Duration = Duration::from_secs(1);
+/// How long an orderly exit may take after the second signal. It is immediate unless the node blocks the thread that handles signals.
+const SECOND_SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
-/// Reports SIGTERM and SIGINT from now on, and ends the process if nobody else does after the second. Needs a
+/// Starts reporting SIGTERM and SIGINT, and forces an exit if the process is still running shortly after the second signal. Needs a
 /// runtime.
 pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
     let mut terminate = signal(SignalKind::terminate())?;
@@ -33,7 +32,7 @@ pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
             // A full channel already holds the second signal, which ends the process.
             let _ = sender.try_send(name);
             if count >= 2 {
-                tokio::time::sleep(SECOND_SIGNAL_PATIENCE).await;
+                tokio::time::sleep(SECOND_SIGNAL_GRACE).await;
                 std::process::exit(EX_INTERRUPTED.into());
             }
         }
@@ -41,7 +40,7 @@ pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
     Ok(receiver)
 }
 
-/// Catches SIGHUP from now on, which would end the process. Any later runtime delivers it.
+/// Starts catching SIGHUP, which would otherwise end the process. Any later runtime can receive the signal.
 pub(super) fn catch_hangup() -> io::Result<Signal> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let _entered = runtime.enter();
@@ -58,7 +57,7 @@ pub(super) fn reload_on_hangup(mut hangup: Signal, control: Arc<ProcessControl>)
     });
 }
 
-/// Has the system send SIGTERM when the process that started this one has ended. Only Linux does that.
+/// Requests SIGTERM when the parent process exits. Only Linux supports this.
 pub(super) fn end_with_parent() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
@@ -67,7 +66,7 @@ pub(super) fn end_with_parent() {
     }
 }
 
-/// Raises the limit of open files as far as it goes, and limits client connections to what then fits.
+/// Raises the open file limit to its maximum, and limits client connections to what fits within it.
 pub(super) fn raise_file_limit(config: &Config) {
     let limit = rlimit::increase_nofile_limit(u64::MAX).or_else(|error| {
         tracing::warn!(%error, "the limit of open files cannot be raised");
@@ -86,7 +85,7 @@ pub(super) fn raise_file_limit(config: &Config) {
     }
 }
 
-/// Sends panics to the log, where they are seen and keep its format. A supervisor deals with the consequences.
+/// Reports panics through the log, in its format. A supervisor handles the consequences.
 pub(super) fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = std::thread::current();

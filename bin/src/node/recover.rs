@@ -1,4 +1,4 @@
-//! `--recover-from-minority`: a cluster that has lost its majority for good goes on from one survivor.
+//! `--recover-from-minority`: recovers a cluster that has permanently lost its majority, from one surviving node.
 
 use crate::build::{COMMIT, VERSION};
 use std::io::Write;
@@ -13,10 +13,10 @@ const EX_USAGE: u8 = 2;
 /// Reading or writing failed.
 const EX_IOERR: u8 = 74;
 
-/// Says what is there, and goes on from it if `confirmation` is the id of the cluster that it is of. The exit code.
+/// Describes the surviving data, and recovers from it if `confirmation` is its cluster's ID. Returns the exit code.
 pub(super) fn run(config: Config, confirmation: &str) -> u8 {
     let directory = config.node.data_dir.clone();
-    // Opening it would make one.
+    // Check first, because opening the directory would create it.
     if config.node.ephemeral || !directory.is_dir() {
         return refuse(&format!("there is no data directory {}", directory.display()), EX_CONFIG);
     }
@@ -25,7 +25,7 @@ pub(super) fn run(config: Config, confirmation: &str) -> u8 {
         Err(error) => return refuse(&format!("cannot start the async runtime: {error}"), EX_IOERR),
     };
     runtime.block_on(async {
-        // Nobody is let in.
+        // No clients are served, so placeholders suffice.
         let process = ProcessInfo {
             machine: String::new(),
             metrics: Arc::new(String::new),
@@ -43,10 +43,10 @@ pub(super) fn run(config: Config, confirmation: &str) -> u8 {
 async fn recover(options: NodeOptions, confirmation: &str) -> Result<u8, RecoveryError> {
     let recovery = Recovery::open(options).await?;
     let survivor = recovery.survivor().clone();
-    say(&survivor.to_string());
+    print_line(&survivor.to_string());
     if confirmation.is_empty() {
         let cluster = survivor.cluster;
-        say(&format!(
+        print_line(&format!(
             "Nothing was changed. If no majority of the members can ever be started again, repeat the command with\n\n  \
              --recover-from-minority={cluster}\n"
         ));
@@ -59,15 +59,15 @@ async fn recover(options: NodeOptions, confirmation: &str) -> Result<u8, Recover
         return Ok(refuse(&why, EX_USAGE));
     }
     let cluster = recovery.run().await?;
-    say(&format!(
+    print_line(&format!(
         "Done: {} is the only member of the new cluster {cluster}. Start it as usual, then add other nodes as new members.\n",
         survivor.node
     ));
     Ok(0)
 }
 
-/// Somebody who does not read it any more has seen enough.
-fn say(text: &str) {
+/// Prints to standard output, ignoring errors such as a closed pipe.
+fn print_line(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{text}").and_then(|()| out.flush());
 }

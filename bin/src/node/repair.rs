@@ -1,34 +1,34 @@
-//! `--repair`: a node that finds its data damaged puts it aside and has it rebuilt from the other nodes.
+//! `--repair`: a node with corrupt data moves it aside and rebuilds it from the other nodes.
 
 use super::drive::{EX_DATAERR, Failure};
 use trandb_runtime::config::Config;
 use trandb_runtime::datadir::DataDir;
 use trandb_runtime::random::Random;
 
-/// Whether damaged data may be put aside, which is done once: what is damaged again right after is beyond that.
+/// Moves corrupt data aside if requested, at most once: corruption that recurs immediately cannot be repaired this way.
 pub(super) struct Repair<'a> {
-    asked: bool,
+    requested: bool,
     config: &'a Config,
 }
 
 impl<'a> Repair<'a> {
-    pub(super) fn new(asked: bool, config: &'a Config) -> Self {
-        Self { asked, config }
+    pub(super) fn new(requested: bool, config: &'a Config) -> Self {
+        Self { requested, config }
     }
 
-    /// Makes room for a new start after this failure; false if it is not about damage, or that was not asked for.
+    /// Moves the data aside so that the node can restart. Returns false if the failure is not corruption, or no repair was requested.
     ///
     /// # Errors
-    /// Why the data cannot be put aside. It stays where it was.
-    pub(super) fn mend(&mut self, failure: &Failure) -> Result<bool, Failure> {
+    /// If the data cannot be moved aside. It then stays in place.
+    pub(super) fn attempt(&mut self, failure: &Failure) -> Result<bool, Failure> {
         if failure.exit_code != EX_DATAERR {
             return Ok(false);
         }
-        if !self.asked {
+        if !self.requested {
             tracing::error!("--repair moves damaged data aside and rebuilds it from the other nodes");
             return Ok(false);
         }
-        self.asked = false;
+        self.requested = false;
         let own = [&self.config.peer.addr, &self.advertised()];
         if self.config.node.seeds.iter().all(|seed| own.contains(&seed)) {
             let why =
@@ -51,7 +51,7 @@ impl<'a> Repair<'a> {
         }
     }
 
-    /// This node's peer address as others know it, where that is not the one bound to.
+    /// This node's advertised peer address, which may differ from the bound one.
     fn advertised(&self) -> String {
         let port = self.config.peer.addr.rsplit_once(':').map_or("", |(_, port)| port);
         format!("{}:{port}", self.config.node.advertise)

@@ -1,4 +1,4 @@
-//! The order in which a process becomes a node and ends again.
+//! The startup and shutdown sequence of the process.
 
 use super::drive::{Addresses, Failure, Service, drive};
 use super::process;
@@ -17,28 +17,28 @@ use trandb_runtime::config::{Config, EX_CONFIG, Sources};
 use trandb_runtime::process_control::ProcessControl;
 use trandb_runtime::telemetry::{LOGS, Metrics, NodeLabel, OtlpOptions, TRACES, Telemetry, TelemetryOptions};
 
-/// Exit code when the operating system refuses something basic (sysexits `EX_OSERR`, here as I/O error).
+/// The exit code when a basic operating system facility fails (sysexits `EX_OSERR`, reported here as an I/O error).
 const EX_IOERR: u8 = 74;
 
 /// How long tasks that are left over may take to end.
 const RUNTIME_END: Duration = Duration::from_secs(1);
 
-/// What a node is started with.
+/// The inputs for starting a node.
 #[derive(Debug, Clone)]
 pub struct Launch {
-    /// Has the current configuration.
+    /// Holds the current configuration.
     pub control: Arc<ProcessControl>,
-    /// What `/metrics` renders.
+    /// The metrics that `/metrics` renders.
     pub metrics: Metrics,
     /// Puts the node's id on log lines.
     pub label: NodeLabel,
-    /// The version that clients are told.
+    /// The version reported to clients.
     pub version: &'static str,
     /// The commit it was built from.
     pub commit: &'static str,
 }
 
-/// The whole program: `start` gives the node, which is listening when its future is done.
+/// Runs the whole program. `start` creates the node, which must be listening when its future completes.
 pub fn run<S, F>(start: impl FnMut(Launch) -> F) -> ExitCode
 where
     S: Service,
@@ -114,7 +114,7 @@ where
         tokio::spawn(metrics.clone().upkeep());
         let mut repair = Repair::new(repair, &config);
         let launch = Launch { control, metrics, label, version: VERSION, commit: COMMIT };
-        drive(|| start(launch.clone()), |failure| repair.mend(failure), &mut signals, announce).await
+        drive(|| start(launch.clone()), |failure| repair.attempt(failure), &mut signals, announce).await
     });
     if code != super::drive::EX_INTERRUPTED {
         telemetry.shutdown();
@@ -150,7 +150,7 @@ fn start_telemetry(config: &Config) -> Result<Telemetry, trandb_runtime::telemet
     Ok(telemetry)
 }
 
-/// Scripts wait for this line, so it is data and goes to standard output. Nobody reading it is no failure.
+/// Prints the ready line. Scripts wait for it, so it goes to standard output. A closed output is not an error.
 fn announce(addresses: &Addresses) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "trandb-node {LONG_VERSION} ready: {addresses}").and_then(|()| out.flush());

@@ -1,4 +1,4 @@
-//! The node behind the program's frame.
+//! The real node as a `Service`.
 
 use super::conversion;
 use super::drive::{Addresses, Failure, Service};
@@ -20,10 +20,10 @@ pub struct Node {
     _probes: Option<DropGuard>,
 }
 
-/// Starts the node; `meter` says what the process uses of its memory.
+/// Starts the node. `meter` reports the process's memory usage.
 ///
 /// # Errors
-/// What is wrong, with the exit code for it.
+/// The startup failure, with its exit code.
 pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failure> {
     let Launch { control, metrics, label, version, commit } = launch;
     let live = control.config().clone();
@@ -47,7 +47,7 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
     let options = || NodeOptions {
         status: status.clone(),
         meter: meter.clone(),
-        conversion: conversion::told(),
+        conversion: conversion::progress_callback(),
         ..NodeOptions::real(Config::clone(&live.get()), process.clone())
     };
     let node = start_when_there_is_room(&options).await.map_err(failure)?;
