@@ -1,29 +1,29 @@
-//! What is wrong with replicas, for people to see: the list behind the details of `/readyz`.
+//! Replica alarms, which appear in the details of `/readyz`.
 //!
-//! A replica that is wrong raises an alarm on its own node, and its leader one on the leader's. Each ends when whoever
-//! raised it sees that all is well; what raised it is in the log.
+//! A faulty replica raises an alarm on its own node, and its leader raises one on the leader's node. Each node clears its alarm when it
+//! sees that the problem is gone. The cause is in the log.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use trandb_cluster::{NodeId, PartitionId};
 
-/// A node's alarms. There are never more than partitions times their replicas.
+/// A node's alarms. Their number is bounded by partitions times replicas.
 #[derive(Debug, Default)]
 pub(crate) struct Alarms(Mutex<BTreeMap<(PartitionId, About), String>>);
 
-/// What an alarm of a partition is about.
+/// The subject of a partition's alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum About {
     /// This node's own replica.
     Own,
-    /// The replica on that node, as its leader here sees it.
+    /// The replica on that node, as seen by the local leader.
     Replica(NodeId),
-    /// All of them: they differ, and nobody knows which is right.
+    /// All replicas: they differ, and it is unknown which one is correct.
     All,
 }
 
 impl Alarms {
-    /// Raises an alarm; whether it is a new one. One that is there already goes on saying what it says.
+    /// Raises an alarm, and returns whether it is new. An existing alarm keeps its text.
     pub(crate) fn raise(&self, partition: PartitionId, about: About, text: String) -> bool {
         let mut list = self.list();
         let new = !list.contains_key(&(partition, about));
@@ -31,17 +31,17 @@ impl Alarms {
         new
     }
 
-    /// Ends an alarm; whether there was one.
+    /// Clears an alarm, and returns whether it existed.
     pub(crate) fn end(&self, partition: PartitionId, about: About) -> bool {
         self.list().remove(&(partition, about)).is_some()
     }
 
-    /// Ends the alarms of a partition that `ends` picks.
+    /// Clears the alarms of a partition that match `ends`.
     pub(crate) fn end_all(&self, partition: PartitionId, ends: impl Fn(About) -> bool) {
         self.list().retain(|&(of, about), _| of != partition || !ends(about));
     }
 
-    /// What the alarms say, by partition.
+    /// The alarm texts, ordered by partition.
     pub(crate) fn texts(&self) -> Vec<String> {
         self.list().values().cloned().collect()
     }
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_lasts_until_it_is_ended() {
+    fn alarm_lasts_until_cleared() {
         let alarms = Alarms::default();
         let (p1, p2) = (PartitionId(1), PartitionId(2));
         assert!(alarms.raise(p1, About::Own, "a".into()));

@@ -1,4 +1,4 @@
-//! A node's door for other nodes: what is asked of the node as a whole rather than of a partition.
+//! Serves control requests from other nodes: those addressed to the node as a whole rather than to a partition.
 
 use crate::context::{Fatal, NodeContext, propose_here};
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, LocalPartition, PartitionMessage};
@@ -35,7 +35,7 @@ impl Actor for NodeControl {
     ) -> Result<(), ActorProcessingErr> {
         let ControlMessage::Control(call, reply) = message;
         let context = context.clone();
-        // Each may take long; they must not wait for each other. Peers' budgets bound how many there are.
+        // Requests may be slow and must not block each other. The peers' budgets bound their number.
         tokio::spawn(async move { reply.send(serve(&context, call).await) });
         Ok(())
     }
@@ -45,7 +45,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
     match call {
         ControlCall::Propose(command) => propose_here(context, command).await.map(ControlAnswer::Applied),
         ControlCall::Reconfigure { group, map, voters, learners } => {
-            // One change after the other: each may stream a whole replica.
+            // One change at a time, because each may transfer a whole replica.
             let _turn = context.membership_turn(group)?;
             let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
             reconfigure(context, group, map, voters, learners).await.map(|()| ControlAnswer::Done)
@@ -104,7 +104,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             Ok(ControlAnswer::Done)
         }
         ControlCall::Leave => {
-            context.give_up(Fatal::decommissioned(context.node));
+            context.fail_node(Fatal::decommissioned(context.node));
             Ok(ControlAnswer::Done)
         }
         ControlCall::Epoch => context

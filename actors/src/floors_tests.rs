@@ -1,11 +1,11 @@
-//! Modules import only from those below them, so that each can be read without what stands above it.
+//! Checks that modules import only from lower layers, so that each can be read without those above it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 #[test]
-fn modules_do_not_import_each_other_in_a_circle() {
+fn module_imports_are_acyclic() {
     let mut imports = BTreeMap::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src")).unwrap() {
         let path = entry.unwrap().path();
@@ -15,13 +15,13 @@ fn modules_do_not_import_each_other_in_a_circle() {
         }
     }
     assert!(imports["node"].contains("context"), "imports are not found any more: {imports:?}");
-    // Whoever imports nobody who is left stands on the lowest floor: it is taken away until nobody is left.
+    // Removes the lowest layer, the modules that import none of the remaining ones, until no module is left.
     while !imports.is_empty() {
         let standing = imports.keys().cloned().collect::<BTreeSet<_>>();
         imports.retain(|_, of| of.iter().any(|module| standing.contains(module)));
         assert!(
             imports.len() < standing.len(),
-            "these import each other, or somebody who does: {imports:#?}"
+            "these modules are in an import cycle, or import one: {imports:#?}"
         );
     }
 }
@@ -31,7 +31,7 @@ fn is_for_tests(path: &Path) -> bool {
     stem == "testing" || stem.ends_with("_tests")
 }
 
-/// The modules of this crate that the file or folder names.
+/// The modules of this crate that a file or directory refers to.
 fn imported_by(path: &Path, module: &str) -> BTreeSet<String> {
     if is_for_tests(path) {
         return BTreeSet::new();

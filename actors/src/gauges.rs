@@ -1,4 +1,4 @@
-//! The node's gauges and counters that actors set. Names and meanings stand in the telemetry's table.
+//! The gauges and counters that a node's actors set. The telemetry table lists their names and meanings.
 
 use metrics::{Counter, Histogram, counter, gauge, histogram};
 use std::sync::OnceLock;
@@ -13,7 +13,7 @@ pub(crate) enum CommitKind {
     Several,
 }
 
-/// Sets a node's gauges. Most change once per tick or per rare event, and are looked up by name each time. Those of each entry and commit are kept.
+/// Sets a node's gauges. Most change once per tick or rarely, and are looked up by name. Those set for every entry or commit are cached.
 pub(crate) struct Gauges {
     batch_writes: Histogram,
     commit_seconds: Histogram,
@@ -54,7 +54,7 @@ impl Gauges {
         gauge!("trandb_queue_bytes", "partition" => label).set(queued_bytes as f64);
     }
 
-    /// Undecided transactions that hold keys of a partition, keys that they are going to write, and keys that are locked.
+    /// The number of undecided transactions that hold keys of a partition, of their intents, and of locked keys.
     pub(crate) fn held(&self, id: PartitionId, transactions: usize, intents: usize, locked: usize) {
         let label = id.0.to_string();
         gauge!("trandb_txn_held", "partition" => label.clone()).set(transactions as f64);
@@ -62,7 +62,7 @@ impl Gauges {
         gauge!("trandb_txn_locked_keys", "partition" => label).set(locked as f64);
     }
 
-    /// A group's Raft. `leads` is false for a leader that hears from no majority.
+    /// A group's Raft state. `leads` is false for a leader that is cut off from the majority.
     pub(crate) fn raft(&self, id: PartitionId, term: u64, leads: bool, applied: u64, lag_entries: u64) {
         let label = id.0.to_string();
         gauge!("trandb_replica_hosted", "partition" => label.clone()).set(1.0);
@@ -77,7 +77,7 @@ impl Gauges {
         gauge!("trandb_replica_hosted", "partition" => id.0.to_string()).set(0.0);
     }
 
-    /// A replica has fallen asleep, or has woken.
+    /// A replica has gone to sleep, or has woken up.
     pub(crate) fn sleeps(&self, sleeps: bool) {
         if sleeps {
             counter!("trandb_raft_sleeps_total").increment(1);
@@ -93,23 +93,23 @@ impl Gauges {
         counter!("trandb_partition_ticks_total").increment(1);
     }
 
-    /// This node stood for election.
+    /// This node has started an election.
     pub(crate) fn election(&self, id: PartitionId) {
         counter!("trandb_raft_elections_total", "partition" => id.0.to_string()).increment(1);
     }
 
-    /// A group has a leader that it had not before.
+    /// A group's leader has changed.
     pub(crate) fn leader_changed(&self, id: PartitionId) {
         counter!("trandb_raft_leader_changes_total", "partition" => id.0.to_string()).increment(1);
     }
 
-    /// An entry with this many writes was proposed and, after this long, applied.
+    /// Records the number of writes in an entry, and the time from its proposal until it was applied.
     pub(crate) fn proposed(&self, writes: usize, took: Duration) {
         self.batch_writes.record(writes as f64);
         self.commit_seconds.record(took.as_secs_f64());
     }
 
-    /// A transaction has committed, which took this long.
+    /// Records a commit and its duration.
     pub(crate) fn committed(&self, kind: CommitKind, took: Duration) {
         let (total, seconds) = self.commits[kind as usize].get_or_init(|| {
             let kind = match kind {
@@ -126,7 +126,7 @@ impl Gauges {
         seconds.record(took.as_secs_f64());
     }
 
-    /// A page of a scan was read from so many partitions.
+    /// Records the number of partitions read for one page of a scan.
     pub(crate) fn scanned(&self, partitions: usize) {
         self.scan_partitions.get_or_init(|| histogram!("trandb_scan_partitions")).record(partitions as f64);
     }
@@ -148,7 +148,7 @@ impl Gauges {
         histogram!("trandb_checkpoint_seconds").record(took.as_secs_f64());
     }
 
-    /// A step of a checkpoint kept its partition from everything else for so long.
+    /// Records how long a checkpoint step blocked its partition.
     pub(crate) fn checkpoint_stepped(&self, took: Duration) {
         histogram!("trandb_checkpoint_step_seconds").record(took.as_secs_f64());
     }
@@ -163,12 +163,12 @@ impl Gauges {
         counter!("trandb_raft_snapshots_installed_total", "partition" => id.0.to_string()).increment(1);
     }
 
-    /// This node's replica is wrong, or is right again.
+    /// This node's replica was found to be incorrect, or has been repaired.
     pub(crate) fn wrong(&self, id: PartitionId, wrong: bool) {
         gauge!("trandb_replica_wrong", "partition" => id.0.to_string()).set(f64::from(u8::from(wrong)));
     }
 
-    /// This node leads a partition and found that the replica on `node` is wrong.
+    /// This node leads a partition and found that the replica on `node` has diverged.
     pub(crate) fn divergence_found(&self, id: PartitionId, node: NodeId) {
         let labels = [("partition", id.0.to_string()), ("node", node.0.to_string())];
         counter!("trandb_replica_divergences_total", &labels).increment(1);
@@ -179,7 +179,7 @@ impl Gauges {
         counter!("trandb_replica_rebuilds_total", "partition" => id.0.to_string()).increment(1);
     }
 
-    /// An actor died and is started again.
+    /// An actor died and is being restarted.
     pub(crate) fn restarted(&self, actor: &'static str) {
         counter!("trandb_actor_restarts_total", "actor" => actor).increment(1);
     }

@@ -8,7 +8,7 @@ use trandb_cluster::system::SystemState;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::peer::PeerState;
 
-/// Leaders and links as they are at one moment.
+/// A snapshot of the leaders and the peer links.
 pub(crate) struct GroupHealth<'a> {
     context: &'a NodeContext,
     pub(crate) routes: Arc<Routes>,
@@ -27,11 +27,11 @@ impl<'a> GroupHealth<'a> {
         node == self.context.node || self.peers.get(&node).is_some_and(|peer| peer.is_up())
     }
 
-    /// A group's leader. One that cannot be reached is as good as none; its group is about to elect another.
+    /// A group's leader. An unreachable one counts as none, since its group is about to elect another.
     pub(crate) fn of(&self, group: PartitionId) -> Option<Leader> {
         let leader = self.routes.leader(group).filter(|&leader| self.is_up(leader))?;
         if leader == self.context.node {
-            let takes_writes = self.context.no_room().is_none();
+            let takes_writes = self.context.log_write_error().is_none();
             let is_stalled = self.context.replica_health.stalled().contains(&group);
             return Some(Leader { has_majority: !self.context.is_cut_off(group), takes_writes, is_stalled });
         }
@@ -43,7 +43,7 @@ impl<'a> GroupHealth<'a> {
         })
     }
 
-    /// Why a node's replicas do not count now, as a predicate for its name.
+    /// Why a node's replicas do not count now, as a phrase that follows the node's name.
     fn absence(&self, state: &SystemState, node: NodeId) -> Option<&'static str> {
         if state.nodes.get(&node).is_some_and(|info| info.removed) {
             Some("was removed")

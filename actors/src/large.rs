@@ -1,12 +1,12 @@
-//! Large values on their way through this node: how many at once, and how fast, so that small requests are not held up.
+//! Limits the concurrency and rate of large-value writes on this node, so that they do not delay small requests.
 //!
-//! Each is copied and checksummed several times on its way and takes a core for that time. More at once get nothing
-//! done sooner and stand in front of small requests, so half of the worker threads stay free of them
-//! (`at_once`). On a machine whose cores are all taken even those are woken late; while large values are written, a task
-//! measures how late, and after each value its turn rests for as long as [`Pace`] says.
+//! Each large value is copied and checksummed several times, which occupies a core. More concurrency adds no throughput and delays small
+//! requests, so half of the worker threads are kept free of them (`at_once`). If all of the machine's cores are busy, even those threads
+//! wake up late. So a task measures the scheduling lag during large writes, and keeps the permit after each value for as long as [`Pace`]
+//! says.
 //!
-//! Only writes that came in here take turns. What replicas write for other nodes costs as much, and is paced there. Checkpoints of
-//! large values rest as long as their writers do, but so shortly that they keep up with what all nodes' writers send.
+//! Only writes received by this node need a permit. Replicated writes from other nodes cost as much, and are paced there. Checkpoints of
+//! large values pause like writers, but briefly enough to keep up with the writers of all nodes.
 
 use metrics::gauge;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,14 +16,14 @@ use tokio::time::Instant;
 use trandb_cluster::Error;
 use trandb_cluster::pace::{LARGE_VALUES, Pace};
 
-/// Between two samples of lag.
+/// The interval between samples of the scheduling lag.
 const SAMPLE: Duration = Duration::from_millis(2);
 
-/// The longest rest of a checkpoint after each part of it: with rests as long as its pace asks for, checkpoints fell behind
-/// writers, and the log grew without end.
-const CHECKPOINT_REST_MAX: Duration = Duration::from_millis(25);
+/// The longest pause after each part of a checkpoint. With the full pause of the pace, checkpoints would fall behind the writers, and the
+/// log would grow without bound.
+const CHECKPOINT_PAUSE_MAX: Duration = Duration::from_millis(25);
 
-/// Large values that are being written at once by so many worker threads.
+/// The number of concurrent large writes for this many worker threads.
 pub(crate) fn at_once(threads: usize) -> usize {
     (threads / 2).max(1)
 }
@@ -43,8 +43,7 @@ impl LargeWrites {
         }
     }
 
-    /// Waits for the turn of a write with so many bytes of large values. It is over when what this answers is dropped,
-    /// and the next one's begins after a rest.
+    /// Waits for a permit to write `bytes` of large values. The permit is released after the result is dropped and a pause has passed.
     ///
     /// # Errors
     /// `overloaded` at the deadline.
@@ -60,27 +59,27 @@ impl LargeWrites {
         }
     }
 
-    /// How long who has put so many bytes of large values into a checkpoint rests.
-    pub(crate) fn rest_of_checkpoint(&self, bytes: usize) -> Duration {
+    /// How long a checkpoint pauses after writing `bytes` of large values.
+    pub(crate) fn checkpoint_pause(&self, bytes: usize) -> Duration {
         let pace = self.pace.lock().unwrap_or_else(PoisonError::into_inner);
-        Duration::from_millis(pace.rest_ms(bytes as u64)).min(CHECKPOINT_REST_MAX)
+        Duration::from_millis(pace.rest_ms(bytes as u64)).min(CHECKPOINT_PAUSE_MAX)
     }
 }
 
-/// A write's turn; dropped, it is over.
+/// A write's permit. Dropping it marks the end of the write.
 #[derive(Debug)]
 pub(crate) struct Turn {
     _over: tokio::sync::oneshot::Sender<()>,
 }
 
-/// Holds a turn until it is over, and then for its rest; measures lag meanwhile.
+/// Holds a permit during the write and the following pause, and measures the scheduling lag meanwhile.
 async fn watch(
     _permit: OwnedSemaphorePermit,
     pace: Arc<Mutex<Pace>>,
     bytes: u64,
     mut is_over: tokio::sync::oneshot::Receiver<()>,
 ) {
-    // Poisoned or not, it is a pace.
+    // The pace is valid even if the lock is poisoned.
     let pace = || pace.lock().unwrap_or_else(PoisonError::into_inner);
     let mut rest_until = None;
     while rest_until.is_none_or(|until| Instant::now() < until) {

@@ -1,6 +1,6 @@
-//! How many large values are written at once, how long one waits for its turn, and how long each rests.
+//! Tests of the concurrency limit for large values, the wait for a permit, and the pause after a write.
 
-use super::{CHECKPOINT_REST_MAX, LargeWrites, at_once};
+use super::{CHECKPOINT_PAUSE_MAX, LargeWrites, at_once};
 use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
@@ -17,18 +17,18 @@ fn half_of_the_threads_stay_free_of_large_values() {
 }
 
 #[test]
-fn a_checkpoint_rests_only_where_there_is_lag_and_not_for_long() {
+fn checkpoint_pause_needs_lag_and_is_bounded() {
     let writes = LargeWrites::new(1);
-    assert_eq!(writes.rest_of_checkpoint(usize::MAX), Duration::ZERO, "nobody was held up");
+    assert_eq!(writes.checkpoint_pause(usize::MAX), Duration::ZERO, "there was no lag");
     for _ in 0..1000 {
-        writes.pace.lock().expect("nobody panics").sample(100);
+        writes.pace.lock().expect("the lock is not poisoned").sample(100);
     }
-    assert_eq!(writes.rest_of_checkpoint(0), Duration::ZERO);
-    assert_eq!(writes.rest_of_checkpoint(usize::MAX), CHECKPOINT_REST_MAX);
+    assert_eq!(writes.checkpoint_pause(0), Duration::ZERO);
+    assert_eq!(writes.checkpoint_pause(usize::MAX), CHECKPOINT_PAUSE_MAX);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_value_waits_for_its_turn_while_it_can_still_meet_its_deadline() {
+async fn large_write_waits_for_a_permit_within_its_deadline() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.node.threads = 2);
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
@@ -39,16 +39,17 @@ async fn a_large_value_waits_for_its_turn_while_it_can_still_meet_its_deadline()
         replies.into_iter().next().expect("one operation has one reply").result
     };
     let (patient, short) = (Duration::from_secs(20), Duration::from_millis(300));
-    within("first", 2 * LARGE_BYTES, patient).await.expect("it is its turn");
+    within("first", 2 * LARGE_BYTES, patient).await.expect("the permit is free");
 
     let asked = Instant::now();
-    // As if another large value were on its way, the only one that two threads take.
-    let turn = node.database().context().large_writes.turn(0, asked + patient).await.expect("nobody has it");
-    let error = within("second", 2 * LARGE_BYTES, short).await.expect_err("it is not its turn");
+    // Takes the only permit of a node with two threads, as another large write would.
+    let turn =
+        node.database().context().large_writes.turn(0, asked + patient).await.expect("the permit is free");
+    let error = within("second", 2 * LARGE_BYTES, short).await.expect_err("the permit is taken");
     assert_eq!(error.code, ErrorCode::Overloaded, "{error}");
     // Half of its time is left for the write itself.
     assert!((short / 2..patient).contains(&asked.elapsed()), "refused after {:?}", asked.elapsed());
-    within("small", 10, patient).await.expect("small values wait for no turn");
+    within("small", 10, patient).await.expect("small values need no permit");
 
     let waiting = within("third", 2 * LARGE_BYTES, patient);
     let end = async {
@@ -56,23 +57,23 @@ async fn a_large_value_waits_for_its_turn_while_it_can_still_meet_its_deadline()
         drop(turn);
     };
     let (written, ()) = tokio::join!(waiting, end);
-    written.expect("its turn came");
+    written.expect("the permit was released");
     node.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_turn_whose_node_was_held_up_is_followed_by_a_rest() {
+async fn lag_causes_a_pause_after_a_large_write() {
     let large = LargeWrites::new(1);
     let deadline = Instant::now() + Duration::from_secs(5);
     let gap = async || {
-        drop(large.turn(4 << 20, deadline).await.expect("nobody has it for long"));
+        drop(large.turn(4 << 20, deadline).await.expect("the permit is released soon"));
         let ended = Instant::now();
-        drop(large.turn(0, deadline).await.expect("nobody has it for long"));
+        drop(large.turn(0, deadline).await.expect("the permit is released soon"));
         ended.elapsed()
     };
-    assert!(gap().await < Duration::from_millis(5), "nothing was late");
+    assert!(gap().await < Duration::from_millis(5), "there was no lag");
     for _ in 0..1000 {
-        large.pace.lock().expect("nobody panics").sample(100);
+        large.pace.lock().expect("the lock is not poisoned").sample(100);
     }
     let rest = gap().await;
     assert!((Duration::from_millis(125)..Duration::from_millis(150)).contains(&rest), "{rest:?}");

@@ -1,29 +1,29 @@
-//! Leaders in the node's log: one line for all that changed within a moment, as at a start or when a node is lost.
+//! Logs leader changes. Changes that occur together, as at startup or after the loss of a node, share one line.
 
 use crate::mailboxes::Lead;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_cluster::{NodeId, PartitionId};
 
-/// From the first change to the line that names it with those that followed.
+/// The delay between the first change and the line that reports it together with later ones.
 pub(crate) const GATHER: Duration = Duration::from_secs(1);
 
-/// What the log has said.
+/// The leaders that were last logged.
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
-    told: BTreeMap<PartitionId, NodeId>,
+    logged: BTreeMap<PartitionId, NodeId>,
     /// A line is due.
     pub(crate) is_due: bool,
 }
 
 impl Leaders {
-    /// Which groups have another leader than was said last, as a line for the log.
+    /// A log line with the groups whose leader has changed since the last one.
     pub(crate) fn news(&mut self, leads: &BTreeMap<PartitionId, Lead>) -> Option<String> {
         self.is_due = false;
         let mut news: BTreeMap<NodeId, Vec<u32>> = BTreeMap::new();
         for (&group, lead) in leads {
             let Some(leader) = lead.leader else { continue };
-            if self.told.insert(group, leader) != Some(leader) {
+            if self.logged.insert(group, leader) != Some(leader) {
                 news.entry(leader).or_default().push(group.0);
             }
         }
@@ -33,7 +33,7 @@ impl Leaders {
     }
 }
 
-/// Ascending numbers of groups, those in a row as one: `p0 to p3, p7`.
+/// Formats ascending group numbers, with consecutive ones as a range: `p0 to p3, p7`.
 fn spans(groups: &[u32]) -> String {
     let rows = groups.chunk_by(|before, after| before + 1 == *after).map(|row| match row {
         [one] => format!("p{one}"),
@@ -48,12 +48,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_in_a_row_are_named_as_one() {
+    fn consecutive_groups_form_a_range() {
         assert_eq!(spans(&[0, 1, 2, 3, 7, 9, 10]), "p0 to p3, p7, p9 to p10");
     }
 
     #[test]
-    fn only_changes_are_told() {
+    fn only_changes_are_logged() {
         let leads = |leaders: [Option<u64>; 3]| {
             let lead = |leader: Option<u64>| Lead { leader: leader.map(NodeId), ..Lead::default() };
             (0..).map(PartitionId).zip(leaders.map(lead)).collect::<BTreeMap<_, _>>()

@@ -1,17 +1,21 @@
-//! Who does it: actors, as thin shells that feed the pure cores of `trandb-cluster` and carry out what they
-//! ask through the doors of `trandb-runtime`.
+//! The key-value node. Its actors are thin shells that pass inputs to the pure state machines of `trandb-cluster`, and execute their
+//! effects through the I/O interfaces of `trandb-runtime`.
 //!
-//! Modules import only from those below them:
+//! Start reading at [`node`]: [`node::open`] takes [`node::NodeOptions`] and returns a [`node::OpenedNode`], which starts as a
+//! [`node::RunningNode`]. A request enters through `Database` in `database`, and is executed by a `PartitionActor` in `partition`.
+//! All actors share one `NodeContext`.
+//!
+//! Each module imports only from those below it:
 //!
 //! ```text
 //! node                             starts and supervises everything
-//! controller, control, retention   placement, questions of other nodes, how much log is kept
+//! controller, control, retention   placement, control requests from other nodes, log retention
 //! jobs                             backups, restores and standby replication
-//! database                         what the doors use: keys, scans, transactions
-//! replicas                         which partitions run here; the system group
-//! partition, oracle, router        one actor each for a partition, for timestamps, and for where keys live
-//! context                          what all actors of a node share
-//! mailboxes                        what actors are sent
+//! database                         the interface for client protocols: keys, scans, transactions
+//! replica                          starts and stops this node's replicas; the system group
+//! partition, oracle, router        the actors for a partition, for timestamps, and for routing
+//! context                          the state shared by all actors of a node
+//! mailboxes                        the actors' message types
 //! ```
 
 mod alarms;

@@ -1,7 +1,7 @@
-//! The node's oracle: timestamps for everyone on this node, and on the system group's leader for all nodes.
+//! The node's oracle. It provides timestamps to this node, and on the system group's leader to all nodes.
 //!
-//! On the leader's own node, most take them without asking the actor ([`NodeContext::timestamps_now`]). On other nodes several calls to the
-//! leader can be in flight. A request never joins a call that was sent before it arrived, because those timestamps may be too old for it.
+//! On the leader's own node, most callers bypass the actor ([`NodeContext::timestamps_now`]). On other nodes several calls to the leader
+//! can be in flight. A request never joins a call that was sent before it arrived, because those timestamps may be too old for it.
 
 use crate::context::{NodeContext, propose};
 use crate::mailboxes::{GrantCall, GrantSink, LocalOracle, OracleMessage, Waiter};
@@ -36,16 +36,16 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// Round trips by which both deadlines grow: to the leader, for its confirmation, and for two reservations.
 const ROUND_TRIPS: u32 = 4;
 
-/// How long after a failed attempt the next one is made.
+/// The pause after a failed attempt.
 const RETRY: Duration = Duration::from_millis(10);
 
-/// Why a node gets no timestamps that it could use wrongly.
+/// The error for a node that is too far behind to use timestamps safely.
 const BEHIND: &str = "the node is behind the system group";
 
 /// The actor. See the module.
 pub(crate) struct OracleActor;
 
-/// What the actor owns.
+/// The actor's state.
 pub(crate) struct OracleState {
     context: Arc<NodeContext>,
     me: ActorRef<OracleMessage>,
@@ -114,8 +114,8 @@ impl Actor for OracleActor {
                     Ok((from, until)) => oracle.context.timestamps_reserved(from, until, took),
                     Err(error) => {
                         tracing::debug!(error, "no timestamp window was reserved");
-                        // A leader that is handing over refuses at once, for as long as its lease lasts: to try again
-                        // at once would keep this node busy with nothing else.
+                        // A leader that is handing over refuses immediately for as long as its lease lasts, so an immediate retry would
+                        // spin.
                         oracle.retry_later();
                         return Ok(());
                     }
@@ -160,7 +160,7 @@ impl OracleState {
         match grant {
             Grant::Ready { first } => sink(Ok(first)),
             Grant::Reserve { .. } | Grant::Wait => self.want(call.count, sink),
-            // Only the leader answers a peer; anyone else would lead it in circles.
+            // Only the leader serves peers; forwarding could loop.
             Grant::NotLeader => sink(Err(Error::unavailable("this node does not lead the system group"))),
         }
     }
@@ -179,7 +179,7 @@ impl OracleState {
         }
     }
 
-    /// Serves who waits: from the window, or by asking the leader.
+    /// Serves the waiting requests, from the local window or through the leader.
     fn work(&mut self) {
         while let Some(waiter) = self.waiting.pop_front() {
             match self.context.issue(waiter.count, Some(waiter.since)) {
@@ -200,7 +200,7 @@ impl OracleState {
         }
     }
 
-    /// Has the leadership confirmed once for all requests that arrived since the last time.
+    /// Confirms the leadership once for all requests that arrived since the last confirmation.
     fn confirm(&mut self) {
         if self.waiting.back().is_some_and(|waiter| waiter.since > self.confirmed_at) {
             self.confirmed_at = self.context.now();
@@ -271,7 +271,7 @@ impl OracleState {
         }
     }
 
-    /// Refuses who has waited too long and tries again soon for the others.
+    /// Fails the requests that have waited too long, and schedules a retry for the others.
     fn retry_later(&mut self) {
         let (now, wait_max) = (self.context.now(), WAIT_MAX + self.context.hub.round_trip() * ROUND_TRIPS);
         while self.waiting.front().is_some_and(|waiter| now > waiter.since + wait_max) {

@@ -1,14 +1,14 @@
-//! Keeps the log short: a group that writes little would otherwise hold on to old segments for ever, since Raft
-//! keeps some thousand entries for followers that lag, however old they are.
+//! Keeps the log short. A group with few writes would otherwise pin old segments forever, because Raft keeps thousands of entries for
+//! lagging followers regardless of their age.
 //!
-//! Once a second the log is asked who keeps alive segments too far behind, which depends on how much live data the node
-//! has (`cluster::log_bounds`). Such a group is checkpointed until the entries in those segments lie below its previous
-//! checkpoint, and then they are purged. A follower that still wanted them gets a snapshot instead.
+//! Once a second the log reports the groups that pin segments too far behind. The threshold depends on the node's live data
+//! (`cluster::log_bounds`). Such a group is checkpointed until the entries in those segments are below its previous checkpoint, and then
+//! they are purged. A follower that still needs them gets a snapshot instead.
 //!
 //! # Caveats
 //!
-//! Entries that a group cannot commit (it has no majority) must stay, and their segments with them: this is warned
-//! of. Moving them into a new segment would take a record that replaces an entry and keeps those after it.
+//! A group without a majority cannot commit its entries, so they and their segments stay, and a warning is logged. Moving them into a new
+//! segment would require a record that replaces an entry and keeps those after it.
 
 use crate::context::NodeContext;
 use crate::mailboxes::{LocalPartition, PartitionMessage, SystemMessage};
@@ -25,22 +25,22 @@ use trandb_cluster::log_bounds::LogBounds;
 use trandb_runtime::config::StorageConfig;
 use trandb_runtime::wal::Pinned;
 
-/// How often the log is looked at.
+/// The interval between checks of the log.
 const TICK: Duration = Duration::from_secs(1);
 
-/// How long the log is waited for: it answers between two batches.
+/// The timeout for querying the log, which answers between two batches.
 const LOG_DEADLINE: Duration = Duration::from_secs(10);
 
-/// A group that is still pinning after so long is warned of, and again each time as long.
+/// The interval between warnings about a group that keeps pinning segments.
 const WARN_AFTER: Duration = Duration::from_secs(60);
 
-/// Segments behind the current one from which on they should go. `measure` is the sum over the node's partitions.
+/// How many segments behind the current one a segment should be released. `measure` is the sum over the node's partitions.
 fn segments_behind(storage: &StorageConfig, measure: u64) -> usize {
     let bounds = LogBounds { checkpoint_bytes_max: storage.checkpoint_log_bytes };
     bounds.segments_behind(measure, storage.wal_segment_bytes)
 }
 
-/// Lets old segments go. Runs until the node stops.
+/// Releases old segments. Runs until the node stops.
 pub(crate) async fn keep_log_short(
     context: Arc<NodeContext>,
     system: Arc<SystemMachine>,
@@ -53,7 +53,7 @@ pub(crate) async fn keep_log_short(
         tick.tick().await;
         let measure = context.local.load().values().map(|replica| replica.load().log_measure()).sum();
         let behind = segments_behind(&context.config.storage, measure);
-        // A log that is busy or gone is somebody else's trouble.
+        // A busy or failed log is handled elsewhere.
         let Ok(CallResult::Success(pinned)) =
             log.call(|reply| WalMessage::PinnedBy(behind, reply), Some(LOG_DEADLINE)).await
         else {

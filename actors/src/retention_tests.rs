@@ -1,7 +1,7 @@
 //! A node under a load on one key, while all other groups are idle.
 //!
-//! The second test is about settings as they are shipped, but for the size of segments: a log that may grow to a gigabyte is
-//! short where there is little live data.
+//! The second test uses the default settings except for the segment size: a log that may grow to a gigabyte stays short if there is little
+//! live data.
 
 use crate::database::RequestContext;
 use crate::node::{NodeOptions, RunningNode};
@@ -15,7 +15,7 @@ use trandb_runtime::disk::{Disk, SimDisk};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// Of the log of the second test, into which four values of that size go.
+/// The segment size of the second test. It holds four values of `LARGE_BYTES`.
 const LARGE_SEGMENT_BYTES: u64 = 1 << 20;
 const LARGE_BYTES: usize = 200 << 10;
 
@@ -38,7 +38,7 @@ async fn idle_groups_do_not_keep_old_segments_alive() {
     let disk = SimDisk::new();
     let node = testing::start(options(&disk)).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    // Every partition gets something to hold on to.
+    // Every partition gets entries in the first segments.
     execute(&node, (0..64).map(|key| write(&format!("idle {key}"), 10)).collect()).await;
     for _ in 0..600 {
         execute(&node, vec![write("busy", 8 << 10)]).await;
@@ -52,7 +52,7 @@ async fn idle_groups_do_not_keep_old_segments_alive() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_log_of_few_live_data_is_short() {
+async fn log_stays_short_with_little_live_data() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.storage.wal_segment_bytes = LARGE_SEGMENT_BYTES);
     let kept = super::segments_behind(&options.config.storage, LARGE_BYTES as u64) as u64;

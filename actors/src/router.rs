@@ -1,12 +1,12 @@
 //! The router: the authority on where a key lives.
 //!
-//! Looking a key up never queues behind it: it publishes an immutable [`Routes`] whenever the partition map
-//! or a leader changes, and everyone reads the latest one. Leaders are known from this node's own replicas at
-//! once and from other nodes' heartbeats, which say what each of them leads. The higher term wins, and within a term the leader's report.
+//! Lookups never queue behind it: it publishes an immutable [`Routes`] whenever the partition map or a leader changes, and callers read the
+//! latest one. It learns leaders immediately from this node's replicas, and from other nodes' heartbeats, which list the groups that they
+//! lead. The higher term wins, and within a term the leader's report.
 //!
 //! Publishing copies the leaders of all groups, so a cluster with many of them publishes its changes in batches.
 
-use crate::context::limits::{self, Told};
+use crate::context::limits::{self, UsageReport};
 use crate::context::{Impaired, NodeContext, Routes};
 use crate::leaders::{GATHER, Leaders};
 use crate::mailboxes::{Lead, RouterMessage};
@@ -23,7 +23,7 @@ use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::{Planted, is_planted, pace};
 
-/// With up to so many groups, every change is published at once.
+/// With up to this many groups, every change is published at once.
 const UNBATCHED_GROUPS_MAX: usize = 64;
 
 /// How long a change of leaders, members or this node's condition waits for others: for each group, and at most.
@@ -35,13 +35,13 @@ const QUIET_PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::f
 /// The actor. See the module.
 pub(crate) struct RouterActor;
 
-/// What the actor owns.
+/// The actor's state.
 pub(crate) struct RouterState {
     context: Arc<NodeContext>,
     routes: Routes,
     peer_addresses: PeerAddresses,
     /// The last `Gossip::usage` of every node, this one included.
-    usage: BTreeMap<NodeId, Told>,
+    usage: BTreeMap<NodeId, UsageReport>,
     me: ActorRef<RouterMessage>,
     leaders: Leaders,
     /// The last gossip of each peer, and the parts of it that are not kept elsewhere.
@@ -101,7 +101,7 @@ impl Actor for RouterActor {
                 router.map_changed();
             }
             RouterMessage::Moved(node, to) => router.moved(node, to),
-            RouterMessage::TellLeaders => {
+            RouterMessage::LogLeaders => {
                 if let Some(news) = router.leaders.news(&router.routes.leads) {
                     tracing::info!("{news}");
                 }
@@ -175,7 +175,7 @@ impl RouterState {
         }
 
         if moved && !std::mem::replace(&mut self.leaders.is_due, true) {
-            self.me.send_after(GATHER, || RouterMessage::TellLeaders);
+            self.me.send_after(GATHER, || RouterMessage::LogLeaders);
         }
         if moved || has_other_members {
             self.is_urgent = true;
@@ -202,7 +202,7 @@ impl RouterState {
         if std::mem::take(&mut self.is_urgent) {
             self.publish()
         } else {
-            self.tell_quietly()
+            self.publish_quietly()
         }
         self.gossip();
     }
@@ -216,8 +216,8 @@ impl RouterState {
             if self.heard.get(&node).is_some_and(|(known, _)| known == bytes) {
                 continue;
             }
-            // A peer of a newer version may say more, or say it differently; then its leads are learned from
-            // the replicas here and from refusals.
+            // A peer of a newer version may use another format. Its groups' leaders are then learned from the local replicas and from
+            // refusals.
             let Ok(mut gossip) = wire::decode::<Gossip>(bytes) else { continue };
             self.note_cpu(node, std::mem::take(&mut gossip.cpu));
             self.usage.insert(node, std::mem::take(&mut gossip.usage));
@@ -260,9 +260,9 @@ impl RouterState {
                 (id, PartitionLoad { keys, bytes, reads, writes })
             });
             self.routes.loads = Arc::new(loads.collect());
-            self.tell_quietly();
+            self.publish_quietly();
         }
-        self.context.transactions.hear_snapshots(snapshots, self.context.now());
+        self.context.transactions.record_peer_snapshots(snapshots, self.context.now());
         if *self.routes.stopping != stopping || *self.routes.full != full {
             (self.routes.stopping, self.routes.full) = (Arc::new(stopping), Arc::new(full));
             self.publish();
@@ -276,34 +276,34 @@ impl RouterState {
             self.publish();
         }
         self.learn(news);
-        self.judge_limits();
+        self.sum_usage();
     }
 
     fn note_cpu(&mut self, node: NodeId, report: CpuReport) {
         if self.routes.cpu.get(&node) != Some(&report) {
             Arc::make_mut(&mut self.routes.cpu).insert(node, report);
-            self.tell_quietly();
+            self.publish_quietly();
         }
     }
 
     /// Sums the usage of the keyspaces that have limits.
-    fn judge_limits(&mut self) {
+    fn sum_usage(&mut self) {
         if self.routes.table.limits().is_empty() && self.routes.usage.is_empty() {
             return;
         }
-        // What a node said before it was lost is told by its partitions' next leaders now.
+        // A lost node's usage is now reported by its partitions' new leaders.
         let (me, peers) = (self.context.node, self.context.hub.states().borrow().clone());
         let is_up = |node: &NodeId| *node == me || peers.get(node).is_some_and(|peer| peer.is_up());
-        let told = self.usage.iter().filter(|(node, _)| is_up(node)).map(|(_, told)| told);
-        let usage = limits::total(told);
+        let reported = self.usage.iter().filter(|(node, _)| is_up(node)).map(|(_, reported)| reported);
+        let usage = limits::total(reported);
         if *self.routes.usage != usage {
             self.routes.usage = Arc::new(usage);
-            self.tell_quietly();
+            self.publish_quietly();
         }
     }
 
-    /// Applied indices and loads are read when somebody asks; nobody waits for them.
-    fn tell_quietly(&self) {
+    /// Publishes without waking subscribers. Applied indexes and loads are read on demand, and no task waits for them.
+    fn publish_quietly(&self) {
         self.context.routes.replace(self.routes.clone(), false);
     }
 
@@ -330,14 +330,14 @@ impl RouterState {
         let epoch = self.context.system().epoch;
         let oldest_snapshot = self.context.transactions.oldest_snapshot_here();
         let cut_off = led().map(|(&id, _)| id).filter(|&id| self.context.is_cut_off(id)).collect();
-        let read_only = self.context.no_room().is_some();
-        // Without limits nobody has to know, and nothing is summed up.
+        let read_only = self.context.log_write_error().is_some();
+        // Without limits, usage is neither summed nor reported.
         let usage = match self.routes.table.limits().is_empty() {
-            true => Told::new(),
-            false => limits::to_tell(&self.routes.table, &limits::usage_here(&self.context)),
+            true => UsageReport::new(),
+            false => limits::usage_report(&self.routes.table, &limits::usage_here(&self.context)),
         };
         self.usage.insert(me, usage.clone());
-        self.judge_limits();
+        self.sum_usage();
         let cpu = self.routes.cpu.get(&me);
         let gossip = Gossip {
             cpu: cpu.cloned().unwrap_or_default(),

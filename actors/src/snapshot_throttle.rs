@@ -1,4 +1,4 @@
-//! How fast this node sends the states of its replicas to others: [`CatchUp`] decides, and lag is measured while something is sent.
+//! Limits the rate at which this node sends snapshots. [`CatchUp`] sets the rate from the scheduling lag measured during transfers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,10 +7,10 @@ use tokio::time::Instant;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_controller::catch_up::{CatchUp, Sending};
 
-/// Between two samples of lag.
+/// The interval between samples of the lag.
 const SAMPLE: Duration = Duration::from_millis(2);
 
-/// Lag is measured for so long after something was sent.
+/// How long the lag is measured after a send.
 const SAMPLE_FOR: Duration = Duration::from_secs(1);
 
 /// See the [module](self). Clones share it.
@@ -41,7 +41,7 @@ impl SnapshotThrottle {
         self.catch_up().part_bytes(sending) as usize
     }
 
-    /// So many bytes were sent. How long to wait before the next ones.
+    /// Records sent bytes, and returns the pause before the next ones.
     pub(crate) fn sent(&self, sending: Sending, bytes: usize) -> Duration {
         *self.0.sent.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
         if !self.0.is_sampled.swap(true, Ordering::AcqRel) {
@@ -53,7 +53,7 @@ impl SnapshotThrottle {
         Duration::from_millis(rest_ms)
     }
 
-    /// The node has the whole of it.
+    /// The receiver has the entire snapshot.
     pub(crate) fn ended(&self, sending: Sending) {
         self.catch_up().installed(self.now_ms(), sending);
     }
@@ -62,7 +62,7 @@ impl SnapshotThrottle {
         self.0.began.elapsed().as_millis() as u64
     }
 
-    /// Poisoned or not, it is a pace.
+    /// The pace is valid even if the lock is poisoned.
     fn catch_up(&self) -> MutexGuard<'_, CatchUp> {
         self.0.catch_up.lock().unwrap_or_else(PoisonError::into_inner)
     }

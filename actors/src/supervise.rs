@@ -10,7 +10,7 @@ const DEATHS_MAX: usize = 5;
 /// See [`DEATHS_MAX`].
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Counts deaths, child by child.
+/// Counts deaths per child.
 #[derive(Debug, Default)]
 pub(crate) struct Restarts {
     deaths: BTreeMap<String, VecDeque<Instant>>,
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_fifth_death_within_a_minute_is_one_too_many() {
+    async fn fifth_death_within_a_minute_fails() {
         let mut restarts = Restarts::default();
         for _ in 0..4 {
             assert!(restarts.count("p1", Instant::now()).is_ok());

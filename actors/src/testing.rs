@@ -18,7 +18,7 @@ use trandb_runtime::disk::SimDisk;
 use trandb_runtime::engine::MemoryEngine;
 use trandb_runtime::memory::NoMeter;
 
-/// A node with few partitions, on free ports, and what `set` changes of its settings.
+/// The options for a node with few partitions on free ports. `set` adjusts its configuration.
 pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOptions {
     let mut config = Config::default();
     config.node.partitions = 4;
@@ -55,7 +55,7 @@ pub(crate) async fn wait_ready(node: &RunningNode) {
     }
 }
 
-/// Writes so many bytes.
+/// A put of a value with this size.
 pub(crate) fn write(key: &str, bytes: usize) -> KeyOp {
     let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, key.as_bytes());
     KeyOp::Write(Write::new(key, Some(vec![b'v'; bytes].into()), Condition::Any))

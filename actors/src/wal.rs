@@ -12,11 +12,11 @@ use trandb_runtime::wal::{Done, Pinned, Record, Refused, WalError, Writer};
 /// How long to wait before a full queue is tried again: about one sync.
 const FULL_WAIT: Duration = Duration::from_millis(2);
 
-/// What the log's actor is sent.
+/// A message to the log's actor.
 pub(crate) enum WalMessage {
-    /// Make these durable, after everything sent before.
+    /// Makes these records durable, after all earlier ones.
     Append(Vec<Record>, Done),
-    /// Which groups keep alive segments more than so many before the current one.
+    /// Asks which groups pin segments that are more than this many behind the current one.
     PinnedBy(usize, RpcReplyPort<Vec<Pinned>>),
 }
 
@@ -65,7 +65,7 @@ impl Actor for WalActor {
         let (mut records, mut done) = match message {
             WalMessage::Append(records, done) => (records, done),
             WalMessage::PinnedBy(segments_behind, reply) => {
-                // Aside: the log answers between two batches, and appends must not wait for that.
+                // In a separate task: the log answers between two batches, and appends must not wait for that.
                 let writer = log.writer.clone();
                 tokio::spawn(async move {
                     if let Ok(pinned) = writer.pinned_by(segments_behind).await {
@@ -75,15 +75,15 @@ impl Actor for WalActor {
                 return Ok(());
             }
         };
-        // A full queue means that the disk is slower than the load: this mailbox then waits with it, in front of
-        // it the groups, whose proposals in flight are bounded.
+        // A full queue means that the disk is slower than the load. This mailbox then waits, and so do the groups, whose proposals in
+        // flight are bounded.
         while let Err(refused) = log.writer.submit(records, done) {
-            let Refused { full, records: given_back, done: unheard } = refused;
+            let Refused { full, records: given_back, done: callback } = refused;
             if !full {
-                unheard(Err(WalError::Closed));
+                callback(Err(WalError::Closed));
                 return Err("the write-ahead log's writer has stopped".into());
             }
-            (records, done) = (given_back, unheard);
+            (records, done) = (given_back, callback);
             tokio::time::sleep(FULL_WAIT).await;
         }
         log.waiting.fetch_sub(1, Ordering::Release);
@@ -91,7 +91,7 @@ impl Actor for WalActor {
     }
 }
 
-/// The log as the groups see it. They submit one after the other, and their records are written in that order.
+/// The groups' interface to the log. Records are written in the order of submission.
 pub(crate) struct WalSink {
     actor: ActorRef<WalMessage>,
     log: Log,
@@ -102,9 +102,9 @@ impl WalSink {
         Self { actor, log }
     }
 
-    /// Hands records to the writer if it has room and nobody waits; else gives them back.
+    /// Passes records to the writer if its queue has space and no batch is waiting; otherwise returns them.
     fn submit_now(&self, records: Vec<Record>, done: Done) -> Result<(), (Vec<Record>, Done)> {
-        // A writer that writes at once would tell the groups before they are ready to hear of it.
+        // An inline writer would call back before the groups are ready for the completion.
         if self.log.writer.is_inline() || self.log.waiting.load(Ordering::Acquire) > 0 {
             return Err((records, done));
         }

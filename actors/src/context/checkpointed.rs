@@ -10,7 +10,7 @@ use trandb_runtime::runs::StoredRun;
 #[derive(Debug)]
 pub(crate) struct Checkpointed {
     pub(crate) header: PartitionHeader,
-    /// The last entry that it holds, and the members as of it.
+    /// The last log entry that it includes, and the membership as of that entry.
     pub(crate) at: MembershipAt,
     pub(crate) manifest: Manifest,
     /// In the order of the manifest.

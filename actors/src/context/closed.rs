@@ -16,9 +16,9 @@ const DEMAND_MS: u64 = 300_000;
 pub(crate) struct ClosedTimestamps {
     table: Mutex<Table>,
     newest: AtomicU64,
-    /// The age up to which every keyspace surely has its history.
+    /// The age up to which every keyspace is guaranteed to retain history.
     age_ms_max: AtomicU64,
-    /// Until when this node's clients want them, and until when those of any node do.
+    /// When the demand for closed timestamps expires: that of this node's clients, and that of any node's clients.
     wanted_here_until: AtomicU64,
     wanted_until: AtomicU64,
 }
@@ -58,7 +58,7 @@ impl ClosedTimestamps {
         self.newest.fetch_max(at.0, Ordering::Relaxed);
     }
 
-    /// Forgets the partitions that no longer serve keys, and sets how old a snapshot may ever be.
+    /// Removes the partitions that no longer serve keys, and sets the maximum age of a snapshot.
     pub(crate) fn tend(&self, age_ms_max: u64, is_active: impl Fn(PartitionId) -> bool) {
         self.age_ms_max.store(age_ms_max, Ordering::Relaxed);
         let table = &mut *self.table();
@@ -72,7 +72,7 @@ impl ClosedTimestamps {
         at.0 <= self.newest.load(Ordering::Relaxed)
     }
 
-    /// Whether this partition has.
+    /// Whether this partition has closed the timestamp.
     pub(crate) fn covers(&self, partition: PartitionId, at: Timestamp) -> bool {
         self.may_cover(at) && self.table().partitions.get(&partition).is_some_and(|closed| at <= *closed)
     }
@@ -106,7 +106,7 @@ impl ClosedTimestamps {
         }
     }
 
-    /// Whether there was such a read lately: on this node, and on any.
+    /// Whether there was a recent stale read on this node, and on any node.
     pub(crate) fn demand(&self, now_ms: u64) -> (bool, bool) {
         (
             now_ms < self.wanted_here_until.load(Ordering::Relaxed),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timestamp_that_is_ahead_of_the_clock_grows_old_too() {
+    fn timestamp_ahead_of_the_clock_still_ages() {
         let closed = closed(&[]);
         closed.note(Timestamp::from_millis(500_000), 90_000, [PartitionId(1)].into_iter());
         assert_eq!([5, 20].map(|it| snapshot(&closed, it)), [None, Some(500)]);

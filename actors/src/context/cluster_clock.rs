@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::cluster_time::{ClusterTime, Reading};
 
-/// Between two corrections of the estimate.
+/// The interval between corrections of the estimate.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The same until there is a first estimate, for which timestamps wait.
+/// The interval until the first estimate, for which timestamp requests wait.
 const FIRST_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How far a clock may be from cluster time, beyond the round trip, before it is reported. Synchronized clocks are far closer.
@@ -46,7 +46,7 @@ impl NodeContext {
         })
     }
 
-    /// Corrects the estimate if a majority of the system group's voters is in view, as it is for every leader that may issue timestamps.
+    /// Corrects the estimate if a majority of the system group's voters is reachable, as it is for any leader that may issue timestamps.
     fn read_clocks(&self) {
         let voters = self.system_group.core(|group| group.voters()).unwrap_or_default();
         let peers = self.hub.clocks();

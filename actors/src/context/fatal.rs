@@ -1,18 +1,18 @@
-//! Why a node can go on no more.
+//! Errors that stop a running node.
 
 use std::io;
 use trandb_cluster::NodeId;
 use trandb_runtime::peer::Reverted;
 use trandb_runtime::wal::WalError;
 
-/// Why a node that served can go on no more.
+/// The reason why a running node must stop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fatal {
-    /// Lower case, what happened, then the values.
+    /// In lower case: what happened, then the values.
     pub message: String,
     /// The process's exit code (sysexits).
     pub exit_code: u8,
-    /// Whether a node that is started anew, from what is on disk, may do better. What was acknowledged is there.
+    /// Whether restarting the node from disk may help. All acknowledged writes are on disk.
     pub rebuild: bool,
 }
 
@@ -22,24 +22,24 @@ impl Fatal {
         Self { message, exit_code: 1, rebuild: false }
     }
 
-    /// A log that takes no more writes. Of what it wrote last nobody knows whether it is on disk; opening it finds out.
+    /// The WAL accepts no more writes. Whether its last write is durable is unknown until it is reopened.
     pub(crate) fn log(error: &WalError) -> Self {
         let rebuild = error.had_no_effect() || matches!(error, WalError::Io { .. } | WalError::Poisoned);
         Self { message: format!("write-ahead log: {error}"), exit_code: error.exit_code(), rebuild }
     }
 
-    /// A checkpoint that is not what was written. The replica must be rebuilt from others.
+    /// A corrupt checkpoint. The replica must be rebuilt from other replicas.
     pub(crate) fn damaged(why: &io::Error) -> Self {
         Self { message: format!("storage engine: {why}"), exit_code: 65, rebuild: false }
     }
 
-    /// A data directory that is older than what others know of it. As this node it would have forgotten what it acknowledged, so
-    /// it can only be taken in as another one.
+    /// The data directory is older than its peers remember. The node has lost writes that it acknowledged, so it can only rejoin as a new
+    /// node.
     pub(crate) fn reverted(reverted: &Reverted) -> Self {
         Self { message: format!("data directory: {reverted}"), exit_code: 65, rebuild: false }
     }
 
-    /// The cluster goes on without this node, and has given its replicas to others. It can only come back as another one.
+    /// The cluster has removed this node and reassigned its replicas. It can only rejoin as a new node.
     pub(crate) fn removed(node: NodeId) -> Self {
         let message = format!(
             "{node} was removed from its cluster: to add this machine again, move its data directory away, invite it, and start it as a new node"
@@ -47,12 +47,12 @@ impl Fatal {
         Self { message, exit_code: 77, rebuild: false }
     }
 
-    /// The node has no replicas any more, and shuts down in order so that it can be removed.
+    /// The node has no replicas left, and shuts down cleanly so that it can be removed.
     pub(crate) fn decommissioned(node: NodeId) -> Self {
         Self { message: format!("{node} is decommissioned"), exit_code: 0, rebuild: false }
     }
 
-    /// A storage engine from which a checkpoint cannot be read: it answers nothing more until it is opened anew.
+    /// The storage engine cannot read a checkpoint, and is unusable until it is reopened.
     pub(crate) fn unreadable(why: &io::Error) -> Self {
         Self { message: format!("storage engine: {why}"), exit_code: 74, rebuild: true }
     }
@@ -62,7 +62,7 @@ impl Fatal {
         Self { message: format!("write-ahead log: {why}"), exit_code: 74, rebuild: true }
     }
 
-    /// A storage engine that has failed, though its disk has room: only opening it anew can help.
+    /// The storage engine has failed although its disk has free space. It must be reopened.
     pub(crate) fn engine() -> Self {
         let message = "the storage engine has failed, and no checkpoint can be written".to_owned();
         Self { message, exit_code: 74, rebuild: true }

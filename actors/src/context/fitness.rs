@@ -21,10 +21,12 @@ impl NodeContext {
         self.unfit.load().as_deref().copied()
     }
 
-    /// Why this node is not ready although it runs: its log takes nothing.
+    /// Why this node is running but not ready: its WAL accepts no writes.
     pub(crate) fn why_log_is_stuck(&self) -> Option<String> {
         let stalled = self.unfit().filter(|unfit| *unfit == Unfit::DiskStalled);
-        self.no_room().map(|why| why.message).or_else(|| Some(format!("{}{IS_UNFIT}{}", self.node, stalled?)))
+        self.log_write_error()
+            .map(|why| why.message)
+            .or_else(|| Some(format!("{}{IS_UNFIT}{}", self.node, stalled?)))
     }
 
     /// The verdict of any node, as of its last heartbeat.
@@ -56,7 +58,7 @@ impl NodeContext {
             })
     }
 
-    /// Why a reachable node takes no puts now: it lacks memory or disk space.
+    /// Why a reachable node currently rejects puts: it lacks memory or disk space.
     fn shortage_at(&self, routes: &Routes, node: NodeId) -> Option<Unfit> {
         let is_full = if node == self.node { self.memory.is_full() } else { routes.full.contains(&node) };
         let of_disk = self.unfit_at(routes, node).filter(|unfit| unfit.lacks_disk_space());

@@ -13,25 +13,25 @@ const AGE_MS_MAX: u64 = 300;
 pub(crate) struct Granted {
     timestamp: AtomicU64,
     first: OnceLock<Timestamp>,
-    /// When it had come, in milliseconds since the node started.
+    /// When it was received, in milliseconds since the node started.
     at_ms: AtomicU64,
 }
 
 impl Granted {
-    /// One has come.
+    /// Records a timestamp received from the oracle.
     pub(crate) fn note(&self, timestamp: Timestamp, now_ms: u64) {
         self.first.get_or_init(|| timestamp);
-        // Should two come at once, either is right, with either time.
+        // If two calls race, any combination of their timestamps and times is valid.
         self.timestamp.fetch_max(timestamp.0, Ordering::Relaxed);
         self.at_ms.store(now_ms, Ordering::Relaxed);
     }
 
-    /// The first one that this process received. It is later than all that earlier processes of this node knew.
+    /// The first timestamp that this process received. It is later than any known to earlier processes of this node.
     pub(crate) fn first(&self) -> Option<Timestamp> {
         self.first.get().copied()
     }
 
-    /// The newest one, however long ago it came.
+    /// The newest timestamp, regardless of its age.
     pub(crate) fn newest(&self) -> Timestamp {
         Timestamp(self.timestamp.load(Ordering::Relaxed))
     }
@@ -46,7 +46,7 @@ impl Granted {
         timestamp.0 <= self.timestamp.load(Ordering::Relaxed)
     }
 
-    /// The newest, if one came lately.
+    /// The newest timestamp, if one was received recently.
     pub(crate) fn recent(&self, now_ms: u64) -> Option<Timestamp> {
         let is_recent = now_ms.saturating_sub(self.at_ms.load(Ordering::Relaxed)) <= AGE_MS_MAX;
         let timestamp = self.newest();
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_moment_ago_counts() {
+    fn recent_timestamp_expires() {
         let granted = Granted::default();
         assert_eq!(granted.recent(0), None);
         granted.note(Timestamp(7), 1000);

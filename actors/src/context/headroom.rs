@@ -1,7 +1,7 @@
-//! The memory that is left for requests: whatever the process does not use of `memory.limit`.
+//! The memory available to requests: the part of `memory.limit` that the process does not use.
 //!
-//! The allocator is asked, so this covers all requests together, and memory that none of them counts. Stored values stop at seven eighths of
-//! the limit, so requests have room on a full node, too.
+//! Usage comes from the allocator, so it covers all requests together, and memory that none of them accounts for. Stored values stop at
+//! seven eighths of the limit, so requests can still allocate on a full node.
 //!
 //! | caller | call | also counts |
 //! |---|---|---|
@@ -22,7 +22,7 @@ use trandb_backend::{LARGE_BYTES, MemoryReservation, NODE_USES};
 use trandb_cluster::Error;
 use trandb_runtime::memory::{Meter, meter_for};
 
-/// Resident memory may exceed the limit by one part in so many, because it includes free space that the allocator will reuse.
+/// Resident memory may exceed the limit by 1/N of it, because it includes free space that the allocator will reuse.
 const RESIDENT_EXCESS_PART: u64 = 16;
 
 /// The same for a statement, which fails instead of waiting.
@@ -31,7 +31,7 @@ const STATEMENT_EXCESS_PART: u64 = 10;
 /// Callers that wait for memory cause at most one reading in this time.
 const READING_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The blocks that all merges hold take at most one part in so many of the limit.
+/// The blocks held by all merges take at most 1/N of the limit.
 const MERGES_PART: u64 = 8;
 
 #[derive(Debug, Clone, Copy)]
@@ -39,7 +39,7 @@ struct Reading {
     at: Duration,
     allocated: u64,
     resident: u64,
-    /// Promised since then.
+    /// Bytes granted since this reading.
     taken: u64,
 }
 
@@ -89,7 +89,7 @@ impl Headroom {
         self.limit.set(bytes);
     }
 
-    /// Whether a statement may allocate so many more bytes.
+    /// Checks whether a statement may allocate `bytes` more.
     pub(crate) fn check(&self, bytes: u64, now: Duration) -> Result<(), Error> {
         self.admit(bytes, 0, Caller::Statement, now)
     }
@@ -139,7 +139,7 @@ impl Headroom {
         self.missing.swap(0, Ordering::Relaxed)
     }
 
-    /// Promises `bytes` if they fit below the limit together with those that `others` have reserved.
+    /// Grants `bytes` if they fit below the limit together with the bytes reserved by `others`.
     fn admit(&self, bytes: u64, others: u64, caller: Caller, now: Duration) -> Result<(), Error> {
         let Some(limit) = self.limit.get() else { return Ok(()) };
         let needed = bytes.saturating_add(others);

@@ -10,15 +10,15 @@ use trandb_cluster::KeyspaceId;
 use trandb_cluster::keyspace::{Usage, is_hidden};
 use trandb_cluster::table::RoutingTable;
 
-/// Keyspaces of which a node tells the others, at the most: all of its gossip must fit into a heartbeat. Of more, those that have most here
-/// of what they may.
-const TOLD_MAX: usize = 128;
+/// The maximum number of keyspaces that a node reports to its peers, since all its gossip must fit into a heartbeat. Beyond it, the node
+/// reports those whose local usage is closest to their limits.
+const REPORTED_MAX: usize = 128;
 
-/// Keyspaces that metrics are kept of: the oldest.
-const SHOWN_MAX: usize = 1000;
+/// The maximum number of keyspaces with metrics. The oldest are chosen.
+const GAUGES_MAX: usize = 1000;
 
 /// Keys and bytes of each keyspace, as one node sends them to the others.
-pub(crate) type Told = Vec<(KeyspaceId, [u64; 2])>;
+pub(crate) type UsageReport = Vec<(KeyspaceId, [u64; 2])>;
 
 /// Keys and bytes of each keyspace, in the partitions that this node leads.
 pub(crate) fn usage_here(context: &NodeContext) -> BTreeMap<KeyspaceId, Usage> {
@@ -34,41 +34,41 @@ pub(crate) fn usage_here(context: &NodeContext) -> BTreeMap<KeyspaceId, Usage> {
     sums
 }
 
-/// The part of it that others must know.
-pub(crate) fn to_tell(table: &RoutingTable, here: &BTreeMap<KeyspaceId, Usage>) -> Told {
+/// The part of the local usage to report to other nodes.
+pub(crate) fn usage_report(table: &RoutingTable, here: &BTreeMap<KeyspaceId, Usage>) -> UsageReport {
     let share = |(id, usage): (&KeyspaceId, &Usage)| {
         let limits = table.limits().get(id)?;
         let part = |of: u64, max: Option<u64>| max.map_or(0.0, |max| of as f64 / max.max(1) as f64);
         let share = part(usage.keys, limits.keys_max).max(part(usage.bytes, limits.bytes_max));
         Some((share, (*id, [usage.keys, usage.bytes])))
     };
-    let mut told: Vec<_> = here.iter().filter_map(share).collect();
-    told.sort_by(|(one, _), (other, _)| other.total_cmp(one));
-    told.truncate(TOLD_MAX);
-    told.into_iter().map(|(_, usage)| usage).collect()
+    let mut reported: Vec<_> = here.iter().filter_map(share).collect();
+    reported.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+    reported.truncate(REPORTED_MAX);
+    reported.into_iter().map(|(_, usage)| usage).collect()
 }
 
 /// Sums the usage that nodes have reported.
-pub(crate) fn total<'a>(told: impl Iterator<Item = &'a Told>) -> BTreeMap<KeyspaceId, Usage> {
+pub(crate) fn total<'a>(reported: impl Iterator<Item = &'a UsageReport>) -> BTreeMap<KeyspaceId, Usage> {
     let mut sums: BTreeMap<KeyspaceId, Usage> = BTreeMap::new();
-    for &(id, [keys, bytes]) in told.flatten() {
+    for &(id, [keys, bytes]) in reported.flatten() {
         *sums.entry(id).or_default() += Usage { keys, bytes };
     }
     sums
 }
 
-/// Gauges of what keyspaces hold in the partitions that this node leads.
+/// Gauges of keyspace usage in the partitions that this node leads.
 #[derive(Default)]
-pub(crate) struct Shown(BTreeMap<KeyspaceId, String>);
+pub(crate) struct UsageGauges(BTreeMap<KeyspaceId, String>);
 
-impl Shown {
-    pub(crate) fn show(&mut self, context: &NodeContext) {
+impl UsageGauges {
+    pub(crate) fn export(&mut self, context: &NodeContext) {
         let usage = usage_here(context);
         let table = context.routes.borrow().table.clone();
         let named = usage.keys().filter_map(|id| Some((*id, table.keyspace_name(*id)?)));
         // A keyspace that is being restored gets its name at the end.
         for (id, name) in named.filter(|(_, name)| !is_hidden(name)) {
-            if self.0.len() == SHOWN_MAX {
+            if self.0.len() == GAUGES_MAX {
                 break;
             }
             self.0.entry(id).or_insert_with(|| name.to_owned());
@@ -89,7 +89,7 @@ mod tests {
     use trandb_cluster::system::SystemState;
 
     #[test]
-    fn what_all_nodes_hold_counts_together() {
+    fn usage_is_summed_over_nodes() {
         let [free, few] = [KeyspaceId(2), KeyspaceId(3)];
         let settings = KeyspaceSettings { keys_max: Some(10), ..KeyspaceSettings::default() };
         let state = SystemState {
@@ -100,24 +100,24 @@ mod tests {
         let table = RoutingTable::from_state(&state);
         let usage =
             |keys| BTreeMap::from([(free, Usage { keys: 99, bytes: 1 }), (few, Usage { keys, bytes: 1 })]);
-        let one = to_tell(&table, &usage(6));
+        let one = usage_report(&table, &usage(6));
         assert_eq!(one, [(few, [6, 1])], "the other has no limit");
-        let sums = total([&one, &to_tell(&table, &usage(4))].into_iter());
+        let sums = total([&one, &usage_report(&table, &usage(4))].into_iter());
         assert_eq!(sums, BTreeMap::from([(few, Usage { keys: 10, bytes: 2 })]));
     }
 
     #[test]
-    fn of_too_many_the_fullest_are_told() {
-        let ids = || (2..).take(TOLD_MAX + 1).map(KeyspaceId);
+    fn report_keeps_the_fullest_keyspaces() {
+        let ids = || (2..).take(REPORTED_MAX + 1).map(KeyspaceId);
         let settings = KeyspaceSettings { keys_max: Some(1000), ..KeyspaceSettings::default() };
         let keyspace_settings = ids().map(|id| (id, settings.clone())).collect();
         let table = RoutingTable::from_state(&SystemState { keyspace_settings, ..SystemState::default() });
         let mut usage: BTreeMap<_, _> =
             ids().map(|id| (id, Usage { keys: u64::from(id.0), bytes: 1 })).collect();
-        let told = to_tell(&table, &usage);
-        assert_eq!(told.len(), TOLD_MAX);
-        assert!(told.iter().all(|(id, _)| *id != KeyspaceId(2)), "it has the fewest keys");
+        let reported = usage_report(&table, &usage);
+        assert_eq!(reported.len(), REPORTED_MAX);
+        assert!(reported.iter().all(|(id, _)| *id != KeyspaceId(2)), "it has the fewest keys");
         usage.remove(&KeyspaceId(2));
-        assert_eq!(to_tell(&table, &usage), told, "as many as are told");
+        assert_eq!(usage_report(&table, &usage), reported, "exactly the maximum number");
     }
 }

@@ -1,6 +1,6 @@
-//! What partitions hold and do, for people to see: counted by their actors, told to the other nodes once a second.
+//! Partition sizes and request counts for monitoring. The partition actors count them, and nodes exchange them once a second.
 
-use super::limits::Shown;
+use super::limits::UsageGauges;
 use crate::context::NodeContext;
 use crate::mailboxes::RouterMessage;
 use std::collections::{BTreeMap, VecDeque};
@@ -11,17 +11,17 @@ use trandb_cluster::keyspace::Usage;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{EncodedKey, KeyspaceId};
 
-/// Between two looks whether there is anything new to tell.
-const TELL: Duration = Duration::from_secs(1);
+/// The interval between checks for changes to publish.
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// At least one request in so many is sampled, and so many samples are kept.
+/// The maximum sampling interval in requests, and the number of samples kept.
 const SAMPLE_EVERY_MAX: u64 = 61;
 const SAMPLES_MAX: usize = 128;
 
 /// The samples per second of a partition that is just busy enough to be split. They must be complete before the first attempt.
 const SAMPLES_PER_SECOND: u64 = 16;
 
-/// One replica's counters. Those of what was done count only where it leads.
+/// One replica's counters. Reads and writes are counted only on the leader.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
     keys: AtomicU64,
@@ -53,7 +53,7 @@ impl Load {
         self.log_measure.load(Ordering::Relaxed)
     }
 
-    /// Returns the unflushed bytes that were set before.
+    /// Returns the previous number of unflushed bytes.
     pub(super) fn set_memory(&self, resident: u64, unflushed: u64) -> u64 {
         self.resident_bytes.store(resident, Ordering::Relaxed);
         self.unflushed_bytes.swap(unflushed, Ordering::Relaxed)
@@ -109,7 +109,7 @@ impl Load {
         }
     }
 
-    /// Samples often enough for a split at so many requests per second. An odd interval does not skip alternating requests.
+    /// Sets the sampling interval for a split at `rate` requests per second. An odd interval does not skip alternating requests.
     pub(crate) fn set_split_rate(&self, rate: u64) {
         let every = (rate / SAMPLES_PER_SECOND).min(SAMPLE_EVERY_MAX) | 1;
         self.sample_gap.store(every - 1, Ordering::Relaxed);
@@ -131,18 +131,18 @@ impl Load {
     }
 }
 
-/// Has the router tell the other nodes when something has changed. Runs until the node stops.
-pub(crate) async fn tell_loads(context: Arc<NodeContext>) {
-    let mut told = Vec::new();
-    let (mut shown, mut shown_changes) = (Shown::default(), None);
-    let mut every = tokio::time::interval(TELL);
+/// Asks the router to publish the loads whenever they have changed. Runs until the node stops.
+pub(crate) async fn publish_loads(context: Arc<NodeContext>) {
+    let mut published = Vec::new();
+    let (mut gauges, mut exported_changes) = (UsageGauges::default(), None);
+    let mut every = tokio::time::interval(PUBLISH_INTERVAL);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         every.tick().await;
         let local = context.local.load_full();
         let loads: Vec<PartitionLoad> = local.values().map(|replica| replica.load().now()).collect();
-        if loads != told {
-            told = loads;
+        if loads != published {
+            published = loads;
             context.tell_router(RouterMessage::Publish);
         }
 
@@ -150,8 +150,8 @@ pub(crate) async fn tell_loads(context: Arc<NodeContext>) {
         let usage_changes: u64 =
             local.values().map(|replica| replica.load().usage_changes.load(Ordering::Relaxed)).sum();
         let changes = Some((usage_changes, context.routes.borrow().changes));
-        if std::mem::replace(&mut shown_changes, changes) != changes {
-            shown.show(&context);
+        if std::mem::replace(&mut exported_changes, changes) != changes {
+            gauges.export(&context);
         }
     }
 }

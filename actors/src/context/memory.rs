@@ -1,19 +1,19 @@
-//! A node's memory: measured up to ten times a second, and what may be put until the next time.
+//! Measures a node's memory up to ten times a second, and limits the puts between two readings.
 //!
-//! [`Budget`] decides; here is what carries it out. Leaders ask before they take values (`Memory::admit`); what cannot
-//! be refused any more, since it is part of a commit under way, is counted all the same (`Memory::charge`). A full
-//! node says so with its heartbeats. Leaders then wait for it, or [go on without it](super::fitness) once it is unfit.
+//! [`Budget`] makes the decisions, and this module enforces them. Leaders call `Memory::admit` before they accept values. Values that can
+//! no longer be rejected, because their commit is in progress, are still counted (`Memory::charge`). A full node reports its state in its
+//! heartbeats. Leaders then wait for it, or [proceed without it](super::fitness) once it is unfit.
 //!
-//! Before it is full, a node evicts unused keys and slows its writers down. While eviction makes progress, a put that finds no room waits
+//! Before it is full, a node evicts unused keys and throttles writers. While eviction makes progress, a put that does not fit waits
 //! ([`NodeContext::is_freeing_memory`]). So only data that cannot be evicted makes a node reject puts.
 //!
-//! A full node has a way out. Writes to SQL's catalog may use the reserve, so tables can be dropped and truncated. And where history cannot
-//! move to disk, partitions keep less of it while memory is short ([`NodeContext::history_ms_after`]).
+//! A full node can recover. Writes to SQL's catalog may use the reserve, so tables can be dropped and truncated. If history cannot move to
+//! disk, partitions keep less of it while memory is short ([`NodeContext::history_ms_after`]).
 //!
 //! # Caveats
 //!
-//! What is on its way when a node becomes full still comes, and so does what others lead until they hear of it: an eighth
-//! of the limit is kept for that.
+//! A full node still receives the writes in flight, and those that other leaders accept before they learn that it is full. An eighth of the
+//! limit is reserved for them.
 
 use crate::context::NodeContext;
 use crate::mailboxes::{LocalPartition, PartitionMessage, RouterMessage};
@@ -27,18 +27,18 @@ use trandb_cluster::{Error, KeyspaceId, PartitionId};
 use trandb_memory::{Account, Budget, CacheAdvice, Usage};
 use trandb_runtime::memory::{Meter, meter_for};
 
-/// Between two readings. In that time a busy node puts some 10 MB.
-const READ: Duration = Duration::from_millis(100);
+/// The shortest interval between readings. A busy node puts about 10 MB in that time.
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// The same while there is much room. A reading takes a million instructions: with two of them a second, that was a quarter of what an idle
-/// node did.
-const REST: Duration = Duration::from_secs(2);
+/// The interval while much memory is free. A reading takes a million instructions: two per second would be a quarter of an idle node's
+/// work.
+const INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// More bytes than a node can take up in a second.
+/// An upper bound on the bytes that a node can allocate in a second.
 pub(super) const FILLED_PER_SECOND: u64 = 4 << 30;
 
-/// What a value costs beside its own bytes and its key's, whatever its size: its places in the state, in the log's buffers
-/// and in what waits to be checkpointed.
+/// The fixed overhead of a value beyond its own bytes and its key's: its entries in the state, in the log's buffers and in the data that
+/// awaits a checkpoint.
 const PUT_OVERHEAD_BYTES: usize = 256;
 
 /// The history that partitions keep while memory is short, beyond what open transactions need.
@@ -50,13 +50,13 @@ const SHORT_SNAPSHOT_MS_MAX: u64 = 60_000;
 /// Readings for which memory counts as short after a refused write: ten seconds near the limit.
 const SHORT_READINGS: u32 = 100;
 
-/// Puts stop waiting for room once memory has been needed for this long, and none was freed.
+/// Puts stop waiting once memory has been needed for this long and none was freed.
 const STALL: Duration = Duration::from_secs(3);
 
 /// Evicting less than this between two readings is no progress.
 const PROGRESS_BYTES: u64 = 256 << 10;
 
-/// The cache of decoded blocks takes this part of a node's memory, and at most so many bytes.
+/// The cache of decoded blocks takes 1/N of a node's memory, up to a maximum size.
 const BLOCK_CACHE_PART: u64 = 12;
 const BLOCK_CACHE_BYTES_MAX: u64 = 1 << 30;
 
@@ -74,7 +74,7 @@ impl Limit {
         Self(AtomicU64::new(bytes.unwrap_or(0)))
     }
 
-    /// None where nothing is limited.
+    /// None if memory is unlimited.
     pub(super) fn get(&self) -> Option<u64> {
         Some(self.0.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
     }
@@ -89,7 +89,7 @@ impl Limit {
 pub(crate) struct Memory {
     limit: Limit,
     full: AtomicBool,
-    /// The node is full or nearly so, or it has recently refused a write with little room left.
+    /// The node is full or nearly full, or it has recently rejected a write with little memory free.
     short: AtomicBool,
     /// Counts down from [`SHORT_READINGS`] after a refused write.
     refused: AtomicU32,
@@ -123,7 +123,7 @@ fn cost(count: usize, bytes: usize) -> u64 {
 }
 
 impl Memory {
-    /// With so many bytes; without a limit, nothing is refused. Nothing is before the first reading, either.
+    /// Nothing is rejected without a limit, or before the first reading.
     pub(crate) fn new(limit: Option<u64>) -> Self {
         Self { limit: Limit::new(limit), allowance: AtomicU64::new(u64::MAX), ..Self::default() }
     }
@@ -132,7 +132,7 @@ impl Memory {
         self.limit.get()
     }
 
-    /// Whether there is room for evicted keys.
+    /// Whether there is spare memory for evicted keys.
     pub(crate) fn has_spare(&self) -> bool {
         !self.lacks_spare.load(Ordering::Relaxed)
     }
@@ -158,7 +158,7 @@ impl Memory {
         Duration::from_millis(self.stalled_ms.load(Ordering::Relaxed))
     }
 
-    /// Whether no value is put on this node.
+    /// Whether this node rejects all puts.
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
     }
@@ -168,12 +168,12 @@ impl Memory {
         self.short.load(Ordering::Relaxed)
     }
 
-    /// Whether the reserve between the bound for values and the limit has room.
+    /// Whether the reserve between the bound for values and the limit has free space.
     fn has_reserve(&self) -> bool {
         self.limit().is_none_or(|limit| self.allocated.load(Ordering::Relaxed) < limit)
     }
 
-    /// Takes `count` values of so many bytes in all, if there is room.
+    /// Admits `count` values with a total size of `bytes`, if they fit in the allowance.
     pub(crate) fn admit(&self, count: usize, bytes: usize) -> bool {
         if self.limit().is_none() {
             return true;
@@ -182,13 +182,13 @@ impl Memory {
         !self.is_full() && self.allowance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 
-    /// Counts values that are taken whether there is room or not.
+    /// Counts values that must be accepted even if they exceed the allowance.
     pub(crate) fn charge(&self, count: usize, bytes: usize) {
         let take = |left: u64| Some(left.saturating_sub(cost(count, bytes)));
         let _ = self.allowance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
     }
 
-    /// Takes a reading; whether the node has become full, or is so no more.
+    /// Records a reading, and returns whether the node became full or stopped being full.
     fn read(&self, budget: &mut Budget, usage: Usage) -> bool {
         let reading = budget.read(usage);
         self.allocated.store(usage.allocated.unwrap_or(0), Ordering::Relaxed);
@@ -197,15 +197,15 @@ impl Memory {
 
         let count_down = |left: u32| left.checked_sub(1);
         let has_refused = self.refused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok();
-        // The allowance is a quarter of the room that is left.
+        // The allowance is a quarter of the free memory.
         let (room, limit) = (reading.allowance.saturating_mul(4), budget.limit());
         self.short.store(room < limit / 32 || has_refused && room < limit / 4, Ordering::Relaxed);
 
         self.full.swap(reading.full, Ordering::Relaxed) != reading.full
     }
 
-    /// What a node says of its memory when it is full.
-    fn described(&self) -> String {
+    /// Describes the memory usage, for the messages of a full node.
+    fn summary(&self) -> String {
         let mib = |bytes: u64| bytes >> 20;
         let of = |bytes: &AtomicU64| mib(bytes.load(Ordering::Relaxed));
         let limit = mib(self.limit().unwrap_or(0));
@@ -218,9 +218,9 @@ impl Memory {
 }
 
 impl NodeContext {
-    /// Why no value can be put on this node for lack of memory.
+    /// The error for puts if this node is out of memory.
     pub(crate) fn no_memory(&self) -> Option<Error> {
-        let why = || format!("{} is out of memory and rejects puts: {}", self.node, self.memory.described());
+        let why = || format!("{} is out of memory and rejects puts: {}", self.node, self.memory.summary());
         self.memory.is_full().then(|| Error::out_of_memory(why()))
     }
 
@@ -244,7 +244,7 @@ impl NodeContext {
         !self.storage.is_volatile
     }
 
-    /// Whether a put that finds no room should wait for it.
+    /// Whether a put that does not fit should wait for eviction.
     pub(crate) fn is_freeing_memory(&self) -> bool {
         self.memory.limit().is_some() && self.can_evict() && self.memory.stalled_for() < STALL
     }
@@ -255,7 +255,7 @@ impl NodeContext {
         self.memory.limit().filter(|_| is_exhausted).map_or(0, |limit| limit / 8)
     }
 
-    /// The history that a partition keeps next, after `before_ms` a second ago. While it takes space that is short, the oldest history goes first.
+    /// How much history a partition keeps next, given that it kept `before_ms` a second ago. It shrinks while it occupies scarce space.
     pub(crate) fn history_ms_after(&self, partition: PartitionId, before_ms: u64) -> u64 {
         // The history that a keyspace has asked for is never shortened.
         if let Some(own_ms) = self.system().history_ms(partition) {
@@ -272,10 +272,10 @@ impl NodeContext {
         wanted_ms.min(self.config.storage.history_ms)
     }
 
-    /// Takes `count` values of so many bytes in all for a partition. `keyspace` is theirs if they share one.
+    /// Admits `count` values with a total size of `bytes` to a partition. `keyspace` is set if they all belong to one.
     ///
     /// # Errors
-    /// `overloaded` for lack of memory, here or at another node that keeps the partition; `unavailable` for lack of disk space.
+    /// `overloaded` if this node or another replica of the partition lacks memory; `unavailable` for lack of disk space.
     pub(crate) fn admit(
         &self,
         partition: PartitionId,
@@ -304,7 +304,7 @@ impl NodeContext {
             None if self.memory.admit(count, bytes) => return Ok(()),
             None => self.no_memory().unwrap_or_else(|| {
                 let why = "temporarily rejects puts because its memory is nearly used up";
-                Error::out_of_memory(format!("{} {why}: {}", self.node, self.memory.described()))
+                Error::out_of_memory(format!("{} {why}: {}", self.node, self.memory.summary()))
             }),
             Some(elsewhere) => elsewhere,
         };
@@ -325,9 +325,9 @@ impl NodeContext {
 }
 
 /// Records the advice, and asks each partition to evict its share of the excess.
-fn follow(context: &NodeContext, mut advice: CacheAdvice) {
+fn apply_advice(context: &NodeContext, mut advice: CacheAdvice) {
     let memory = &context.memory;
-    // A waiting put must fit in the allowance, which is a quarter of the room.
+    // A waiting put must fit in the allowance, which is a quarter of the free memory.
     let wanted = memory.wanted_bytes.swap(0, Ordering::Relaxed);
     advice.excess = advice.excess.max(4 * wanted.saturating_sub(memory.allowance.load(Ordering::Relaxed)));
     advice.excess = advice.excess.max(context.headroom.take_missing());
@@ -343,7 +343,7 @@ fn follow(context: &NodeContext, mut advice: CacheAdvice) {
         let share =
             (advice.excess as f64 * replica.load().resident_bytes() as f64 / total.max(1) as f64) as u64;
         if let Some(actor) = replica.actor().filter(|_| share > 0) {
-            // The next reading asks its successor.
+            // If the actor has died, its successor is asked after the next reading.
             let _ = actor.cast(PartitionMessage::Local(LocalPartition::Evict(share)));
         }
     }
@@ -358,7 +358,7 @@ fn size_client_pools(context: &NodeContext, budget: &mut Budget, usage: Usage) {
     gauge!("trandb_memory_client_bytes").set(held as f64);
 }
 
-/// Whether this node lacks room for puts and frees none, or a partition waits for another node that is full.
+/// Whether this node lacks memory for puts and frees none, or a partition waits for another node that is full.
 fn lacks_progress(context: &NodeContext) -> bool {
     let memory = &context.memory;
     let freed = memory.evicted_bytes.swap(0, Ordering::Relaxed);
@@ -375,13 +375,13 @@ fn lacks_progress(context: &NodeContext) -> bool {
     is_other_full || lacks_room && memory.is_evicting() && freed < PROGRESS_BYTES && !is_flushing
 }
 
-/// When to read the meter again: before the node can have filled the room that it has.
+/// The delay until the next reading: less than the time that the node needs to fill its free memory.
 fn pause(limit: u64, usage: Usage) -> Duration {
     let room = limit.saturating_sub(usage.resident.max(usage.allocated.unwrap_or_default()));
-    Duration::from_secs_f64(room as f64 / FILLED_PER_SECOND as f64).clamp(READ, REST)
+    Duration::from_secs_f64(room as f64 / FILLED_PER_SECOND as f64).clamp(INTERVAL_MIN, INTERVAL_MAX)
 }
 
-/// Reads the meter again and again. Runs until the node stops; not at all where nothing is limited.
+/// Reads the meter periodically until the node stops. Returns immediately if memory is unlimited.
 ///
 /// A percentage in `memory.limit` refers to the `available` bytes.
 pub(crate) async fn watch_memory(
@@ -414,7 +414,7 @@ pub(crate) async fn watch_memory(
         rest = pause(limit, usage);
 
         let changed = context.memory.read(&mut budget, usage);
-        follow(&context, budget.advise(usage));
+        apply_advice(&context, budget.advise(usage));
         size_client_pools(&context, &mut budget, usage);
         if let Some(allocated) = usage.allocated {
             gauge!("trandb_memory_allocated_bytes").set(allocated as f64);
@@ -425,13 +425,13 @@ pub(crate) async fn watch_memory(
         }
         let full = context.memory.is_full();
         gauge!("trandb_memory_full").set(f64::from(u8::from(full)));
-        let usage = context.memory.described();
+        let usage = context.memory.summary();
         if full {
             tracing::warn!(usage, "memory is exhausted: puts are rejected until memory is freed");
-            // Garbage goes only with checkpoints.
+            // Only checkpoints collect garbage.
             let local = context.local.load();
             for actor in local.values().filter_map(|replica| replica.actor()) {
-                // One that died meanwhile looks by itself when it runs again.
+                // An actor that has died checks for garbage itself after its restart.
                 let _ = actor.cast(PartitionMessage::Local(LocalPartition::Collect));
             }
         } else {

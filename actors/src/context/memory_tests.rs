@@ -1,4 +1,4 @@
-//! Nodes whose memory is used up: alone, and as others' follower.
+//! Tests of nodes that are out of memory, as a single node and as a follower.
 
 use super::*;
 use crate::database::RequestContext;
@@ -15,17 +15,17 @@ use trandb_cluster::{EncodedKey, ErrorCode, InstanceId, KeyspaceId, Timestamp};
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::disk::SimDisk;
 
-/// Says what it is told to.
+/// A meter whose reading the test controls.
 #[derive(Default)]
-struct Told(AtomicBool);
+struct FakeMeter(AtomicBool);
 
-impl Told {
+impl FakeMeter {
     fn full(&self, full: bool) {
         self.0.store(full, Ordering::Relaxed);
     }
 }
 
-impl Meter for Told {
+impl Meter for FakeMeter {
     fn usage(&self) -> Option<Usage> {
         Some(Usage { allocated: None, resident: if self.0.load(Ordering::Relaxed) { 1 << 40 } else { 0 } })
     }
@@ -48,15 +48,15 @@ fn delete(key: &str) -> KeyOp {
     KeyOp::Write(Write::new(key, None, Condition::Any))
 }
 
-async fn eventually<F: Future<Output = Result<(), String>>>(what: &str, look: impl Fn() -> F) {
+async fn eventually<F: Future<Output = Result<(), String>>>(what: &str, check: impl Fn() -> F) {
     let until = Instant::now() + Duration::from_secs(60);
-    while let Err(why) = look().await {
+    while let Err(why) = check().await {
         assert!(Instant::now() < until, "{what}: {why}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Waits until values are refused, for lack of memory, or taken.
+/// Waits until puts are rejected for lack of memory, or until they are accepted.
 async fn until_refused(node: &RunningNode, key: &str, refused: bool) {
     eventually("values are refused, or not", || async {
         match execute(node, write(key, 100)).await {
@@ -69,9 +69,9 @@ async fn until_refused(node: &RunningNode, key: &str, refused: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_memory_refuses_values_and_nothing_else() {
+async fn full_node_rejects_only_puts() {
     let disk = SimDisk::new();
-    let meter = Arc::new(Told::default());
+    let meter = Arc::new(FakeMeter::default());
     let options =
         NodeOptions { meter: meter.clone(), memory_bytes: Some(1 << 30), ..testing::options(&disk, |_| ()) };
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
@@ -102,7 +102,7 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
 
     meter.full(true);
     until_refused(&node, "refused", true).await;
-    // Of one call, what deletes is done.
+    // In a mixed request, the deletes succeed.
     let mixed = vec![write("while full", 100), delete("deleted"), get("before", None), write("this too", 1)];
     let replies = node.database().execute(mixed, &request()).await;
     let results: Vec<_> = replies.into_iter().map(|reply| reply.result).collect();
@@ -118,7 +118,7 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
         "{readiness:?}"
     );
 
-    // A transaction puts nothing more, may delete, and what it had put before is committed.
+    // A transaction cannot put more values, but it can delete, and its earlier puts commit.
     let refused = ask(TxnRequest::Op { txn, op: put("four", Some(b"v")) }).await.unwrap_err();
     assert!(refused.out_of_memory, "{refused}");
     ask(TxnRequest::Op { txn, op: put("before", None) }).await.unwrap();
@@ -154,13 +154,13 @@ async fn a_key_value_client_cannot_raise_the_size_limits_of_its_transaction() {
     node.shutdown().await;
 }
 
-/// One of three, each with its own memory.
-async fn one_of_three(at: usize, peers: &[String], meter: Arc<Told>) -> RunningNode {
+/// Starts one of three nodes, each with its own meter.
+async fn one_of_three(at: usize, peers: &[String], meter: Arc<FakeMeter>) -> RunningNode {
     let disk = SimDisk::new();
     let mut options = testing::options(&disk, |config| {
         config.peer.addr = peers[at].clone();
         config.node.seeds = peers.to_vec();
-        // They share a busy machine.
+        // The nodes share a busy machine.
         config.raft.election_min_ms = 1000;
         config.raft.election_max_ms = 1500;
         config.peer.heartbeats_missed = 10;
@@ -174,14 +174,14 @@ async fn one_of_three(at: usize, peers: &[String], meter: Arc<Told>) -> RunningN
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn puts_go_on_without_one_node_that_is_out_of_memory_but_not_without_two() {
+async fn puts_tolerate_one_full_node_but_not_two() {
     let peers: Vec<String> = {
-        // Ports that the system gives to nobody else in the meantime.
+        // These ports are below the ephemeral range, so the system does not assign them in the meantime.
         let first = 10_000 + std::process::id() as u16 % 10_000;
         let addrs = (first..30_000).map(|port| format!("127.0.0.1:{port}"));
         addrs.filter(|addr| TcpListener::bind(addr).is_ok()).take(3).collect()
     };
-    let meters: Vec<Arc<Told>> = (0..3).map(|_| Arc::default()).collect();
+    let meters: Vec<Arc<FakeMeter>> = (0..3).map(|_| Arc::default()).collect();
     let nodes = tokio::join!(
         one_of_three(0, &peers, meters[0].clone()),
         one_of_three(1, &peers, meters[1].clone()),
@@ -191,7 +191,7 @@ async fn puts_go_on_without_one_node_that_is_out_of_memory_but_not_without_two()
     for node in &nodes {
         testing::wait_ready(node).await;
     }
-    // All three keep every partition, and each leads some of them.
+    // Each node replicates every partition and leads some of them.
     let until_all = async |nodes: &[RunningNode], refused| {
         for (node, key) in nodes.iter().flat_map(|node| (0..8).map(move |key| (node, key))) {
             until_refused(node, &format!("{key}"), refused).await;
@@ -217,9 +217,9 @@ async fn puts_go_on_without_one_node_that_is_out_of_memory_but_not_without_two()
     }
 }
 
-/// Without entries nothing would move the floor, and the past would be kept for ever.
+/// The GC floor must advance without new entries, or an idle partition would keep its history forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_partition_forgets_its_past() {
+async fn idle_partition_advances_its_gc_floor() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.storage.history_ms = 1000);
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
@@ -241,7 +241,7 @@ async fn an_idle_partition_forgets_its_past() {
 }
 
 #[test]
-fn what_is_admitted_between_two_readings_is_bounded() {
+fn admission_between_readings_is_bounded() {
     let (memory, mut budget) = (Memory::new(Some(1 << 30)), Budget::new(1 << 30));
     assert!(memory.admit(1, 1 << 40), "nothing is known yet");
     let used = |part: u64| Usage { allocated: Some((1 << 30) / 8 * 7 / 100 * part), resident: 0 };
@@ -253,14 +253,14 @@ fn what_is_admitted_between_two_readings_is_bounded() {
     assert!(!memory.admit(1, 0));
     assert!(!memory.read(&mut budget, used(50)));
     memory.charge(1, usize::MAX >> 1);
-    assert!(!memory.admit(1, 0), "what had to be taken counts");
+    assert!(!memory.admit(1, 0), "charged bytes count");
 
     assert!(memory.read(&mut budget, used(100)) && memory.is_full());
     assert!(!memory.admit(1, 0));
     assert!(!memory.read(&mut budget, used(98)) && memory.is_full());
     assert!(memory.read(&mut budget, used(90)) && !memory.is_full());
     assert!(memory.admit(1, 1000));
-    assert!(memory.described().starts_with("806 MiB allocated and 0 MiB"), "{}", memory.described());
+    assert!(memory.summary().starts_with("806 MiB allocated and 0 MiB"), "{}", memory.summary());
 }
 
 #[test]
@@ -271,10 +271,10 @@ fn without_a_limit_nothing_is_refused() {
 }
 
 #[test]
-fn memory_is_read_more_often_the_less_room_there_is() {
+fn reading_interval_shrinks_with_free_memory() {
     const GIB: u64 = 1 << 30;
     let with_room = |room| pause(64 * GIB, Usage { allocated: Some(64 * GIB - room), resident: 0 });
-    assert_eq!([0, GIB / 4, 4 * GIB].map(with_room), [READ, READ, Duration::from_secs(1)]);
-    assert!(with_room(8 * GIB - GIB / 8) < REST);
-    assert_eq!([8 * GIB, 64 * GIB].map(with_room), [REST; 2]);
+    assert_eq!([0, GIB / 4, 4 * GIB].map(with_room), [INTERVAL_MIN, INTERVAL_MIN, Duration::from_secs(1)]);
+    assert!(with_room(8 * GIB - GIB / 8) < INTERVAL_MAX);
+    assert_eq!([8 * GIB, 64 * GIB].map(with_room), [INTERVAL_MAX; 2]);
 }

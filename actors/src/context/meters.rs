@@ -6,7 +6,7 @@ use std::time::Duration;
 use trandb_cluster::KeyspaceId;
 use trandb_cluster::access::{Meter, Rate, UserId};
 
-/// Meters after which those are thrown away that have nothing to remember.
+/// Once there are this many meters, the idle ones are discarded.
 const METERS_KEPT: usize = 1024;
 
 /// A user or a keyspace with a limit.
@@ -23,8 +23,8 @@ pub(crate) struct Meters {
     connections: Arc<Mutex<BTreeMap<UserId, u32>>>,
 }
 
-/// A place among a user's connections, free again when dropped.
-pub(crate) struct Entered {
+/// One of a user's connection slots, released on drop.
+pub(crate) struct ConnectionSlot {
     user: UserId,
     connections: Arc<Mutex<BTreeMap<UserId, u32>>>,
 }
@@ -34,10 +34,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Meters {
-    /// Counts so many requests with so many bytes, if there is room for them.
+    /// Counts requests and their bytes, if the rate limit allows them.
     ///
     /// # Errors
-    /// How long to wait.
+    /// The delay after which to retry.
     pub(crate) fn take(
         &self,
         whose: Whose,
@@ -55,26 +55,26 @@ impl Meters {
         meters.entry(whose).or_default().take(rate, now, requests, bytes)
     }
 
-    /// Counts the bytes of an answer.
+    /// Counts the bytes of a response.
     pub(crate) fn charge(&self, whose: Whose, rate: Rate, now: Duration, bytes: u64) {
         if rate.bytes.is_some() {
             lock(&self.meters).entry(whose).or_default().charge(rate, now, 0, bytes);
         }
     }
 
-    /// Takes one of the connections that a user may have.
-    pub(crate) fn enter(&self, user: UserId, max: Option<u32>) -> Option<Entered> {
+    /// Takes one of a user's connection slots.
+    pub(crate) fn enter(&self, user: UserId, max: Option<u32>) -> Option<ConnectionSlot> {
         let mut connections = lock(&self.connections);
         let count = connections.entry(user).or_default();
         if max.is_some_and(|max| *count >= max) {
             return None;
         }
         *count += 1;
-        Some(Entered { user, connections: self.connections.clone() })
+        Some(ConnectionSlot { user, connections: self.connections.clone() })
     }
 }
 
-impl Drop for Entered {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut connections = lock(&self.connections);
         if let Some(count) = connections.get_mut(&self.user) {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_free_again_when_its_connection_ends() {
+    fn connection_slot_is_released_on_drop() {
         let meters = Meters::default();
         let first = meters.enter(UserId(1), Some(1)).expect("is free");
         assert!(meters.enter(UserId(1), Some(1)).is_none());

@@ -1,5 +1,4 @@
-//! What every actor of a node may use. Nothing in here is global: several nodes live in one process in the
-//! simulation.
+//! The state shared by all actors of a node. Nothing here is global, because the simulation runs several nodes in one process.
 
 mod bulk_reads;
 mod checkpointed;
@@ -45,7 +44,7 @@ pub(crate) use feeds::{Feeds, SortedWindow};
 pub(crate) use granted::Granted;
 pub(crate) use headroom::Headroom;
 pub(crate) use large_responses::LargeResponses;
-pub(crate) use load::{Load, tell_loads};
+pub(crate) use load::{Load, publish_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
 pub(crate) use meters::{Meters, Whose};
 pub(crate) use observed::Observed;
@@ -103,11 +102,11 @@ use trandb_runtime::random::Random;
 use trandb_runtime::runs::RunStore;
 use trandb_runtime::wal::{WalError, WalReader, Writer};
 
-/// A node's parts and settings.
+/// A node's components and settings.
 pub(crate) struct NodeContext {
     /// This node.
     pub node: NodeId,
-    /// Its data directory's own number.
+    /// The ID of its data directory.
     pub instance: InstanceId,
     /// Its settings at the start. Read those that a reload can change from [`Self::live`].
     pub config: Arc<Config>,
@@ -119,9 +118,9 @@ pub(crate) struct NodeContext {
     pub(crate) version_fence: VersionFence,
     /// Its links to other nodes.
     pub hub: PeerHub,
-    /// How fast its replicas' states are sent to them.
+    /// Limits the rate at which snapshots are sent to other nodes.
     pub(crate) snapshot_throttle: SnapshotThrottle,
-    /// Held while another node's state is fetched.
+    /// Held while a snapshot is fetched from another node.
     pub fetch_turn: Semaphore,
     /// Groups whose members are being changed.
     pub(crate) changing: Mutex<BTreeSet<PartitionId>>,
@@ -159,19 +158,19 @@ pub(crate) struct NodeContext {
     pub(crate) accounts: Accounts,
     /// Reads from the write-ahead log.
     pub log_reader: WalReader,
-    /// Why the write-ahead log waits, as long as it does: its disk is full or read-only.
+    /// Set while the write-ahead log is blocked because its disk is full or read-only.
     pub log_full: watch::Receiver<Option<WalError>>,
     /// When the process started.
     pub started: Instant,
     /// The same by [`Clock::since_boot`].
     pub(crate) started_since_boot: Option<Duration>,
-    /// How long after that it votes for nobody, since it may have promised so before.
+    /// How long after its start the node refuses to vote, because it may have granted a lease before.
     pub owed_lease: Duration,
     /// Held by the one checkpoint that is being written.
     pub checkpoint_turn: Semaphore,
-    /// Turns and pace of large values that are written through this node.
+    /// Limits the concurrency and rate of large values written through this node.
     pub large_writes: LargeWrites,
-    /// What may be put here yet.
+    /// Memory admission control for puts.
     pub memory: Memory,
     /// The memory that is left for requests.
     pub(crate) headroom: Arc<Headroom>,
@@ -197,24 +196,24 @@ pub(crate) struct NodeContext {
     pub gauges: Gauges,
     /// Past values of the metrics.
     pub(crate) metric_history: trandb_runtime::monitoring::MetricHistory,
-    /// What is wrong with replicas.
+    /// The alarms of faulty replicas.
     pub alarms: Alarms,
     /// Notifications (`NOTIFY` of SQL) for the clients of this node.
     pub announcements: broadcast::Sender<Arc<Announcement>>,
     /// This node's SQL layer.
     pub sql: Arc<dyn trandb_backend::SqlService>,
-    /// What partitions need of others.
+    /// Performs the transaction steps that a partition needs from other partitions.
     pub(crate) others: &'static dyn TxnResolver,
-    /// Why the node can go on no more, once that is so.
+    /// Set when the node must stop, with the reason.
     pub(crate) failed: watch::Sender<Option<Fatal>>,
     pub(crate) stopping: AtomicBool,
     /// Set once the routes have every change that the system group committed before this node started.
     pub(crate) caught_up: SetOnce<()>,
     /// The system group's state as applied here.
     pub(crate) system: Published<SystemState>,
-    /// The same as the log had it when the node started, until it shows what became of that.
+    /// The system state implied by the log at startup. Kept until it is known whether those entries were committed.
     pub(crate) expected_system: Arc<ArcSwapOption<ExpectedSystem>>,
-    /// Where keys live, as the router last published it.
+    /// The routes that the router last published.
     pub(crate) routes: Published<Routes>,
     /// The partitions that have a replica here.
     pub(crate) local: ArcSwap<BTreeMap<PartitionId, Arc<ReplicaState>>>,
@@ -225,12 +224,12 @@ pub(crate) struct NodeContext {
 }
 
 impl NodeContext {
-    /// For how long after it heard from a leader this node votes for nobody else, and how long what has to do with that takes.
+    /// How long this node refuses to vote for another candidate after it has heard from a leader. Related timeouts derive from it.
     pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.config.raft.election_max_ms)
     }
 
-    /// How long this node's own lease lasts where it leads: as long as all others keep to it. Their settings may be others.
+    /// The duration of this node's lease as a leader: the shortest that all nodes honor, since their settings may differ.
     pub(crate) fn granted_lease(&self) -> Duration {
         if is_planted(Planted::LeaseOfOwn) { self.lease() } else { self.hub.shortest_lease() }
     }
@@ -252,7 +251,7 @@ impl NodeContext {
             time,
             clock_ms: self.cluster_clock.at(time).unwrap_or_else(|| self.clock.now_ms()),
             lease: self.granted_lease(),
-            no_room: self.no_room(),
+            no_room: self.log_write_error(),
             lacks_memory: self.lacks_memory(partition) && !self.is_freeing_memory(),
             steps_aside: self.steps_aside(self.node, partition),
             is_stalled: self.unfit() == Some(Unfit::DiskStalled),
@@ -298,7 +297,7 @@ impl NodeContext {
         self.hub.post(to, group, &bytes);
     }
 
-    /// The turn to change the members of a group.
+    /// Acquires the exclusive right to change a group's membership.
     pub(crate) fn membership_turn(&self, group: PartitionId) -> Result<impl Drop + '_, String> {
         struct Turn<'a>(&'a NodeContext, PartitionId);
         impl Drop for Turn<'_> {
@@ -315,10 +314,10 @@ impl NodeContext {
         self.now().as_millis() as u64
     }
 
-    /// Checks that this node's users and keyspaces are not those from before its start.
+    /// Checks that this node's users and keyspaces are not stale copies from before its start.
     ///
     /// # Errors
-    /// `unavailable` until it has caught up with the system group, and while a stalled disk keeps it from following that.
+    /// `unavailable` until the node has caught up with the system group, and while a stalled disk keeps it behind.
     pub(crate) fn check_caught_up(&self) -> Result<(), Error> {
         let is_behind = || {
             let routes = self.routes.borrow();
@@ -340,13 +339,13 @@ impl NodeContext {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// Why this node can write nothing now; nothing is promised that is not written.
-    pub(crate) fn no_room(&self) -> Option<Error> {
+    /// The error for writes while the WAL is blocked. Nothing is acknowledged before it is written.
+    pub(crate) fn log_write_error(&self) -> Option<Error> {
         let full = self.log_full.borrow();
         full.as_ref().map(|why| Error::unavailable(format!("{} is not accepting writes: {why}", self.node)))
     }
 
-    /// Whether the disk takes no changes, as far as the log has found out.
+    /// Whether the WAL has found the disk to be read-only.
     pub(crate) fn is_disk_read_only(&self) -> bool {
         matches!(&*self.log_full.borrow(), Some(WalError::ReadOnly { .. }))
     }
@@ -357,8 +356,8 @@ impl NodeContext {
             && !self.unfit().is_some_and(|unfit| unfit.lacks_disk_space() || unfit == Unfit::DiskStalled)
     }
 
-    /// Says why the node can go on no more. The first reason is the one that counts: those after it are its consequences.
-    pub(crate) fn give_up(&self, why: Fatal) {
+    /// Reports a fatal error. Only the first is kept, because later ones are its consequences.
+    pub(crate) fn fail_node(&self, why: Fatal) {
         self.failed.send_if_modified(|first| {
             let news = first.is_none();
             first.get_or_insert(why);
@@ -366,7 +365,7 @@ impl NodeContext {
         });
     }
 
-    /// From now on this node is not ready, and nobody hands it anything.
+    /// Marks this node as stopping: it is no longer ready, and other nodes transfer nothing to it.
     pub(crate) fn begin_stopping(&self) {
         self.stopping.store(true, Ordering::Release);
         self.tell_router(RouterMessage::Publish);
@@ -377,8 +376,8 @@ impl NodeContext {
         self.system.borrow().clone()
     }
 
-    /// The source of peers and users: that state, or the one expected of this node's log while that is newer. The state
-    /// begins with the last checkpoint and is led on by the group's leader, who may be where only the log says.
+    /// The state from which peers and users are read: the applied one, or the one implied by this node's log while that is newer. The
+    /// applied state starts at the last checkpoint and advances only through the group's leader, whose address may be only in the log.
     pub(crate) fn system_to_reach(&self) -> Arc<SystemState> {
         let system = self.system();
         match &*self.expected_system.load() {
@@ -394,7 +393,7 @@ impl NodeContext {
         self.with_group(id, |group| group.is_cut_off(self.now())).unwrap_or(false)
     }
 
-    /// Who leads a group, as far as this node has heard.
+    /// The leader of a group, as far as this node knows.
     pub(crate) fn leader(&self, group: PartitionId) -> Option<NodeId> {
         self.routes.borrow().leader(group)
     }
@@ -419,7 +418,7 @@ impl NodeContext {
         oracle.as_ref().as_ref().ok_or_else(stopped)?.cast(message).map_err(|_| stopped())
     }
 
-    /// Sends to this node's router. One that has died learns everything anew when it starts.
+    /// Sends to this node's router. If it has died, the message is dropped: a restarted router rebuilds its state.
     pub(crate) fn tell_router(&self, message: RouterMessage) {
         if let Some(router) = self.router.load().as_ref() {
             let _ = router.cast(message);

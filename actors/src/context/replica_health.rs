@@ -1,4 +1,4 @@
-//! What this node's background tasks have found out about its replicas, for `/readyz` and for its peers.
+//! Replica health as determined by this node's background tasks, for `/readyz` and for its peers.
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeSet;

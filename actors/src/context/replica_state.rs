@@ -1,4 +1,4 @@
-//! What a partition's actor shares with the rest of its node. It outlives the actor.
+//! The state that a partition's actor shares with the rest of its node. It outlives the actor.
 
 use super::{Checkpointed, Load};
 use crate::mailboxes::{InputQueue, PartitionMessage, WaitingCaller};
@@ -39,15 +39,15 @@ pub(crate) struct ReplicaState {
     core: RwLock<Option<Replica<WaitingCaller>>>,
     /// The calls of [`Self::core`] that have the lock or wait for it. They may take long; other holders only look up or lock some keys.
     long_uses: AtomicU32,
-    /// Where its inputs wait; none while its actor is being started.
+    /// The partition's input queue; none while its actor is starting.
     input_queue: ArcSwapOption<InputQueue>,
-    /// The last two checkpoints, newest last. The log may go up to the first.
+    /// The last two checkpoints, newest last. The log may be truncated up to the older one.
     durable: Mutex<[Option<MembershipAt>; 2]>,
     generation: AtomicU32,
     /// The last checkpoint, if it consists of runs.
     runs: ArcSwapOption<Checkpointed>,
-    /// Held by who writes to the engine for this replica, or loads it: what an overtaken writer still puts must not come after what
-    /// the next one has dropped or read.
+    /// Held while this replica is written to the engine or loaded from it, so that a superseded writer cannot write after its successor has
+    /// deleted or read the data.
     writing: Arc<tokio::sync::Mutex<()>>,
     load: Load,
     /// Its group sleeps, so the node's periodic checks can skip it.
@@ -55,7 +55,7 @@ pub(crate) struct ReplicaState {
 }
 
 impl ReplicaState {
-    /// Nothing is running yet.
+    /// Creates the state of a replica that is not running yet.
     pub(crate) fn new(journal: Journal) -> Self {
         Self {
             read_index: Default::default(),
@@ -72,12 +72,12 @@ impl ReplicaState {
         }
     }
 
-    /// The partition's actor has this seat now, or there is none.
+    /// Sets or clears the input queue of the partition's actor.
     pub(crate) fn publish(&self, input_queue: Option<Arc<InputQueue>>) {
         self.input_queue.store(input_queue);
     }
 
-    /// Where the partition's inputs wait, if its actor runs.
+    /// The partition's input queue, if its actor is running.
     pub(crate) fn input_queue(&self) -> Option<Arc<InputQueue>> {
         self.input_queue.load_full()
     }
@@ -87,9 +87,9 @@ impl ReplicaState {
         self.input_queue.load().as_ref().map(|input_queue| input_queue.actor().clone())
     }
 
-    /// Replaces the replica, or takes it away. Returns the previous one.
+    /// Replaces or removes the replica. Returns the previous one.
     pub(crate) fn set_core(&self, core: Option<Replica<WaitingCaller>>) -> Option<Replica<WaitingCaller>> {
-        // An actor that panicked in the middle of a turn has left it as it was then.
+        // The lock is poisoned if an actor panicked in the middle of a turn.
         let mut place = self.core.write().unwrap_or_else(std::sync::PoisonError::into_inner);
         let before = std::mem::replace(&mut *place, core);
         drop(place);
@@ -97,15 +97,15 @@ impl ReplicaState {
         before
     }
 
-    /// Looks at the replica, or changes it. None while its actor is being started.
-    pub(crate) fn core<T>(&self, look: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> Option<T> {
+    /// Accesses the replica under an exclusive lock. None while its actor is starting.
+    pub(crate) fn core<T>(&self, visit: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> Option<T> {
         let _counted = LongUse::begin(&self.long_uses);
-        self.core.write().ok()?.as_mut().map(look)
+        self.core.write().ok()?.as_mut().map(visit)
     }
 
-    /// Looks at the replica beside others who do. None as well while a turn is under way, or somebody waits for one.
-    pub(crate) fn core_now<T>(&self, look: impl FnOnce(&Replica<WaitingCaller>) -> T) -> Option<T> {
-        self.try_briefly(|| self.core.try_read().ok())?.as_ref().map(look)
+    /// Reads the replica under a shared lock. Also None while a turn is running or waiting for the lock.
+    pub(crate) fn core_now<T>(&self, visit: impl FnOnce(&Replica<WaitingCaller>) -> T) -> Option<T> {
+        self.try_briefly(|| self.core.try_read().ok())?.as_ref().map(visit)
     }
 
     /// Changes the replica, unless it is in use.
@@ -146,12 +146,12 @@ impl ReplicaState {
         }
     }
 
-    /// The turn of a writer to the engine, or of a load from it.
+    /// Acquires the lock for writing this replica to the engine or loading it.
     pub(crate) async fn writing(&self) -> OwnedMutexGuard<()> {
         self.writing.clone().lock_owned().await
     }
 
-    /// Returns whether that is a change.
+    /// Returns whether the flag changed.
     pub(crate) fn set_sleeps(&self, sleeps: bool) -> bool {
         self.sleeps.swap(sleeps, Ordering::Relaxed) != sleeps
     }
@@ -161,29 +161,29 @@ impl ReplicaState {
         self.sleeps.load(Ordering::Relaxed)
     }
 
-    /// Whether the state was found wrong and is not rebuilt yet.
+    /// Whether the state was found to be incorrect and has not been rebuilt yet.
     pub(crate) fn is_suspect(&self) -> bool {
         self.core(|core| core.is_suspect()).unwrap_or(false)
     }
 
-    /// What it holds and does.
+    /// The replica's size and request counters.
     pub(crate) fn load(&self) -> &Load {
         &self.load
     }
 
-    /// A checkpoint was committed.
+    /// Records a committed checkpoint.
     pub(crate) fn checkpointed(&self, at: MembershipAt) {
         let mut durable = self.durable.lock().expect("no holder of the lock panics");
         durable[0] = durable[1].take();
         durable[1] = Some(at);
     }
 
-    /// A whole state was written, or read back: it stands for both marks.
+    /// Records a complete state that was written or loaded. It counts as both of the last two checkpoints.
     pub(crate) fn set_checkpoint(&self, at: &MembershipAt) {
         *self.durable.lock().expect("no holder of the lock panics") = [Some(at.clone()), Some(at.clone())];
     }
 
-    /// The last log entry that the previous checkpoint holds: the log may go up to it.
+    /// The last log entry in the previous checkpoint. The log may be truncated up to it.
     pub(crate) fn purgeable(&self) -> Option<u64> {
         let durable = self.durable.lock().expect("no holder of the lock panics");
         durable[0].as_ref().map(|at| at.id.index)

@@ -1,4 +1,4 @@
-//! What a partition needs of other partitions. The database above it does that.
+//! The transaction steps that a partition needs from other partitions. The database layer implements them.
 
 use super::NodeContext;
 use futures_util::future::BoxFuture;
@@ -12,10 +12,10 @@ pub(crate) type Gathered = (Vec<HeldLock>, Vec<(TxnId, LockSpans)>);
 
 /// See the module.
 pub(crate) trait TxnResolver: Send + Sync {
-    /// Asks the anchor of a transaction what became of it.
+    /// Asks the anchor of a transaction for its status.
     fn push(&self, context: Arc<NodeContext>, push: Push) -> BoxFuture<'static, Result<TxnApplied, Error>>;
 
-    /// Has a transaction of an exited process decided, and resolved in a partition.
+    /// Decides a transaction of an exited process, and resolves it in a partition.
     fn end_orphan(
         &self,
         context: Arc<NodeContext>,
@@ -39,7 +39,7 @@ pub(crate) trait TxnResolver: Send + Sync {
         check: LockCheck,
     ) -> BoxFuture<'static, LockCheck>;
 
-    /// Tells the other partitions of a commit whose coordinator is gone.
+    /// Resolves a committed transaction in the other partitions after its coordinator is gone.
     fn finish(
         &self,
         context: Arc<NodeContext>,

@@ -1,4 +1,4 @@
-//! Where keys live, as the router last published it.
+//! The routing state that the router publishes.
 
 use crate::mailboxes::Lead;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{Epoch, KeyspaceId, NodeId, PartitionId};
 
-/// Everything that is needed to send an operation to the right place.
+/// The information needed to route an operation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Routes {
     /// Partitions, nodes, keyspaces.
@@ -22,13 +22,13 @@ pub(crate) struct Routes {
     pub stopping: Arc<BTreeSet<NodeId>>,
     /// Other nodes that have no memory for more values.
     pub full: Arc<BTreeSet<NodeId>>,
-    /// What the partitions that other nodes lead hold and do, as these last said.
+    /// The last reported loads of the partitions that other nodes lead.
     pub loads: Arc<BTreeMap<PartitionId, PartitionLoad>>,
     /// The usage of keyspaces that have limits, as of the last heartbeats.
     pub usage: Arc<BTreeMap<KeyspaceId, Usage>>,
     /// The epochs of the partition maps that other nodes know.
     pub epochs: Arc<BTreeMap<NodeId, Epoch>>,
-    /// Other nodes, with what they lead and cannot serve in full.
+    /// The impairments that other nodes have reported.
     pub impaired: Arc<BTreeMap<NodeId, Impaired>>,
     /// The last verdict of each node on its processors, this one included.
     pub cpu: Arc<BTreeMap<NodeId, CpuReport>>,
@@ -36,12 +36,12 @@ pub(crate) struct Routes {
     pub changes: u64,
 }
 
-/// What a node cannot do with its groups.
+/// The conditions that keep a node from fully serving its groups.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Impaired {
     /// Groups of which it hears from no majority.
     pub cut_off: BTreeSet<PartitionId>,
-    /// Its disk takes no writes.
+    /// Its disk is read-only.
     pub read_only: bool,
     /// Groups that it leads and that commit nothing.
     pub stalled: BTreeSet<PartitionId>,
@@ -60,7 +60,7 @@ impl Routes {
         Some((name.to_owned(), limits.memory_bytes))
     }
 
-    /// Who leads a group.
+    /// The leader of a group.
     pub(crate) fn leader(&self, group: PartitionId) -> Option<NodeId> {
         self.leads.get(&group).and_then(|lead| lead.leader)
     }
@@ -70,7 +70,7 @@ impl Routes {
         self.impaired.get(&node).is_some_and(|impaired| impaired.catching_up)
     }
 
-    /// A group's voters, as its leader last said.
+    /// A group's voters, as last reported by its leader.
     pub(crate) fn voters(&self, group: PartitionId) -> Option<&[NodeId]> {
         self.leads.get(&group).map(|lead| lead.voters.as_slice())
     }

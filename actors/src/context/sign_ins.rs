@@ -1,14 +1,14 @@
-//! Checks of passwords.
+//! Password verification.
 //!
-//! A node hashes one password at a time, so guessing takes little of its processor. It remembers the right ones for as long as it runs: a
-//! user who signs in again does not wait behind those who guess.
+//! A node hashes one password at a time, so guessing attacks use little CPU time. Verified passwords are cached while the node runs, so a
+//! returning user does not queue behind an attacker.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use trandb_runtime::random::Random;
 
-/// Passwords that are remembered. At the limit one of them makes room, and is hashed again when it is shown.
+/// The size of the cache. At the limit a password is evicted, and is hashed again on its next use.
 const KNOWN_MAX: usize = 1024;
 
 /// See the [module](self).
@@ -19,29 +19,29 @@ pub(crate) struct SignIns {
 }
 
 impl SignIns {
-    /// With nothing to remember.
+    /// Starts with an empty cache.
     pub(crate) fn new(random: &Random) -> Self {
         let mut key = [0; 32];
         random.fill(&mut key);
         Self { turn: Semaphore::new(1), key, known: Mutex::default() }
     }
 
-    /// Waits for the turn to hash a password.
+    /// Waits for the permit to hash a password.
     pub(crate) async fn turn(&self) -> SemaphorePermit<'_> {
-        self.turn.acquire().await.expect("nobody closes it")
+        self.turn.acquire().await.expect("the semaphore is never closed")
     }
 
-    /// The key for fingerprints of passwords, another one with each start.
+    /// The key for password fingerprints. It changes with every start.
     pub(crate) fn key(&self) -> &[u8; 32] {
         &self.key
     }
 
-    /// Whether the password with this fingerprint was right.
+    /// Whether the password with this fingerprint has been verified.
     pub(crate) fn knows(&self, fingerprint: &[u8; 32]) -> bool {
         self.known.lock().unwrap_or_else(PoisonError::into_inner).contains(fingerprint)
     }
 
-    /// It was.
+    /// Caches the fingerprint of a verified password.
     pub(crate) fn remember(&self, fingerprint: [u8; 32]) {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= KNOWN_MAX {

@@ -7,11 +7,11 @@ use trandb_cluster::PartitionId;
 use trandb_cluster::raft::GroupMessage;
 use trandb_replica::Input;
 
-/// Between two wake-ups for one request. They can be lost.
+/// The interval between wake-ups for one request. They can be lost.
 const WAKE_AGAIN: Duration = Duration::from_millis(250);
 
 impl NodeContext {
-    /// Has a partition's voters elect a leader without delay if theirs is gone. `woke_at` is the time of the request's last wake-up.
+    /// Makes a partition's voters elect a leader immediately if theirs is gone. `woke_at` is the time of the request's last wake-up.
     pub(crate) fn wake_replicas(&self, partition: PartitionId, woke_at: &mut Option<Instant>) {
         if woke_at.is_some_and(|at| at.elapsed() < WAKE_AGAIN) {
             return;

@@ -38,7 +38,7 @@ const FLUSH_BYTES: (u64, u64) = (1 << 20, 32 << 20);
 pub(crate) struct StorageLoad {
     /// Checkpoints are kept in memory, so moving history into them frees nothing.
     pub(crate) is_volatile: bool,
-    /// Of all partitions.
+    /// The total over all partitions.
     unflushed_bytes: AtomicU64,
     free_bytes: AtomicU64,
     /// See [`Self::missing_bytes`].
@@ -94,7 +94,7 @@ impl StorageLoad {
         }
     }
 
-    /// Of all partitions.
+    /// The total over all partitions.
     pub(super) fn unflushed_bytes(&self) -> u64 {
         self.unflushed_bytes.load(Ordering::Relaxed)
     }
@@ -158,7 +158,7 @@ impl StorageLoad {
 }
 
 impl NodeContext {
-    /// Why no value can be put on this node for lack of disk space.
+    /// The error for puts if this node is out of disk space.
     pub(crate) fn no_disk_space(&self) -> Option<Error> {
         self.storage.is_full().then(|| {
             let free_mib = self.storage.free_bytes() >> 20;
@@ -198,7 +198,7 @@ impl NodeContext {
         }
     }
 
-    /// How much the writers of a partition with so many runs should slow down, from 0 to 1.
+    /// How much the writers of a partition with this number of runs should slow down, from 0 to 1.
     pub(crate) fn write_pressure(&self, runs: usize) -> f64 {
         let unflushed = self.storage.unflushed_bytes() as f64;
         let flushing = self.memory.limit().map_or(0.0, |limit| unflushed / (limit / 8) as f64 - 1.0);

@@ -97,7 +97,7 @@ pub(crate) struct Subscriptions {
     round_ended: watch::Sender<()>,
 }
 
-/// The side of the feeds.
+/// Methods for the feeds.
 impl Subscriptions {
     pub(crate) fn ticket(&self) -> Ticket {
         Ticket(self.rounds_begun)
@@ -183,7 +183,7 @@ impl Subscriptions {
     }
 }
 
-/// The side of the reader.
+/// Methods for the reader.
 impl Subscriptions {
     /// Whether a round should begin now, whatever the partitions' logs show.
     pub(crate) fn needs_round(&self) -> bool {

@@ -1,4 +1,4 @@
-//! The system group as the rest of the node sees it: how its replica here stands, and how to put a command into its log.
+//! Access to the system group from the rest of the node: the status of the local replica, and command proposals.
 
 use super::NodeContext;
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, SystemMessage};
@@ -10,7 +10,7 @@ use trandb_cluster::PartitionId;
 use trandb_cluster::raft::{Group, LogId};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 
-/// The system group's Raft, for whoever wants to know how it stands.
+/// The system group's Raft state, shared for status queries.
 #[derive(Default)]
 pub(crate) struct SystemGroup {
     core: Mutex<Option<Group>>,
@@ -18,9 +18,9 @@ pub(crate) struct SystemGroup {
 }
 
 impl SystemGroup {
-    /// Looks at the group. None while its actor is being started.
-    pub(crate) fn core<T>(&self, look: impl FnOnce(&mut Group) -> T) -> Option<T> {
-        self.core.lock().ok()?.as_mut().map(look)
+    /// Accesses the group. None while its actor is starting.
+    pub(crate) fn core<T>(&self, visit: impl FnOnce(&mut Group) -> T) -> Option<T> {
+        self.core.lock().ok()?.as_mut().map(visit)
     }
 
     pub(crate) fn actor(&self) -> Option<ActorRef<SystemMessage>> {
@@ -34,16 +34,16 @@ impl SystemGroup {
     }
 }
 
-/// The system group's state as it will be if all of this node's log is committed. It may not be. So a node that restarts takes
-/// only two things from it: the peers to ask, and the users that may see its status meanwhile.
+/// The system group's state if this node's entire log is committed, which is not guaranteed. A restarting node therefore uses it only for
+/// the peers to contact, and for the users that may see its status in the meantime.
 #[derive(Debug, Clone)]
 pub(crate) struct ExpectedSystem {
     pub(crate) state: SystemState,
-    /// Its last entry. Once a state has that applied, or an entry of a later term, it knows what became of all of this.
+    /// Its last entry. This state is obsolete once that entry, or one of a later term, has been applied.
     pub(crate) last: LogId,
 }
 
-/// Puts a command into the system log, if this node leads it. A refused command is an error.
+/// Proposes a command to the system group, if this node leads it. A refused command is an error.
 pub(crate) async fn propose(context: &NodeContext, command: SystemCommand) -> Result<SystemApplied, String> {
     match propose_here(context, command).await {
         Ok(SystemApplied::Refused(why)) => Err(why),
@@ -51,7 +51,7 @@ pub(crate) async fn propose(context: &NodeContext, command: SystemCommand) -> Re
     }
 }
 
-/// The same, but tells a refused command ([`SystemApplied::Refused`]) from one whose outcome is unknown (an error).
+/// Like [`propose`], but distinguishes a refused command ([`SystemApplied::Refused`]) from an unknown outcome (an error).
 pub(crate) async fn propose_here(
     context: &NodeContext,
     command: SystemCommand,
@@ -63,7 +63,7 @@ pub(crate) async fn propose_here(
     }
 }
 
-/// As [`propose_here`], through the leader, wherever that is.
+/// Like [`propose_here`], but forwards the command if another node is the leader.
 pub(crate) async fn propose_anywhere(
     context: &NodeContext,
     command: SystemCommand,

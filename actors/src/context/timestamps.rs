@@ -26,7 +26,7 @@ pub(crate) struct Timestamps(Mutex<Issuing>);
 
 struct Issuing {
     core: Oracle,
-    /// The term in which the core was told that this node leads.
+    /// The term in which the core was notified that this node leads.
     leading: Option<u64>,
     /// Leadership is being handed over.
     is_paused: bool,
@@ -46,7 +46,7 @@ impl Default for Timestamps {
 }
 
 impl Timestamps {
-    /// Stops issuing timestamps, or goes on with it.
+    /// Pauses or resumes issuing timestamps.
     pub(crate) fn pause(&self, is_paused: bool) {
         self.lock().is_paused = is_paused;
     }
@@ -99,13 +99,13 @@ impl NodeContext {
         if let Grant::Ready { .. } = grant
             && let Some(until) = issuing.core.wants_more(time)
         {
-            // If the message is lost, whoever finds the window empty asks again.
+            // If the message is lost, the request that finds the window empty asks again.
             let _ = self.oracle(OracleMessage::Local(LocalOracle::Reserve(until)));
         }
         grant
     }
 
-    /// The first of `count` timestamps in a row, if they can be had without waiting.
+    /// The first of `count` consecutive timestamps, if they are available without waiting.
     pub(crate) fn timestamps_now(&self, count: u64) -> Option<Timestamp> {
         match self.issue(count, None) {
             Grant::Ready { first } => Some(first),
@@ -153,7 +153,7 @@ impl NodeContext {
     /// None until cluster time is known.
     fn oracle_time(&self, issuing: &mut Issuing, now: Duration) -> Option<Time> {
         let clock_ms = match () {
-            // The clock would be ahead of most that was issued before.
+            // The real clock would be ahead of most earlier timestamps.
             () if is_planted(Planted::ReuseWindow) => 0,
             () if is_planted(Planted::TrustOwnClock) => self.clock.now_ms(),
             () => self.cluster_clock.at(now)?,

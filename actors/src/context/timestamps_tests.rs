@@ -8,13 +8,13 @@ use trandb_runtime::clock::{Clock, SystemClock};
 use trandb_runtime::disk::SimDisk;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn timestamps_go_on_after_the_actor_that_held_them_back_has_died() {
+async fn timestamps_resume_after_the_pausing_actor_dies() {
     let node = testing::start(testing::options(&SimDisk::new(), |_| ()))
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = node.database().context();
-    // As it does before it hands the system group over.
+    // The actor does this before it transfers leadership of the system group.
     context.timestamps.pause(true);
     assert_eq!(context.timestamps_now(1), None);
     context.system_group.actor().expect("it runs").kill();
@@ -41,7 +41,7 @@ impl Clock for Suspendable {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_time_that_leases_are_measured_in_includes_a_suspend() {
+async fn lease_clock_includes_suspended_time() {
     assert_eq!(SystemClock.since_boot().is_some(), cfg!(target_os = "linux"));
     let clock = Arc::new(Suspendable { booted: Instant::now(), suspended_ms: AtomicU64::new(0) });
     let mut options = testing::options(&SimDisk::new(), |_| ());

@@ -62,9 +62,9 @@ pub(super) struct Elastic {
 }
 
 impl Elastic {
-    /// Starts what is due. `is_calm` says that no node has come or gone lately, and `is_system_busy` that any node may be about to
-    /// become a voter of the system group.
-    pub(super) fn look(
+    /// Starts the work that is due. `is_calm` means that no node has come up or gone down recently, and `is_system_busy` that any node may
+    /// be about to become a voter of the system group.
+    pub(super) fn reconcile(
         &mut self,
         context: &Arc<NodeContext>,
         survey: &Survey<'_>,
@@ -168,7 +168,7 @@ impl Elastic {
             mean_bytes: planner.mean_bytes(),
             is_stuck: is_balanced && planner.is_uneven(),
         };
-        // Keyspaces need room for their own partitions.
+        // Part of the partition limit is reserved for new keyspaces.
         let has_room = survey.state.partitions.len() < survey.state.partitions_max() * 7 / 8;
         let resize =
             policy.next(&partitions).filter(|resize| has_room || matches!(resize, Resize::Merge(_)))?;
@@ -178,7 +178,7 @@ impl Elastic {
     }
 }
 
-/// Notes whether a change is running, and returns whether the last one is old enough for the sizes to be right.
+/// Records whether a change is running, and returns whether the last one is old enough for the reported sizes to be accurate.
 fn is_over(last_seen: &mut Option<Instant>, is_running: bool) -> bool {
     if is_running {
         *last_seen = Some(Instant::now());

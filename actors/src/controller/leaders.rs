@@ -11,14 +11,14 @@ use trandb_cluster::placement::rebalance_leaders;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_controller::{Status, relieve_busiest};
 
-/// Above so many requests per second in the cluster, leaders are balanced by load instead of by number.
+/// Above this many requests per second in the cluster, leaders are balanced by load instead of by number.
 const BUSY_RATE: u64 = 2000;
 
 /// Leadership transfers to this node at a time.
 const GATHERED_MAX: usize = 32;
 
 impl Controller {
-    /// Has the system group record whether leaders stay on this node.
+    /// Proposes to the system group whether leaders stay on this node or are spread.
     pub(super) fn decide_spread(&mut self, survey: &Survey<'_>) {
         let (state, colocation) = (&survey.state, &survey.state.layout.colocation);
         if self.placing {
@@ -50,7 +50,7 @@ impl Controller {
         });
     }
 
-    /// Transfers leadership into each group's leader region. That of the system group takes the oracle along.
+    /// Transfers leadership into each group's leader region. The oracle moves with the system group's leader.
     pub(super) fn prefer_regions(&mut self, survey: &Survey<'_>, is_calm: bool) {
         if !is_calm || !survey.state.layout.regions.has_policies() {
             return;
@@ -86,7 +86,7 @@ impl Controller {
             else {
                 continue;
             };
-            // A partition takes no writes while its next leader fetches what it lacks.
+            // A partition accepts no writes while its next leader catches up.
             let replica = self.context.replica(group).filter(|replica| !replica.is_suspect());
             let applied = replica.and_then(|replica| replica.core(|core| core.applied().id.index));
             if applied.is_some_and(|applied| applied >= lead.applied)
@@ -110,11 +110,11 @@ impl Controller {
         let routes = self.context.routes.borrow().clone();
         let mut leaders = BTreeMap::new();
         for (id, _) in state.live_partitions() {
-            // While a group has no leader, or is being changed, nobody is moved.
+            // No leader is moved while any group has no leader or is being changed.
             let Some(leader) = routes.leader(id) else { return };
             leaders.insert(id, leader);
         }
-        // Those of the replicas that can lead: others only follow as yet.
+        // Only voters can lead; the other replicas are still learners.
         let voting = |id, replicas: &[NodeId]| -> Vec<NodeId> {
             let voters = routes.voters(id).unwrap_or_default();
             replicas.iter().copied().filter(|node| voters.contains(node)).collect()
@@ -125,7 +125,7 @@ impl Controller {
             match survey.preferred_leaders(*id) {
                 preferred if preferred.contains(leader) => _ = replicas.insert(*id, preferred),
                 preferred if preferred.is_empty() => {}
-                // It is on its way there.
+                // The leader is about to move to its preferred region.
                 preferred => {
                     *leader = preferred[0];
                     replicas.insert(*id, vec![*leader]);
@@ -138,10 +138,10 @@ impl Controller {
                 replicas.insert(id, vec![self.context.node]);
             }
         }
-        // The system group costs its leader, this node, as much as another group, and stays.
+        // The system group costs its leader, this node, as much as any other group, and is not moved.
         leaders.insert(PartitionId::SYSTEM, self.context.node);
         replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
-        // A partition takes no writes while its next leader fetches what it lacks.
+        // A partition accepts no writes while its next leader catches up.
         let is_fit = |node: &NodeId| {
             self.context.is_fit(&routes, *node)
                 && !routes.is_catching_up(*node)
@@ -170,13 +170,15 @@ impl Controller {
             else {
                 continue;
             };
-            let heirs: Vec<NodeId> = lead
+            let successors: Vec<NodeId> = lead
                 .voters
                 .iter()
                 .copied()
                 .filter(|node| survey.status(*node) == Status::Up && !self.context.steps_aside(*node, group))
                 .collect();
-            if let Some(&to) = heirs.get(self.context.random.next_u64() as usize % heirs.len().max(1)) {
+            if let Some(&to) =
+                successors.get(self.context.random.next_u64() as usize % successors.len().max(1))
+            {
                 self.ask(group, leader, ControlCall::Transfer { group, to });
             }
         }

@@ -1,9 +1,9 @@
-//! The controller: on the system leader it keeps placement as it should be. It looks at the cluster at
-//! intervals and asks for what differs; everything it asks for may fail and is asked for again.
+//! The controller, which maintains placement from the system leader. It periodically compares the cluster with the desired state and
+//! requests the differences. Any request may fail, and is then repeated.
 //!
 //! 1. The map follows the members, their zones and the data (`elastic`).
-//! 2. Groups follow the map: their leaders are told the members that they should have.
-//! 3. Leaders go to their preferred region. Otherwise they gather on this node, or are spread evenly over the nodes that are up (`leaders`).
+//! 2. Groups follow the map: their leaders receive the desired membership.
+//! 3. Leaders go to their preferred region. Otherwise they gather on this node, or are spread evenly over the live nodes (`leaders`).
 //! 4. Keyspaces follow their placement policies (`policies`).
 //! 5. Keys of dropped keyspaces are removed.
 
@@ -36,30 +36,30 @@ use trandb_cluster::{Epoch, NodeId, PartitionId};
 /// How long a membership change or a transfer may take before it is requested again.
 const CONTROL_DEADLINE: Duration = Duration::from_secs(70);
 
-/// How often the controller looks.
+/// The interval between reconciliations.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the cluster must have been calm before leaders are moved: a node that has just come back is
-/// still catching up, and moving leaders twice helps nobody.
+/// How long the set of live nodes must have been stable before leaders are moved. A node that has just returned is still catching up, and
+/// moving leaders twice is wasteful.
 const CALM: Duration = Duration::from_millis(1500);
 
 /// Concurrent membership changes in a small cluster; a larger one has one per node. Each may stream a whole replica.
 const RECONFIGURE_MAX: usize = 4;
 
-/// Dropped keyspaces that are emptied after one look. The end of a hold can release thousands.
+/// The maximum number of dropped keyspaces emptied per reconciliation. The end of a hold can release thousands.
 const EMPTIED_MAX: usize = 1024;
 
 /// The number of dropped keyspaces that are emptied concurrently, so that their log entries share syncs.
 const EMPTIED_AT_ONCE: usize = 16;
 
-/// What the controller is sent.
+/// The controller's messages.
 #[derive(Debug)]
 pub(crate) enum ControllerMessage {
-    /// Look.
+    /// Runs a reconciliation.
     Tick,
     /// A group's change has ended.
     Ended(PartitionId),
-    /// A change of the placement of leaders was taken or refused.
+    /// A change of the placement of leaders was applied or refused.
     Placed,
     /// A dropped keyspace is empty, or could not be emptied.
     Emptied,
@@ -70,21 +70,21 @@ impl ractor::Message for ControllerMessage {}
 /// The actor. See the module.
 pub(crate) struct ControllerActor;
 
-/// What the actor owns.
+/// The actor's state.
 pub(crate) struct Controller {
     context: Arc<NodeContext>,
     me: ActorRef<ControllerMessage>,
-    /// Groups that something was asked of and that have not answered.
+    /// Groups with an outstanding request.
     busy: BTreeSet<PartitionId>,
-    /// Whether a change of the placement of leaders is proposed and not answered.
+    /// Whether a proposed change of the placement of leaders is outstanding.
     placing: bool,
     /// Whether a dropped keyspace is being emptied.
     emptying: bool,
-    /// The partitions among them whose membership is being changed.
+    /// The busy partitions whose membership is being changed.
     changing: BTreeSet<PartitionId>,
-    /// The nodes that were up when last looked, each with the time since when it has been.
+    /// The nodes that were up at the last reconciliation, each with the time since which it has been up.
     up_since: BTreeMap<NodeId, Instant>,
-    /// Since when it has been these.
+    /// When that set last changed.
     calm_since: Instant,
     elastic: Elastic,
     gathering: Gathering,
@@ -126,7 +126,7 @@ impl Actor for ControllerActor {
         controller: &mut Controller,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            ControllerMessage::Tick => controller.look(),
+            ControllerMessage::Tick => controller.reconcile(),
             ControllerMessage::Ended(group) => {
                 controller.busy.remove(&group);
                 controller.changing.remove(&group);
@@ -139,7 +139,7 @@ impl Actor for ControllerActor {
 }
 
 impl Controller {
-    fn look(&mut self) {
+    fn reconcile(&mut self) {
         if !self.context.cluster_version().is_served() {
             return;
         }
@@ -156,7 +156,7 @@ impl Controller {
             self.sweep.hurry();
         }
         if self.context.leader(PartitionId::SYSTEM) == Some(self.context.node) {
-            self.policies.look(&self.context);
+            self.policies.reconcile(&self.context);
         }
         if !self.sweep.is_due(&self.context) {
             return;
@@ -170,7 +170,7 @@ impl Controller {
             return;
         }
         let is_calm = self.calm_since.elapsed() >= CALM;
-        self.elastic.look(&context, &survey, is_calm, self.busy.contains(&PartitionId::SYSTEM));
+        self.elastic.reconcile(&context, &survey, is_calm, self.busy.contains(&PartitionId::SYSTEM));
         self.drain_leaders(&survey);
         self.reconfigure(&survey);
         self.empty(state);
@@ -231,7 +231,7 @@ impl Controller {
         });
     }
 
-    /// Tells group leaders the members that they should have.
+    /// Sends the desired membership to the group leaders.
     fn reconfigure(&mut self, survey: &Survey<'_>) {
         let state = &survey.state;
         let system = self.context.with_group(PartitionId::SYSTEM, |group| group.membership().members());

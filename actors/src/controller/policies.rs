@@ -1,6 +1,6 @@
 //! The controller's work on placement policies: it gives each keyspace a ring with the policy that it wants. The planner then moves the replicas.
 //!
-//! It keeps no state beyond a hint of when to look again, so a new system leader continues where the last one stopped.
+//! It keeps no state beyond a hint of when to check again, so a new system leader continues where the last one stopped.
 
 use super::copy::request;
 use crate::context::NodeContext;
@@ -29,7 +29,7 @@ type Versions = (Epoch, i64);
 pub(super) struct Policies {
     /// The running pass, which returns whether all keyspaces are in place.
     pass: Option<(Versions, JoinHandle<bool>)>,
-    /// When they last were.
+    /// The versions at which all keyspaces were last in place.
     settled: Option<Versions>,
 }
 
@@ -41,7 +41,7 @@ impl Drop for Policies {
 
 impl Policies {
     /// Starts a pass if the map or the catalog has changed, or the last pass has left work.
-    pub(super) fn look(&mut self, context: &Arc<NodeContext>) {
+    pub(super) fn reconcile(&mut self, context: &Arc<NodeContext>) {
         if let Some((versions, pass)) = self.pass.take_if(|(_, pass)| pass.is_finished()) {
             self.settled = matches!(pass.now_or_never(), Some(Ok(true))).then_some(versions);
         }

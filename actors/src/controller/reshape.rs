@@ -36,7 +36,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(8);
 /// The sources whose newest writes are copied concurrently.
 const SOURCES_AT_ONCE: usize = 8;
 
-/// Between two questions whether they have drained.
+/// The interval between checks whether the sources have drained.
 const POLL: Duration = Duration::from_millis(2);
 
 struct Driver<'a> {

@@ -23,7 +23,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// How long a node may take for one answer.
 const ASK_MAX: Duration = Duration::from_secs(1);
 
-/// Between two questions how far the replicas are.
+/// The interval between checks of the replicas' progress.
 const POLL: Duration = Duration::from_millis(50);
 
 impl Copier<'_> {

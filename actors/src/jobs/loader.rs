@@ -29,7 +29,7 @@ const STAGED_AT_ONCE: usize = 64;
 /// Writes that are sent together.
 const WRITES_AT_ONCE: usize = 4096;
 
-/// Sorted batches are sent together until they have so many bytes, or are so many.
+/// Sorted batches are sent together until they reach this total size or this count.
 const INGESTED_AT_ONCE: (usize, usize) = (2 << 20, 256);
 
 /// How long after it is sent a write may still be applied.

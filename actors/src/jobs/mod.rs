@@ -37,7 +37,7 @@ use trandb_cluster::{Error, PartitionId, Timestamp};
 /// The interval of housekeeping.
 const TICK: Duration = Duration::from_secs(1);
 
-/// How long a node must be down before its jobs move.
+/// How long a node must be down before its jobs are reassigned.
 const TAKEOVER_AFTER: Duration = Duration::from_secs(2);
 
 /// The messages of the actor.

@@ -19,13 +19,13 @@ const REQUEST_MAX: Duration = Duration::from_secs(10);
 /// How long requests are repeated before the job fails.
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Between two repetitions.
+/// The pause between retries.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
-/// Between two progress reports.
+/// The interval between progress reports.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Characters of a message, which every node keeps in memory.
+/// The maximum characters in a message. Every node keeps it in memory.
 pub(super) const MESSAGE_CHARS_MAX: usize = 4096;
 
 /// The context of one request of a job.
@@ -220,7 +220,7 @@ impl Run {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts a phase that processes about so many bytes; zero if that is unknown.
+    /// Starts a phase that processes about `total` bytes; zero if that is unknown.
     pub(super) fn phase(&self, message: &str, total: u64) {
         *self.progress() = Progress { done: 0, total, message: bounded(message) };
     }

@@ -1,12 +1,12 @@
-//! The mailbox of a node's door for other nodes.
+//! The mailbox for control requests from other nodes.
 
 use trandb_cluster::calls::{ControlAnswer, ControlCall};
 use trandb_runtime::rpc::Reply;
 
-/// What a node's door is sent.
+/// A message to a node's control actor.
 #[derive(Debug)]
 pub(crate) enum ControlMessage {
-    /// Do this.
+    /// Executes a control request.
     Control(ControlCall, Reply<Result<ControlAnswer, String>>),
 }
 

@@ -13,7 +13,7 @@ use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::telemetry::WaitMeter;
 
-/// Under which name a node's coordinators are reached by others.
+/// The name under which other nodes call a node's coordinators.
 pub(crate) const COORDINATORS: &str = "txn";
 
 /// The messages of the coordinators' supervisor. Other nodes send all of them except `Tick`.
@@ -25,9 +25,9 @@ pub(crate) enum CoordinatorsMessage {
     LockAndRead(LockAndReadCall, Reply<Result<LockReply, Error>>),
     /// Takes a snapshot, and reads keys that this node leads. Needs cluster version 9.
     SnapshotRead(SnapshotReadCall, Reply<Result<SnapshotRead, Error>>),
-    /// The client of these transactions of this node is gone, as far as another node knows.
+    /// Another node reports that the client of these transactions has disconnected.
     Left((Vec<TxnId>, Option<UserId>), Reply<()>),
-    /// What another node says about waits for locks.
+    /// A deadlock detection message from another node.
     Deadlock(DeadlockCall, Reply<()>),
     /// A partition's leader asks, in its new term, which locks this node's transactions hold there. Sent at cluster version 11.
     LockClaims((PartitionId, u64), Reply<Vec<Claim>>),
@@ -47,7 +47,7 @@ pub(crate) enum CoordinatorsMessage {
     Forward(Box<ForwardCall>, Reply<Result<Forwarded, Error>>),
     /// A leader is still running work that this node has forwarded. Needs cluster version 9.
     Progress(ProgressCall, Reply<bool>),
-    /// Look for idle transactions, keep the locks of the others alive, and tell other nodes of their snapshots.
+    /// Checks for idle transactions, renews the locks of the others, and reports their snapshots to other nodes.
     Tick,
 }
 
@@ -80,13 +80,13 @@ pub(crate) struct SessionMessage {
 /// See [`SessionMessage`].
 #[derive(Debug)]
 pub(crate) enum SessionRequest {
-    /// Do an operation.
+    /// Executes an operation.
     Op(Box<TxnOp>, RequestContext, RpcReplyPort<Result<TxnResponse, Error>>),
     /// Commit, and count its round trips for the statement.
     Commit(RequestContext, Option<WaitMeter>, RpcReplyPort<Result<TxnOutcome, Error>>),
     /// Abort.
     Abort(Option<RpcReplyPort<TxnOutcome>>),
-    /// Abort if nothing was asked of it for too long.
+    /// Aborts the transaction if it has been idle for too long.
     Idle,
 }
 

@@ -1,4 +1,4 @@
-//! What actors are sent, and how it reaches partitions. Everybody may know this module; it knows nobody.
+//! The actors' message types, and the scheduling of partition turns. Any module may import this one; it imports no other.
 
 mod control;
 mod coordinators;

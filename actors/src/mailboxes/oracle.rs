@@ -6,12 +6,12 @@ use trandb_cluster::calls::{GrantAnswer, GrantCall, GrantWithRevocations};
 use trandb_cluster::{Error, Timestamp};
 use trandb_runtime::rpc::Reply;
 
-/// Called with the first of the timestamps asked for.
+/// Called with the first of the requested timestamps.
 pub(crate) type GrantSink = Box<dyn FnOnce(Result<Timestamp, Error>) + Send>;
 
 /// A caller that waits for timestamps.
 pub(crate) struct Waiter {
-    /// How many.
+    /// The number of timestamps.
     pub count: u64,
     /// The uptime at which the request arrived.
     pub since: Duration,
@@ -36,24 +36,24 @@ trandb_runtime::wire_message! {
     }
 }
 
-/// What a node asks of its own oracle.
+/// A request to the oracle from its own node.
 pub(crate) enum LocalOracle {
-    /// Someone here wants timestamps.
+    /// A local caller wants timestamps.
     Want {
-        /// How many.
+        /// The number of timestamps.
         count: u64,
-        /// Who.
+        /// Receives the result.
         sink: GrantSink,
     },
     /// A call to the system leader has ended: how long it took, or its waiters if it failed.
     Answered(Result<Duration, Vec<Waiter>>),
     /// The requests that were ahead of this message in the mailbox have been gathered, and can share a call.
     Gathered,
-    /// A window was reserved, or was not.
+    /// The result of reserving a timestamp window.
     Reserved(Result<(Timestamp, Timestamp), String>),
-    /// Try again for those who wait.
+    /// Retries the waiting requests.
     Retry,
-    /// Reserve timestamps up to there ahead of need.
+    /// Reserves timestamps up to this one in advance.
     Reserve(Timestamp),
 }
 

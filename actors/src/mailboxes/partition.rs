@@ -20,7 +20,7 @@ use trandb_cluster::{EncodedKey, Error, NodeId, Timestamp};
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::runs::StoredRun;
 
-/// What a partition's actor is sent. All but the last may come from a peer.
+/// A message to a partition's actor. All variants but the last may come from a peer.
 #[derive(Debug)]
 pub(crate) enum PartitionMessage {
     /// Operations on keys of this partition; answered when all are done.
@@ -33,17 +33,17 @@ pub(crate) enum PartitionMessage {
     ReadIndex((), Reply<Option<(u64, Timestamp)>>),
     /// A step of a transaction; answered when it is applied.
     Txn(TxnCall, Reply<Answer<TxnApplied>>),
-    /// What a transaction asks about key locks.
+    /// A transaction's request about key locks.
     Lock(LockCall, Reply<Answer<LockAnswer>>),
-    /// A message of another replica that is too large to be posted.
+    /// A message from another replica that is too large to be posted.
     Peer(PeerCall, Reply<()>),
     /// The state's digest, at any replica.
     Digest(DigestCall, Reply<DigestReply>),
-    /// The replica on that node says to its leader that it is wrong.
+    /// The replica on that node reports to its leader that its own state is incorrect.
     Doubt(NodeId, Reply<()>),
-    /// The leader has found this replica wrong.
+    /// The leader has found that this replica's state is incorrect.
     Suspect(SuspectCall, Reply<()>),
-    /// Another replica fetches the state of this one.
+    /// A snapshot transfer: another replica fetches the state of this one.
     Lend(TransferCall, Reply<Result<TransferAnswer, String>>),
     /// From this node only.
     Local(LocalPartition),
@@ -65,45 +65,45 @@ trandb_runtime::wire_message! {
     }
 }
 
-/// What a node asks of its own partition actor.
+/// A message to a partition's actor from its own node.
 #[derive(Debug)]
 pub(crate) enum LocalPartition {
-    /// Run a turn with all that has gathered.
+    /// Runs a turn over all queued inputs.
     Turn(Turn),
-    /// The log has failed. Whoever waits is told that the outcome is unknown.
+    /// The log has failed. Waiting callers get an unknown outcome.
     LogFailed,
-    /// The replica may have something to do by itself.
+    /// The replica may have work to do without any input.
     Wake,
-    /// The timer for that time has run out.
+    /// The timer set for that time has expired.
     Due(Duration),
-    /// Have another voter lead.
+    /// Transfers leadership to another voter.
     HandOver(NodeId, ractor::RpcReplyPort<Result<(), String>>),
     /// Change the members; answered when the change is applied here.
     ChangeMembers(Members, ractor::RpcReplyPort<Result<(), String>>),
-    /// A large message to that follower has arrived, or is lost.
+    /// A large message to that follower was delivered or lost.
     Arrived(NodeId),
-    /// What replicas say of themselves at a log index.
+    /// The replicas' reports about their state at a log index.
     Reported {
         /// The index.
         index: u64,
         /// The voters that were asked.
         voters: Vec<NodeId>,
-        /// What those said that answered.
+        /// The reports of the voters that responded.
         reports: Vec<Report>,
     },
     /// An attempt to fetch another replica's state has ended.
     Fetched(Result<Box<Fetched>, String>),
-    /// A fetched state is durable and may take the place of the old one.
+    /// A fetched state is durable and may replace the old one.
     Written(Box<Written>),
-    /// How far is the replica with its first state?
+    /// Asks for the replica's progress in building its base.
     BaseProgress(ractor::RpcReplyPort<BaseProgress>),
-    /// The timer of the tick at that time has run out: checkpoints, garbage collection, gauges.
+    /// The tick timer set for that time has expired: checkpoints, garbage collection, gauges.
     Tick(Duration),
-    /// Forget more of the past.
+    /// Collects more garbage.
     Collect,
-    /// Evict so many bytes of unused keys.
+    /// Evicts this many bytes of unused keys.
     Evict(u64),
-    /// Take the next step of that.
+    /// Continues the eviction.
     EvictMore,
     /// A run could not be read.
     ReadFailed(RunError),
@@ -113,19 +113,19 @@ pub(crate) enum LocalPartition {
     Checkpoint,
     /// `VACUUM` wants the garbage merged away.
     Compact,
-    /// A scan of the runs has passed so many tombstones.
+    /// A scan of the runs has skipped this many tombstones.
     PassedTombstones(usize),
-    /// Let log entries go up to that index, however few stay for followers.
+    /// Truncates the log up to that index, however few entries remain for followers.
     Purge(u64),
-    /// What a checkpoint that is being written needs next.
+    /// The next request of a running checkpoint.
     CheckpointStep(CheckpointStep),
-    /// Change a byte of a key's value in memory, the digest along with it or not, and say whether there was one. For tests: only debug
-    /// builds have a door to it.
+    /// Corrupts a byte of a key's value in memory, optionally updating the digest, and replies whether there was a value. For tests: only
+    /// debug builds have a route that sends it.
     Flip(EncodedKey, bool, ractor::RpcReplyPort<bool>),
 }
 
-/// What a checkpoint that is being written asks of its partition, in this order. Each takes less than a millisecond, whatever
-/// the partition holds. A run that a received snapshot has overtaken gets no answer, which ends it.
+/// The requests of a running checkpoint to its partition, in order. Each takes less than a millisecond, regardless of the partition's size.
+/// A checkpoint that a received snapshot has superseded gets no reply, which ends it.
 #[derive(Debug)]
 pub(crate) enum CheckpointStep {
     /// Begin, unless there is nothing to write.
@@ -155,7 +155,7 @@ pub(crate) struct Fetched {
     pub(crate) runs: Option<(PartitionHeader, Manifest, Vec<StoredRun>)>,
 }
 
-/// A fetched state that is durable. Nobody else writes to the engine for this replica until it is taken.
+/// A fetched state that is durable. It holds the replica's engine write lock until it is installed.
 #[derive(Debug)]
 pub(crate) struct Written {
     pub(crate) fetched: Fetched,

@@ -7,27 +7,27 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::{Epoch, NodeId, PartitionId};
 
-/// What the router is sent.
+/// The router's messages.
 #[derive(Debug)]
 pub(crate) enum RouterMessage {
     /// The system group applied a change of nodes, keyspaces or partitions.
     MapChanged,
     /// A replica on this node has a new view of its group.
     Seen(PartitionId, Lead),
-    /// What other nodes said with their heartbeats.
+    /// The gossip from other nodes' heartbeats.
     Heard(Arc<BTreeMap<NodeId, Bytes>>),
-    /// Put what this node leads on the next heartbeats.
+    /// Publishes the groups that this node leads in the next heartbeats.
     Publish,
-    /// The timer for publishing a batch of changes at that time has run out.
+    /// The timer set for that time, to publish a batch of changes, has expired.
     Flush(Duration),
     /// This node's verdict on its processors has changed.
     Cpu(trandb_cluster::placement::CpuReport),
-    /// Peer addresses of members, as another node knows them whose map is of this epoch or a later one.
+    /// The members' peer addresses, from another node whose map has this epoch or a later one.
     Members(Epoch, BTreeMap<NodeId, String>),
-    /// A member says that it is at another peer address.
+    /// A member announces a new peer address.
     Moved(NodeId, String),
     /// Log which leaders have changed.
-    TellLeaders,
+    LogLeaders,
 }
 
 impl ractor::Message for RouterMessage {}
@@ -35,14 +35,14 @@ impl ractor::Message for RouterMessage {}
 /// What is known of a group's leader.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lead {
-    /// The highest term heard of.
+    /// The highest known term.
     pub term: u64,
     /// Its leader; none while it has none.
     pub leader: Option<NodeId>,
-    /// The last entry that the leader had applied, when last heard.
+    /// The leader's last reported applied index.
     pub applied: u64,
     /// The group's committed voters, as the leader knows them.
     pub voters: Vec<NodeId>,
-    /// And those who follow without a vote, some of them on their way to one.
+    /// The non-voting members, some of which are about to become voters.
     pub learners: Vec<NodeId>,
 }

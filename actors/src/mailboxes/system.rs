@@ -7,33 +7,33 @@ use trandb_cluster::placement::Members;
 use trandb_cluster::raft::{GroupMessage, MembershipAt};
 use trandb_cluster::system::{SystemApplied, SystemCommand};
 
-/// Whoever proposed a command hears what it did.
+/// Receives the result of a proposed command.
 pub(crate) type Proposer = RpcReplyPort<Result<SystemApplied, String>>;
 
-/// What the actor is sent.
+/// A message to the system group's actor.
 #[derive(Debug)]
 pub(crate) enum SystemMessage {
-    /// Put a command into the log; answered when it is applied.
+    /// Proposes a command; answered when it is applied.
     Propose(SystemCommand, Proposer),
-    /// Another replica says something.
+    /// A message from another replica.
     Peer(NodeId, GroupMessage),
     /// Records up to that number are durable.
     Synced(u64),
     /// The link to a node broke.
     PeerLost(NodeId),
-    /// There is a link to a node again.
+    /// The link to a node was restored.
     PeerFound(NodeId),
-    /// Have another voter lead.
+    /// Transfers leadership to another voter.
     HandOver(NodeId, RpcReplyPort<Result<(), String>>),
     /// Change the members; answered when the change is applied here.
     ChangeMembers(Members, RpcReplyPort<Result<(), String>>),
-    /// The state of the leader is in place and durable.
+    /// The leader's snapshot is installed and durable.
     Restored(MembershipAt),
-    /// Let log entries go that are in two checkpoints.
+    /// Truncates the log entries that two checkpoints include.
     Purge,
-    /// Do what is due.
+    /// The timer set for that time has expired.
     Due(Duration),
-    /// Gauges.
+    /// Updates the gauges.
     Tick,
 }
 

@@ -1,11 +1,11 @@
-//! Turns of a node: all partitions that have something to do take one together, and what they write goes to the log as one batch.
+//! Schedules partition turns in rounds. All partitions with pending work take a turn together, and their records form one log batch.
 //!
 //! ```text
 //! inputs gather ──▶ a round: each partition concerned takes a turn ──▶ one batch for the log ──▶ the next round
 //! ```
 //!
-//! A round begins when all that was ready to run has run. So rounds grow with the load by themselves, and nobody waits on an idle
-//! node. Nor do rounds wait for the log: while it syncs, it gathers the batches of several rounds into its next one.
+//! A round begins once all runnable tasks have run. So rounds grow with the load, and an idle node adds no delay. Rounds do not wait for
+//! the log either: during a sync, the log combines the batches of several rounds into its next write.
 
 use crate::mailboxes::{LocalPartition, PartitionMessage, WaitingCaller};
 use ractor::{ActorRef, ActorStatus};
@@ -16,28 +16,28 @@ use trandb_replica::{BatchingPolicy, Input};
 use trandb_runtime::raft::LogSink;
 use trandb_runtime::wal::{Done, Record};
 
-/// Bytes that go to the log in one batch.
+/// The maximum size of one log batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// A partition's place in the rounds: what waits for its next turn.
+/// The inputs that wait for a partition's next turn.
 pub(crate) struct InputQueue {
     actor: ActorRef<PartitionMessage>,
     waiting: Mutex<Waiting>,
-    /// It takes part in the next round.
-    is_called: AtomicBool,
+    /// The partition is scheduled for the next round.
+    is_scheduled: AtomicBool,
 }
 
 #[derive(Default)]
 struct Waiting {
     inputs: Vec<Input<WaitingCaller>>,
-    patience: BatchingPolicy,
-    /// A turn is under way. Its end tells which inputs begin another.
+    policy: BatchingPolicy,
+    /// A turn is running. At its end, the batching policy decides which inputs start another.
     in_turn: bool,
 }
 
 impl InputQueue {
     pub(crate) fn new(actor: ActorRef<PartitionMessage>) -> Arc<Self> {
-        Arc::new(Self { actor, waiting: Mutex::default(), is_called: AtomicBool::new(false) })
+        Arc::new(Self { actor, waiting: Mutex::default(), is_scheduled: AtomicBool::new(false) })
     }
 
     /// The partition's actor.
@@ -45,37 +45,37 @@ impl InputQueue {
         &self.actor
     }
 
-    /// Whether the partition's actor has not ended.
-    pub(crate) fn is_taken(&self) -> bool {
+    /// Whether the partition's actor is still running.
+    pub(crate) fn is_running(&self) -> bool {
         self.actor.get_status() < ActorStatus::Draining
     }
 
-    /// The log has failed: the partition's actor cannot go on.
+    /// Notifies the partition's actor that the log has failed, which stops it.
     pub(crate) fn end(&self) {
-        // One that is gone has ended already.
+        // Fails only if the actor has already stopped.
         let _ = self.actor.cast(PartitionMessage::Local(LocalPartition::LogFailed));
     }
 
-    /// Takes the inputs of the turn that begins, which [`InputQueue::end_turn`] must follow. Later ones wait for the next turn.
+    /// Takes the inputs for a new turn; [`InputQueue::end_turn`] must follow. Later inputs wait for the next turn.
     pub(crate) fn begin(&self) -> Vec<Input<WaitingCaller>> {
-        self.is_called.store(false, Ordering::Release);
+        self.is_scheduled.store(false, Ordering::Release);
         let mut waiting = self.waiting();
         waiting.in_turn = true;
         std::mem::take(&mut waiting.inputs)
     }
 
-    /// The turn is over. Whether what came meanwhile wants another one.
+    /// Ends the turn, and returns whether the inputs that arrived meanwhile need another one.
     #[must_use]
-    pub(crate) fn end_turn(&self, patience: BatchingPolicy) -> bool {
+    pub(crate) fn end_turn(&self, policy: BatchingPolicy) -> bool {
         let mut waiting = self.waiting();
-        (waiting.in_turn, waiting.patience) = (false, patience);
-        waiting.inputs.iter().any(|input| !input.may_wait(patience))
+        (waiting.in_turn, waiting.policy) = (false, policy);
+        waiting.inputs.iter().any(|input| !input.may_wait(policy))
     }
 
-    /// Takes something in for the next turn. Whether it wants one soon.
+    /// Queues an input for the next turn, and returns whether a turn must be scheduled.
     fn take(&self, input: Input<WaitingCaller>) -> bool {
         let mut waiting = self.waiting();
-        let wants_turn = !waiting.in_turn && !input.may_wait(waiting.patience);
+        let wants_turn = !waiting.in_turn && !input.may_wait(waiting.policy);
         waiting.inputs.push(input);
         wants_turn
     }
@@ -92,14 +92,14 @@ pub(crate) struct Turns(Arc<Shared>);
 struct Shared {
     log: Arc<dyn LogSink>,
     state: Mutex<State>,
-    /// A round may begin.
+    /// Signals that a round may begin.
     news: Notify,
 }
 
 #[derive(Default)]
 struct State {
     waiting: Vec<Arc<InputQueue>>,
-    /// Turns of this round that are not over.
+    /// The number of unfinished turns in this round.
     running: usize,
     writes: Vec<(Vec<Record>, Done)>,
 }
@@ -116,7 +116,7 @@ impl State {
 }
 
 impl Turns {
-    /// Rounds that write to `log`. They need [`Self::run`].
+    /// Creates a scheduler that writes to `log`. No round starts without [`Self::run`].
     pub(crate) fn new(log: Arc<dyn LogSink>) -> Self {
         Self(Arc::new(Shared { log, state: Mutex::default(), news: Notify::new() }))
     }
@@ -125,20 +125,20 @@ impl Turns {
     pub(crate) async fn run(self) {
         loop {
             self.0.news.notified().await;
-            // All that can be read from sockets now is for this round.
+            // Lets all readable sockets contribute to this round.
             tokio::task::yield_now().await;
             let round = self.state().next_round();
             for input_queue in round {
-                // A partition that has ended gives its turn back by dropping it.
+                // If the partition has stopped, the dropped message ends its turn.
                 let _ =
                     input_queue.actor.cast(PartitionMessage::Local(LocalPartition::Turn(Turn(self.clone()))));
             }
         }
     }
 
-    /// A partition wants a turn.
+    /// Schedules a turn for a partition.
     pub(crate) fn want(&self, input_queue: &Arc<InputQueue>) {
-        if !input_queue.is_called.swap(true, Ordering::AcqRel) {
+        if !input_queue.is_scheduled.swap(true, Ordering::AcqRel) {
             let mut state = self.state();
             state.waiting.push(input_queue.clone());
             if state.waiting.len() == 1 && state.running == 0 {
@@ -147,14 +147,14 @@ impl Turns {
         }
     }
 
-    /// Gives a partition something for its next turn.
+    /// Queues an input for a partition's next turn.
     pub(crate) fn give(&self, input_queue: &Arc<InputQueue>, input: Input<WaitingCaller>) {
         if input_queue.take(input) {
             self.want(input_queue);
         }
     }
 
-    /// Hands what has gathered to the log, under the lock, which keeps the order.
+    /// Submits the collected records to the log. The caller holds the lock, which preserves their order.
     fn flush(&self, state: &mut State) {
         let mut writes = std::mem::take(&mut state.writes).into_iter().peekable();
         while let Some((mut records, done)) = writes.next() {
@@ -185,7 +185,7 @@ impl Turns {
     }
 }
 
-/// Partitions' records wait for the end of the round. Others have nobody to wait for.
+/// Records submitted during a round wait for its end. Others are submitted immediately.
 impl LogSink for Turns {
     fn submit(&self, records: Vec<Record>, done: Done) {
         let mut state = self.state();
@@ -227,7 +227,7 @@ mod tests {
     use trandb_cluster::PartitionId;
     use trandb_runtime::wal::RecordKind;
 
-    /// Gives the turns that it gets to the test.
+    /// Forwards its turns to the test.
     struct Taker;
 
     impl Actor for Taker {
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_round_is_one_batch_and_a_dead_partition_holds_nobody_up() {
+    async fn round_is_one_batch_and_skips_dead_partitions() {
         let (submit, mut submitted) = unbounded_channel();
         let turns = Turns::new(Arc::new(Log(submit)));
         tokio::spawn(turns.clone().run());

@@ -1,4 +1,4 @@
-//! The caller of a partition: the port that its answer goes to, and its spans in a trace.
+//! A caller that waits for a partition: its reply port, and its tracing spans.
 
 use crate::mailboxes::Answer;
 use ractor::RpcReplyPort;
@@ -17,7 +17,7 @@ use trandb_runtime::telemetry::child_span;
 pub(crate) struct WaitingCaller {
     /// None once it is answered.
     port: Option<Port>,
-    /// Its request is in the log: it may be carried out even if this replica dies.
+    /// Its request is in the log, so it may be applied even if this replica dies.
     is_proposed: bool,
     /// Ends with the answer.
     span: Span,
@@ -30,7 +30,7 @@ pub(crate) enum Port {
     Keys(Reply<Answer<Vec<Result<KeyResult, Error>>>>),
     Page(Reply<Answer<RangePage>>),
     History(Reply<Answer<HistoryPage>>),
-    /// With the name of the step, where a debug build can end at it.
+    /// With the name of the point at which a debug build can crash after applying the step.
     Step(Reply<Answer<TxnApplied>>, &'static str),
     Lock(Reply<Answer<LockAnswer>>),
     Group(RpcReplyPort<Result<(), String>>),
@@ -71,8 +71,8 @@ impl WaitingCaller {
     }
 }
 
-/// When a partition's actor dies, its callers are dropped. A caller that gets no answer sends its request again. So callers whose
-/// request is in the log are told here that its outcome is unknown.
+/// When a partition's actor dies, its callers are dropped, and a caller without a reply resends its request. So callers whose request is
+/// already in the log get an unknown outcome instead.
 impl Drop for WaitingCaller {
     fn drop(&mut self) {
         let Some(port) = self.port.take().filter(|_| self.is_proposed) else { return };
@@ -87,8 +87,7 @@ impl Drop for WaitingCaller {
     }
 }
 
-/// Steps at which a node of a debug build can be made to end: when a partition's leader takes the step up, and when it has applied
-/// it and not answered.
+/// The names of a step's two crash points in debug builds: when the leader receives the step, and after it has applied it but not replied.
 pub(crate) fn ends_at(step: &TxnStep) -> (&'static str, &'static str) {
     match step {
         TxnStep::Commit { participants, .. } if participants.is_empty() => ("commit-taken", "commit-applied"),

@@ -85,7 +85,7 @@ async fn save_and_forecast(context: &NodeContext, directory: Option<PathBuf>, po
     let mut has_failed = false;
     for round in (0..SAVES_PER_FORECAST).cycle() {
         // The last free space is left to the log.
-        let is_writable = !context.storage.is_short() && context.no_room().is_none();
+        let is_writable = !context.storage.is_short() && context.log_write_error().is_none();
         if let Some(directory) = directory.clone().filter(|_| is_writable) {
             let resolutions = context.metric_history.export();
             let failure = pool.run(move || save_history(&directory, resolutions)).await.err();

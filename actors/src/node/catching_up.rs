@@ -1,7 +1,7 @@
 //! A node that starts catches up with the system group before it serves data.
 //!
-//! It begins with the state of its last checkpoint, which may lack users, revocations and keyspaces. A request that passed those old rules
-//! would be carried out as soon as its partition had a leader. So the node answers `unavailable` until it has caught up once.
+//! It starts from its last checkpoint, which may lack users, revocations and keyspaces. A request authorized under those stale rules would
+//! be executed as soon as its partition had a leader. So the node answers `unavailable` until it has caught up once.
 //!
 //! **Caveat:** status and metrics are needed most when there is no majority. They are served meanwhile, to the users in the node's own log.
 
@@ -10,18 +10,18 @@ use crate::replica::SystemMachine;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(10);
+/// The interval between checks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Sets [`NodeContext::caught_up`] once that is true.
 pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>) {
     while !has_caught_up(&context, &machine) {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
     if !context.cluster_version().is_served() {
         super::upgrade::finalize_if_outdated(&context).await;
         while !has_caught_up(&context, &machine) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
     super::upgrade::finalize_if_alone(&context).await;

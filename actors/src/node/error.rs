@@ -1,4 +1,4 @@
-//! Why a node does not start.
+//! Startup errors.
 
 use crate::context::Fatal;
 use std::io;
@@ -10,18 +10,18 @@ use trandb_runtime::peer::PeerError;
 use trandb_runtime::tls::TlsError;
 use trandb_runtime::wal::WalError;
 
-/// Why a node does not start.
+/// The reason why a node cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data directory is in use, foreign, of a newer format, or cannot be written.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The data directory is of another cluster than the seeds: one of the two settings is a slip.
+    /// The data directory belongs to a different cluster than the seeds, so one of the two settings is wrong.
     #[error("the data directory belongs to cluster {ours}, and the seed {seed} to another one")]
     OtherCluster {
-        /// Whose the directory is.
+        /// The directory's cluster.
         ours: ClusterId,
-        /// Which seed.
+        /// The seed in the other cluster.
         seed: String,
     },
     /// The cold tier's directory is not set, missing or unusable.
@@ -30,34 +30,34 @@ pub enum StartError {
     /// The write-ahead log is corrupt or cannot be read.
     #[error("write-ahead log: {0}")]
     Log(#[from] WalError),
-    /// The system gives no more threads.
+    /// The operating system cannot create another thread.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
-    /// The storage engine cannot be opened, or is not the one that is set.
+    /// The storage engine cannot be opened, or is not the configured one.
     #[error("storage engine: {0}")]
     Engine(#[from] HomeError),
-    /// A checkpoint ends before the log begins: what lies between them is on this node no more.
+    /// A checkpoint ends before the log begins, so this node has lost the entries in between.
     #[error("the storage engine lost a checkpoint of {partition}: {}, and the log begins after index {purged}",
         reaches_to(*.checkpoint))]
     CheckpointLost {
-        /// Whose.
+        /// The affected partition.
         partition: PartitionId,
-        /// The last log index of the one that is there, if any is.
+        /// The last log index of the remaining checkpoint, if there is one.
         checkpoint: Option<u64>,
-        /// The last log index that was purged, which is never done before a checkpoint beyond it is durable.
+        /// The last purged log index. Entries are purged only after a checkpoint beyond them is durable.
         purged: u64,
     },
     /// A checkpoint cannot be read.
     #[error("storage engine: {0}")]
     Checkpoint(io::Error),
-    /// A port is in use or an address is not ours.
+    /// A port is in use, or an address is not local.
     #[error("cannot listen on {addr} for {protocol} connections: {error}")]
     Bind {
-        /// Which listener.
+        /// The listener's protocol.
         protocol: &'static str,
-        /// Where.
+        /// The listen address.
         addr: String,
-        /// Why not.
+        /// The cause.
         error: io::Error,
     },
     /// The data directory is encrypted with another key, or not at all.
@@ -69,7 +69,7 @@ pub enum StartError {
     /// The issuer's keys cannot be read.
     #[error("{0}")]
     Issuer(String),
-    /// There are no certificates that can be used.
+    /// There are no usable certificates.
     #[error("tls.dir (--tls-dir): {0}")]
     Tls(#[from] TlsError),
     /// The peer links cannot start.

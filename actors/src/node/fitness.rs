@@ -1,4 +1,4 @@
-//! Judges this node's fitness, publishes the verdict, and gives leadership away while the node is unfit.
+//! Evaluates this node's fitness, publishes the verdict, and transfers leadership away while the node is unfit.
 
 use super::handover::step_aside;
 use crate::context::NodeContext;
@@ -14,7 +14,7 @@ use trandb_controller::{Fitness, Sample};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::wal::{Record, RecordKind};
 
-/// Between two samples.
+/// The interval between samples.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the node stops.
@@ -80,7 +80,7 @@ fn publish(context: &NodeContext, verdict: Option<Unfit>) {
     }
     context.tell_router(RouterMessage::Publish);
     for actor in context.local.load().values().filter_map(|replica| replica.actor()) {
-        // The successor of one that has died reads the verdict by itself.
+        // An actor that has died reads the verdict itself after its restart.
         let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));
     }
 }

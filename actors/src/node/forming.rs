@@ -1,4 +1,4 @@
-//! A fresh node's first minutes: it asks its seeds until it is a member of a cluster.
+//! Cluster formation: a new node queries its seeds until it has founded or joined a cluster.
 
 use super::StartError;
 use crate::context::NodeContext;
@@ -15,16 +15,16 @@ use trandb_runtime::datadir::Identity;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{Answer, Ask, HandshakeError, PeerError, PeerHub, Refusal, Token};
 
-/// How long after a round of questions the next one begins.
+/// The pause between rounds of queries.
 const ROUND: Duration = Duration::from_millis(100);
 
-/// The same after a round in which this node was not let in: only people can change that.
+/// The pause after this node was refused for lack of an invitation, which only an operator can fix.
 const UNINVITED_ROUND: Duration = Duration::from_secs(2);
 
-/// How often the log says why a node is still waiting.
-const COMPLAIN: Duration = Duration::from_secs(10);
+/// How often the node logs why it is still waiting.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What became of a fresh node.
+/// The outcome of cluster formation for a new node.
 #[derive(Debug)]
 pub(super) enum Formed {
     /// It founds a cluster, with these members.
@@ -34,7 +34,7 @@ pub(super) enum Formed {
         /// All founders.
         nodes: BTreeMap<NodeId, NodeInfo>,
     },
-    /// It was taken in.
+    /// It was admitted to an existing cluster.
     Member {
         /// Its id.
         me: NodeId,
@@ -45,36 +45,36 @@ pub(super) enum Formed {
     },
 }
 
-/// What a node says of itself that is no member yet.
+/// The identity and settings of a node that is not yet a member.
 pub(super) struct Newcomer {
-    /// Its data directory.
+    /// The ID of its data directory.
     pub(super) instance: InstanceId,
-    /// The cluster that it has to be taken in by, if it was in one before.
+    /// The cluster that it must rejoin, if it was a member before.
     pub(super) belongs_to: Option<ClusterId>,
-    /// The member's data directory that its own was before its data was put aside.
+    /// Its instance ID as a member, before its data was moved aside.
     pub(super) was: Option<InstanceId>,
     /// The token that it was started with.
     pub(super) token: Option<Token>,
     /// When it may found a cluster.
     pub(super) bootstrap: Bootstrap,
-    /// Where it is.
+    /// Its addresses.
     pub(super) addresses: NodeAddresses,
 }
 
-/// Why a node is no member yet.
-enum Waits {
-    /// Something may come up any time.
+/// Why a node is not yet a member.
+enum Delay {
+    /// The cause may go away at any time.
     Soon(String),
-    /// Somebody has to invite it.
+    /// An operator must invite the node.
     Uninvited(String),
 }
 
-/// Asks until there is a cluster, the one that the node belongs to if it does. Never gives up: seeds may be started hours
-/// later, and so may the node be invited.
+/// Queries the seeds until the node is in a cluster: its previous one, if it had one. It never gives up, because the seeds may start, or
+/// the invitation may come, hours later.
 pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], startup: &Startup) -> Formed {
     let Newcomer { instance, belongs_to, addresses, .. } = newcomer;
     let seeds = normalize(seeds);
-    let mut complained: Option<Instant> = None;
+    let mut logged_at: Option<Instant> = None;
     loop {
         let replies = join_all(seeds.iter().map(|seed| hub.ask(seed, Ask::Discover))).await;
         let answers: Vec<SeedState> = replies.iter().map(seed_state).collect();
@@ -103,29 +103,29 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
             },
             Decision::Wait(why) => {
                 let failures = replies.iter().filter_map(|reply| reply.as_ref().err()).map(explain);
-                Waits::Soon(std::iter::once(why).chain(failures).collect::<Vec<_>>().join("; "))
+                Delay::Soon(std::iter::once(why).chain(failures).collect::<Vec<_>>().join("; "))
             }
         };
         startup.set_reason(match &waits {
-            Waits::Soon(why) => format!("the node is waiting for a cluster: {why}"),
+            Delay::Soon(why) => format!("the node is waiting for a cluster: {why}"),
             // The advice names addresses and the data directory, and /readyz needs no sign-in.
-            Waits::Uninvited(_) => {
+            Delay::Uninvited(_) => {
                 "the node is waiting for an invitation: its log says how to invite it".to_owned()
             }
         });
-        let complains = complained.is_none_or(|at| at.elapsed() >= COMPLAIN);
-        if complains {
-            complained = Some(Instant::now());
+        let should_log = logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL);
+        if should_log {
+            logged_at = Some(Instant::now());
         }
         match waits {
-            Waits::Soon(why) => {
-                if complains {
+            Delay::Soon(why) => {
+                if should_log {
                     tracing::info!(why, "waiting for a cluster");
                 }
                 tokio::time::sleep(ROUND).await;
             }
-            Waits::Uninvited(why) => {
-                if complains {
+            Delay::Uninvited(why) => {
+                if should_log {
                     tracing::warn!("this node was not admitted, retrying: {why}");
                 }
                 tokio::time::sleep(UNINVITED_ROUND).await;
@@ -134,21 +134,20 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
     }
 }
 
-/// Looks whether the seeds are of this node's cluster. A directory that was mixed up would otherwise serve its
-/// old data under its new name. One seed of this cluster is enough: at the address of another one, which is down, there may be a
-/// stranger.
+/// Checks that the seeds belong to this node's cluster. A mixed-up directory would otherwise serve its old data under its new name. One
+/// seed of this cluster is enough, because an unrelated node may have taken the address of a seed that is down.
 ///
 /// # Errors
-/// [`StartError::OtherCluster`] when one says that it is not, and for some seconds none that it is. One that is silent says nothing.
+/// [`StartError::OtherCluster`] if a seed is in another cluster, and none confirms this one for some seconds. Silent seeds are ignored.
 pub(super) async fn check_seeds(
     hub: &PeerHub,
     seeds: &[String],
     instance: InstanceId,
     cluster: ClusterId,
 ) -> Result<(), StartError> {
-    /// How long others of the cluster, which may be starting, too, have to say that they are.
-    const VOUCH_MAX: Duration = Duration::from_secs(3);
-    let deadline = Instant::now() + VOUCH_MAX;
+    /// How long to wait for a confirmation from other members, which may also be starting.
+    const CONFIRM_MAX: Duration = Duration::from_secs(3);
+    let deadline = Instant::now() + CONFIRM_MAX;
     loop {
         let asked = seeds.iter().map(|seed| seen_at(hub, seed, instance));
         let seen = join_all(asked).await;
@@ -161,12 +160,12 @@ pub(super) async fn check_seeds(
     }
 }
 
-/// Who is at a seed's address.
+/// The kind of node found at a seed's address.
 #[derive(PartialEq)]
 enum Seen {
     SameCluster,
     OtherCluster,
-    /// Nobody, a node without a cluster, or this one itself.
+    /// No response, a node without a cluster, or this node itself.
     Nothing,
 }
 
@@ -180,7 +179,7 @@ async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
                 | HandshakeError::RefusedByPeer(Refusal::OtherCluster),
             ..
         })) => Seen::OtherCluster,
-        // Members of other clusters have refused.
+        // A member of another cluster would have refused the handshake.
         Ok(Ok(Answer::Discovered { instance, cluster, rejoins, .. }))
             if instance != me && cluster.or(rejoins).is_some() =>
         {
@@ -219,8 +218,8 @@ fn explain(error: &PeerError) -> String {
 /// Admission compares addresses as text, since applying an entry cannot resolve names. Under another spelling this node would be
 /// added beside the founder or lost member that it is meant to be, which would remain a voter. So it contacts the members'
 /// addresses to see whether one of them leads back to it. It reports its advertised address once it is a member.
-async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Result<Option<String>, Waits> {
-    let reply = hub.ask(seed, Ask::Discover).await.map_err(|error| Waits::Soon(error.to_string()))?;
+async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Result<Option<String>, Delay> {
+    let reply = hub.ask(seed, Ask::Discover).await.map_err(|error| Delay::Soon(error.to_string()))?;
     let Answer::Discovered { members, .. } = reply else { return Ok(None) };
     let listed: Vec<String> = members.into_values().map(|addresses| addresses.peer).collect();
     if listed.contains(&newcomer.addresses.peer) {
@@ -232,9 +231,9 @@ async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Resul
     Ok(listed.into_iter().zip(&replies).find(|(_, reply)| is_this_node(reply)).map(|(address, _)| address))
 }
 
-/// Asks to be taken in, led on from node to node until the leader of the system group answers.
-async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed, Waits> {
-    /// Nodes that may send us on before we begin anew: a leader may move while we look for it.
+/// Requests admission, following redirects until the system group's leader answers.
+async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed, Delay> {
+    /// The redirects to follow before starting over. The leader may move during the search.
     const HOPS_MAX: usize = 4;
     let mut addresses = newcomer.addresses.clone();
     if let Some(listed) = listed_address(hub, &seed, newcomer).await? {
@@ -250,7 +249,7 @@ async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed
             token: newcomer.token.clone(),
             was: newcomer.was,
         };
-        let why = match hub.ask(&at, ask).await.map_err(|error| Waits::Soon(error.to_string()))? {
+        let why = match hub.ask(&at, ask).await.map_err(|error| Delay::Soon(error.to_string()))? {
             Answer::Joined { node, cluster, members } => {
                 return Ok(Formed::Member { me: node, cluster, members });
             }
@@ -258,32 +257,32 @@ async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed
                 at = leader;
                 continue;
             }
-            Answer::Uninvited(why) => return Err(Waits::Uninvited(why)),
+            Answer::Uninvited(why) => return Err(Delay::Uninvited(why)),
             Answer::NotLeader { leader_addr: None } => format!("{at} knows no leader"),
             Answer::NotFormed => format!("{at} has no cluster yet"),
             Answer::Refused(why) => format!("{at} refuses: {why}"),
             Answer::Removed => format!("{at} says that this node was removed"),
             Answer::Discovered { .. } => format!("unexpected response from {at}"),
         };
-        return Err(Waits::Soon(why));
+        return Err(Delay::Soon(why));
     }
-    Err(Waits::Soon(format!("redirected {HOPS_MAX} times, last to {at}")))
+    Err(Delay::Soon(format!("redirected {HOPS_MAX} times, last to {at}")))
 }
 
-/// What a node answers while it starts; the running node takes over once there is one.
+/// Answers discovery and join requests: from the stored identity during startup, and from the running node afterwards.
 #[derive(Default)]
 pub(super) struct JoinHandler {
-    /// Not held: the node's hub holds the receptionist.
+    /// Weak, because the node's hub owns this handler.
     running: OnceLock<Weak<NodeContext>>,
 }
 
 impl JoinHandler {
-    /// The node runs.
+    /// Attaches the running node.
     pub(super) fn hand_over(&self, context: &Arc<NodeContext>) {
         self.running.get_or_init(|| Arc::downgrade(context));
     }
 
-    /// Answers a question.
+    /// Answers a discovery or join request.
     pub(super) async fn answer(&self, identity: Identity, seeds: Vec<String>, ask: Ask) -> Answer {
         let running = self.running.get().and_then(Weak::upgrade);
         match (ask, running) {
@@ -293,7 +292,7 @@ impl JoinHandler {
                     instance: identity.instance,
                     node: running.as_ref().map(|context| context.node),
                     cluster: system.as_ref().and_then(|system| system.cluster_id),
-                    // A member that still reads its log is no fresh node: who has lost a disk would found a second cluster with it.
+                    // A member still reading its log must not appear new, or a node with a lost disk would found a second cluster with it.
                     rejoins: match identity.rejoins {
                         None if is_planted(Planted::StartingIsFresh) => None,
                         rejoins => rejoins.or(identity.cluster),
@@ -324,7 +323,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_member_that_is_starting_still_is_no_fresh_node() {
+    async fn starting_member_does_not_appear_new() {
         let identity =
             |node, cluster, rejoins| Identity { node, cluster, rejoins, ..Identity::fresh(InstanceId(7)) };
         let seen =

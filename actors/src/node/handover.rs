@@ -1,4 +1,4 @@
-//! Giving leadership away: a node that stops, or that is unfit, is of no use as a leader.
+//! Transfers leadership away from a node that is stopping or unfit.
 
 use crate::context::NodeContext;
 use crate::mailboxes::{ControlCall, ControlMessage};
@@ -10,32 +10,32 @@ use tokio::time::Instant;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_controller::Handover;
 
-/// How long a stopping node may take; what is not handed over by then is elected away from it.
+/// The time limit for a stopping node. Groups that are not transferred by then elect a new leader.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);
 
-/// How long a group may take to answer whether it was handed over.
+/// The timeout of one leadership transfer.
 const TRANSFER_MAX: Duration = Duration::from_secs(5);
 
-/// How often it is looked at what is still led here, and who may lead it.
-const LOOK: Duration = Duration::from_millis(100);
+/// The interval between checks of the groups still led here and their possible successors.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long the others must have been fitter before an unfit leader steps aside. Disks often stall and recover together, and the verdicts
 /// of their nodes differ by a sample and a heartbeat.
 const FITTER_FOR: Duration = Duration::from_millis(600);
 
-/// Gives every group that this node leads to another replica that is up and may lead. Ends early when there is none.
+/// Transfers every group that this node leads to another replica that is up and may lead. Returns early if there is none.
 pub(super) async fn hand_over(context: &NodeContext) {
-    let _ = tokio::time::timeout(HAND_OVER_MAX, give_away(context, Scope::Led)).await;
+    let _ = tokio::time::timeout(HAND_OVER_MAX, transfer_groups(context, Scope::Led)).await;
 }
 
-/// The same for as long as this is awaited, with the groups that this node comes to lead.
+/// The same until the future is dropped, including groups that this node begins to lead later.
 pub(super) async fn keep_handing_over(context: &NodeContext) {
-    give_away(context, Scope::Continuously).await;
+    transfer_groups(context, Scope::Continuously).await;
 }
 
-/// Gives away the groups that have a fit majority without this node, for as long as this is awaited.
+/// Transfers the groups that have a fit majority without this node, until the future is dropped.
 pub(super) async fn step_aside(context: &NodeContext) {
-    give_away(context, Scope::WhileUnfit).await;
+    transfer_groups(context, Scope::WhileUnfit).await;
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -45,10 +45,10 @@ enum Scope {
     WhileUnfit,
 }
 
-async fn give_away(context: &NodeContext, scope: Scope) {
+async fn transfer_groups(context: &NodeContext, scope: Scope) {
     let begun = Instant::now();
     let mut handover = Handover::default();
-    let mut under_way = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     let mut outranked_since = BTreeMap::new();
     loop {
         let (mut led, mut fit) = (led(context), successors(context));
@@ -66,15 +66,15 @@ async fn give_away(context: &NodeContext, scope: Scope) {
             fit.retain(|&node| context.is_fit(&routes, node));
         }
         for (group, to) in handover.next(ms_since(begun), &led, &fit) {
-            under_way.push(transfer(context, group, to));
+            in_flight.push(transfer(context, group, to));
         }
         // The next leader may still need this node's vote.
-        if scope == Scope::Led && under_way.is_empty() && !handover.goes_on(&led, &fit) {
+        if scope == Scope::Led && in_flight.is_empty() && !handover.goes_on(&led, &fit) {
             return;
         }
         tokio::select! {
-            Some(group) = under_way.next() => handover.ended(ms_since(begun), group),
-            () = tokio::time::sleep(LOOK) => {}
+            Some(group) = in_flight.next() => handover.ended(ms_since(begun), group),
+            () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
     }
 }
@@ -83,15 +83,15 @@ fn ms_since(begun: Instant) -> u64 {
     begun.elapsed().as_millis() as u64
 }
 
-/// The groups that this node leads, with their voters. One whose log is full may not have heard from its own replica that it
-/// leads no more; its peers say so.
+/// The groups that this node leads, with their voters. If its log is full, the local replica may not have reported a loss of leadership,
+/// but the peers do.
 fn led(context: &NodeContext) -> BTreeMap<PartitionId, Vec<NodeId>> {
     let routes = context.routes.borrow().clone();
     let led = routes.leads.iter().filter(|(_, lead)| lead.leader == Some(context.node));
     led.map(|(&group, lead)| (group, lead.voters.clone())).collect()
 }
 
-/// The other nodes that are up, neither stopping nor without room on their disks.
+/// The other nodes that are up and not stopping.
 fn successors(context: &NodeContext) -> BTreeSet<NodeId> {
     let routes = context.routes.borrow().clone();
     let states = context.hub.states();
@@ -100,7 +100,7 @@ fn successors(context: &NodeContext) -> BTreeSet<NodeId> {
     up.filter(|node| *node != context.node && !routes.stopping.contains(node)).collect()
 }
 
-/// Answers which it was, once that has ended.
+/// Transfers a group's leadership, and returns the group when the attempt has ended.
 async fn transfer(context: &NodeContext, group: PartitionId, to: NodeId) -> PartitionId {
     let make = move |reply| ControlMessage::Control(ControlCall::Transfer { group, to }, reply);
     let why = match context.hub.call(context.node, "control", TRANSFER_MAX, 64, make).await {

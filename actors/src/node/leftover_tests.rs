@@ -1,4 +1,4 @@
-//! What a node that ended leaves behind in its process: nothing.
+//! Checks that a stopped node leaks nothing in its process.
 
 use super::StorageSource;
 use crate::database::RequestContext;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_runtime::disk::SimDisk;
 
-/// Tasks that were told to end may take a moment.
+/// Cancelled tasks may take a moment to end.
 const GONE_MAX: Duration = Duration::from_secs(20);
 
 async fn wait_gone<T: ?Sized>(what: &str, of: &Weak<T>) {
@@ -21,7 +21,7 @@ async fn wait_gone<T: ?Sized>(what: &str, of: &Weak<T>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_ended_leaves_nothing_behind() {
+async fn stopped_node_leaks_nothing() {
     let options = testing::options(&SimDisk::new(), |_| ());
     let StorageSource::Given { engine, .. } = &options.storage else { unreachable!() };
     let engine = Arc::downgrade(engine);

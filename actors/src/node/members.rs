@@ -1,4 +1,4 @@
-//! Membership as a running node takes part in it: letting others in, founding, and reporting itself.
+//! A running node's membership tasks: admitting other nodes, founding the cluster, and reporting its own addresses.
 
 use crate::context::Fatal;
 use crate::context::{NodeContext, propose, propose_anywhere};
@@ -18,13 +18,13 @@ use trandb_cluster::{ClusterId, InstanceId, NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{Answer, Ask, Token};
 
-/// How long the system group is given to take a command.
+/// How long the system group may take to apply a command.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// How long after a failed attempt the next one is made.
+/// The pause after a failed attempt.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Takes a node in, or says who can. What is refused costs the system group nothing.
+/// Admits a node, or redirects it to the leader. A refused request is never proposed to the system group.
 pub(super) async fn admit(
     context: &NodeContext,
     instance: InstanceId,
@@ -87,7 +87,7 @@ fn is_up(context: &NodeContext, node: NodeId) -> bool {
     node == context.node || context.hub.states().borrow().get(&node).is_some_and(|state| state.is_up())
 }
 
-/// What a person is told whose node is not let in. One whose data directory was a member's that is removed needs an empty one.
+/// The advice for the operator of a node that was not admitted. A removed member needs an empty data directory.
 fn how_to_invite(context: &NodeContext, system: &SystemState, instance: InstanceId, why: &str) -> String {
     let native = system.nodes.get(&context.node).map_or("", |info| &info.addresses.native);
     let invite = format!("trandb --addr {native} cluster invite");
@@ -106,7 +106,7 @@ fn how_to_invite(context: &NodeContext, system: &SystemState, instance: Instance
     }
 }
 
-/// Proposes the cluster's first command for as long as it has no name. Every founder does; the first wins.
+/// Proposes the cluster's first command until the cluster has an ID. Every founder does this, and the first one wins.
 pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, NodeInfo>) {
     let settings = &context.config.node;
     let random = || u128::from(context.random.next_u64());
@@ -146,32 +146,32 @@ pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, Nod
     }
 }
 
-/// Gives up once another node knows more of this one's log than there was when it started. Runs until then.
+/// Stops the node if a peer has seen more of its log than existed at startup. Runs until then.
 pub(super) async fn handle_rollback(context: Arc<NodeContext>) {
     let mut reverted = context.hub.reverted();
     if let Ok(why) = reverted.wait_for(Option::is_some).await
         && let Some(why) = &*why
     {
         tracing::error!(peer = %why.peer, known = why.known, has = why.has, "this node's log is shorter than a peer has seen it (data directory restored from an older copy?)");
-        context.give_up(Fatal::reverted(why));
+        context.fail_node(Fatal::reverted(why));
     }
 }
 
-/// Asks who the members are while another node's map is newer than this node's. It may lack the system group's leader among
-/// its peers, from which it would hear of newer ones. Runs until the node stops.
+/// Fetches the member list while another node's map is newer than this node's. This node's peers may not include the system group's leader,
+/// from which it would receive newer maps. Runs until the node stops.
 pub(super) async fn catch_up(context: Arc<NodeContext>) {
-    /// Between two looks. Who is behind at two of them is not just about to hear.
-    const LOOK: Duration = Duration::from_secs(1);
+    /// The interval between checks. A node that is behind at two consecutive checks is not merely waiting for an update in flight.
+    const CHECK_INTERVAL: Duration = Duration::from_secs(1);
     let heard = context.hub.heard();
     let mut behind = None;
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         let epoch = context.system().epoch;
         let states = context.hub.states().borrow().clone();
         let ahead = heard.borrow().iter().find_map(|(&node, gossip)| {
-            // What was heard stays when its node is down, which would not answer.
+            // Gossip remains after its node goes down, and that node would not answer.
             states.get(&node).filter(|state| state.is_up())?;
-            // One of another version says nothing here.
+            // Gossip from an incompatible version is ignored.
             let gossip: Gossip = wire::decode(gossip).ok()?;
             (gossip.epoch > epoch).then_some((node, gossip.epoch))
         });
@@ -246,43 +246,44 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
     }
 }
 
-/// Says at the listeners of others where this node is, for as long as they may look for it somewhere else. Runs until the node stops.
+/// Announces this node's address to its peers for as long as they may be using an outdated one. Runs until the node stops.
 ///
-/// Of two nodes the one with the smaller id dials. One that has moved cannot report it where nobody dials it, and one that was
-/// away while others moved dials them where they were: so who has moved says so to everybody, and who is not dialed to those
-/// that should. Whoever hears of it dials there ([`RouterMessage::Moved`]).
+/// Of two nodes, the one with the smaller ID dials. A node that has moved cannot report that while no peer dials it, and a node that was
+/// down while others moved dials their old addresses. So a node announces its address to all peers after a move, and otherwise to the peers
+/// that should have dialed it but have not. The receiver then dials that address ([`RouterMessage::Moved`]).
 pub(super) async fn announce(context: Arc<NodeContext>, addresses: NodeAddresses) {
-    /// Between two looks. What is wrong at both of them does not end by itself.
-    const LOOK: Duration = Duration::from_secs(1);
+    /// The interval between checks. A problem seen at two consecutive checks will not resolve itself.
+    const CHECK_INTERVAL: Duration = Duration::from_secs(1);
     let mut before = BTreeSet::new();
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         let system = context.system();
         let peers = context.hub.peers();
-        let mut doors = BTreeSet::new();
+        let mut targets = BTreeSet::new();
         if system.cluster_id.is_some() && !knows(&system, &context, &addresses) {
-            doors.extend(peers.values().cloned());
-            doors.extend(normalize(&context.config.node.seeds));
-            doors.remove(&addresses.peer);
+            targets.extend(peers.values().cloned());
+            targets.extend(normalize(&context.config.node.seeds));
+            targets.remove(&addresses.peer);
         } else {
             let states = context.hub.states().borrow().clone();
             let down = |node: &NodeId| states.get(node).is_none_or(|state| !state.is_up());
-            // A node that was removed is refused by all others, and hears of it only here.
+            // All other nodes refuse a removed node, so this is its only way to learn of the removal.
             let leader = context.leader(PartitionId::SYSTEM);
             let is_led = leader.is_some_and(|leader| leader == context.node || !down(&leader));
             let silent = peers.iter().filter(|(node, _)| (**node < context.node || !is_led) && down(node));
-            doors.extend(silent.map(|(_, at)| at.clone()));
+            targets.extend(silent.map(|(_, at)| at.clone()));
         }
-        let still: Vec<&String> = doors.iter().filter(|door| before.contains(*door)).collect();
+        let still: Vec<&String> = targets.iter().filter(|door| before.contains(*door)).collect();
         if !is_planted(Planted::MovedUnsaid) {
-            futures_util::future::join_all(still.iter().map(|door| say(&context, door, &addresses))).await;
+            futures_util::future::join_all(still.iter().map(|door| announce_to(&context, door, &addresses)))
+                .await;
         }
-        before = doors;
+        before = targets;
     }
 }
 
-/// Says at a listener where this node is.
-async fn say(context: &NodeContext, door: &str, addresses: &NodeAddresses) {
+/// Sends this node's addresses to one peer listener.
+async fn announce_to(context: &NodeContext, door: &str, addresses: &NodeAddresses) {
     let ask = Ask::Join {
         instance: context.instance,
         node: context.node,
@@ -293,7 +294,7 @@ async fn say(context: &NodeContext, door: &str, addresses: &NodeAddresses) {
     match context.hub.ask(door, ask).await {
         Ok(Answer::Removed) => {
             tracing::error!(door, "this node was removed from the cluster");
-            context.give_up(Fatal::removed(context.node));
+            context.fail_node(Fatal::removed(context.node));
         }
         Ok(answer) => tracing::debug!(door, ?answer, "it was said where this node is"),
         Err(error) => tracing::debug!(door, %error, "it was not said where this node is"),

@@ -2,11 +2,11 @@ use super::*;
 use crate::testing;
 use trandb_runtime::disk::SimDisk;
 
-/// How many times a node says the same; what else the log takes meanwhile is far less.
+/// How often the node repeats its join request. Far fewer unrelated entries are logged meanwhile.
 const TIMES: u64 = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_says_nothing_new_costs_no_entry() {
+async fn unchanged_join_request_writes_no_log_entry() {
     let node = testing::start(testing::options(&SimDisk::new(), |_| ()))
         .await
         .unwrap_or_else(|error| panic!("{error}"));
@@ -26,7 +26,7 @@ async fn a_member_that_says_nothing_new_costs_no_entry() {
     let elsewhere = NodeAddresses { http: "elsewhere:1".into(), ..addresses.clone() };
     let answer = admit(context, instance, context.node, elsewhere.clone(), Shown::default()).await;
     assert!(matches!(answer, Answer::Joined { .. }), "{answer:?}");
-    // It is not, and says so itself.
+    // The address is wrong, and the node corrects it itself.
     let mut system = context.system.subscribe();
     system.wait_for(|system| system.nodes[&context.node].addresses == addresses).await.expect("goes on");
     assert!(context.system().epoch > before.epoch);

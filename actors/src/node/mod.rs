@@ -1,15 +1,15 @@
-//! A node, from its data directory to its open listeners and back.
+//! A node's lifecycle: from opening its data directory to serving, and its shutdown.
 //!
 //! ```text
-//! lock the directory ─▶ recover the log ─▶ bind all listeners ─▶ who am I? ─▶ actors ─▶ serve
-//!                                                             │ known: go on
+//! lock the directory ─▶ recover the log ─▶ bind all listeners ─▶ identify ─▶ actors ─▶ serve
+//!                                                             │ known member: continue
 //!                                                             │ no seeds: found a cluster of one
-//!                                                             └ seeds: ask them, found or join
+//!                                                             └ seeds: query them, found or join
 //! ```
 //!
-//! The steps are [`open`], [`OpenedNode::start`] and [`RunningNode::set_serving`]; the caller runs the protocols on the [`Listeners`].
-//! Every resource is taken before anything is promised: a port or
-//! directory in use is refused with its own exit code, and nothing is left behind.
+//! The steps are [`open`], [`OpenedNode::start`] and [`RunningNode::set_serving`]; the caller runs the protocols on the [`Listeners`]. All
+//! resources are acquired before the node commits to anything: a port or directory in use fails with its own exit code, and nothing is left
+//! behind.
 
 mod catching_up;
 mod error;
@@ -72,7 +72,7 @@ use trandb_runtime::peer::{PeerHub, PeerOptions};
 use trandb_runtime::strangers::Places;
 use trandb_runtime::tls::Nets;
 
-/// Where a node's listeners are.
+/// The addresses of a node's listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Addresses {
     /// Native protocol.
@@ -81,14 +81,14 @@ pub struct Addresses {
     pub peer: String,
     /// HTTP.
     pub http: String,
-    /// SQL over the PostgreSQL protocol, if it is spoken.
+    /// The PostgreSQL protocol, if it is on.
     pub postgres: Option<String>,
     /// gRPC, if it is on.
     pub grpc: Option<String>,
 }
 
 impl Addresses {
-    /// As strangers are told.
+    /// The addresses as reported to unknown clients on the peer port.
     pub fn places(&self, config: &Config) -> Places {
         Places {
             native: self.native.clone(),
@@ -99,7 +99,7 @@ impl Addresses {
         }
     }
 
-    /// As the system group keeps them.
+    /// The addresses as stored in the system group.
     fn as_member(&self, group: &str) -> NodeAddresses {
         NodeAddresses {
             peer: self.peer.clone(),
@@ -142,13 +142,13 @@ pub struct RunningNode {
     failed: watch::Receiver<Option<Fatal>>,
     listeners: Vec<JoinHandle<()>>,
     closing: CancellationToken,
-    // Held for its lock; the last thing to go.
+    // Held for its directory lock, and dropped last.
     storage: Storage,
 }
 
 /// Locks the data directory, recovers the log and binds all ports.
 ///
-/// Boxed, or each program that starts a node would compile the whole of it again: the code of an `async fn` is made where it is awaited.
+/// The future is boxed because an `async fn` is compiled where it is awaited, so each program that starts a node would compile it again.
 ///
 /// # Errors
 /// See [`StartError`]; nothing of the node is left running.
@@ -187,7 +187,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
         http: reachable(&config.node.advertise, &*http)?,
     };
 
-    let owed_lease = Duration::from_millis(storage.promise(config.raft.election_max_ms)?);
+    let owed_lease = Duration::from_millis(storage.record_lease(config.raft.election_max_ms)?);
     let identity = *storage.identity();
     let seeds = normalize(&config.node.seeds);
     let join_handler = Arc::new(JoinHandler::default());
@@ -264,7 +264,7 @@ impl OpenedNode {
         Box::pin(async move {
             let Self { beginning, mut parts } = self;
             let (status, is_new) = (beginning.status.clone(), beginning.storage.identity().cluster.is_none());
-            match beginning.go_on(&mut parts, sql).await {
+            match beginning.start_actors(&mut parts, sql).await {
                 Ok(Serving { context, database, addresses, failed, cluster, storage }) => Ok(RunningNode {
                     context,
                     database,
@@ -318,7 +318,7 @@ impl RunningNode {
         let Self { context, addresses, cluster, .. } = &*self;
         starting::log_serving(context.node, *cluster, addresses);
 
-        // Once for a cluster: to its first node, when its directory is new.
+        // Logged once per cluster: by its first node, when its directory is new.
         let is_open = context.config.tls.is_on() && !context.config.auth.declares_admin();
         if self.is_new && context.node == NodeId(1) && is_open {
             tracing::info!(
@@ -330,7 +330,7 @@ impl RunningNode {
         }
     }
 
-    /// Where its listeners are.
+    /// The addresses of its listeners.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
@@ -340,12 +340,12 @@ impl RunningNode {
         self.context.node
     }
 
-    /// The database, for whoever lives in this process.
+    /// The database, for callers in this process.
     pub fn database(&self) -> &Database {
         &self.database
     }
 
-    /// Waits until the node has failed and can go on no more, and says why.
+    /// Waits until the node has failed, and returns the reason.
     #[inline(never)]
     pub fn failed(&self) -> BoxFuture<'static, Fatal> {
         let mut failed = self.failed.clone();
@@ -357,7 +357,7 @@ impl RunningNode {
         })
     }
 
-    /// Stops in order: not ready, leadership handed over, requests in flight answered, everything synced.
+    /// Shuts down gracefully: reports not ready, transfers leadership, answers the requests in flight, and syncs everything.
     #[inline(never)]
     pub fn shutdown(self) -> BoxFuture<'static, ()> {
         Box::pin(self.stop())
@@ -379,7 +379,7 @@ impl RunningNode {
         }
         self.parts.end().await;
         if self.context.started.elapsed() > self.context.owed_lease
-            && let Err(error) = self.storage.promise_no_longer(self.context.config.raft.election_max_ms)
+            && let Err(error) = self.storage.shorten_recorded_lease(self.context.config.raft.election_max_ms)
         {
             tracing::warn!(%error, "cannot record the lease duration; the next start will wait for leases that have already expired");
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use trandb_cluster::PartitionId;
 use trandb_cluster::health::{Stalls, names};
 
-/// Between two samples.
+/// The interval between samples.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until the node stops.

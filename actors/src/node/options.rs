@@ -23,16 +23,15 @@ pub struct NodeOptions {
     pub clock: Arc<dyn Clock>,
     /// Random numbers.
     pub random: Random,
-    /// What the process uses of its memory. Of several nodes in one process none can know its own share: they take one
-    /// that knows nothing.
+    /// Measures the process's memory use. Nodes that share a process cannot know their own share, so they use a meter without readings.
     pub meter: Arc<dyn Meter>,
-    /// The memory that there is for the process; none if that is not known.
+    /// The memory available to the process, if known.
     pub memory_bytes: Option<u64>,
-    /// Where data lies.
+    /// Where the data is stored.
     pub storage: StorageSource,
-    /// Hears how far checkpoints are copied to another storage engine, if that is needed.
+    /// Receives the progress of converting checkpoints to another storage engine, if that is needed.
     pub conversion: Told,
-    /// Where ractor_cluster parks a listener that nothing connects to; port 0 takes any.
+    /// The address of the unused listener that ractor_cluster requires; port 0 picks any.
     pub park: SocketAddr,
     /// The host name, version and metrics that the HTTP listener reports.
     pub process: ProcessInfo,
@@ -40,38 +39,38 @@ pub struct NodeOptions {
     pub status: Arc<NodeStatus>,
 }
 
-/// Where data lies.
+/// Where a node's data is stored.
 pub enum StorageSource {
     /// In the configured directory, or in this process's memory for an ephemeral node.
     Configured,
     /// On a given disk and engine.
     Given {
-        /// The disk; the log lies in `wal` on it.
+        /// The disk. The log is in its directory `wal`.
         disk: Arc<dyn Disk>,
         /// Checkpoints.
         engine: Arc<dyn Engine>,
         /// Kept across restarts of the simulated node, as the identity file is.
         identity: Arc<std::sync::Mutex<trandb_runtime::datadir::Identity>>,
-        /// Who works disk and engine.
+        /// How disk and engine I/O is executed.
         work: DiskWork,
     },
 }
 
-/// Who waits for a disk.
+/// How disk I/O is executed.
 #[derive(Clone)]
 pub enum DiskWork {
-    /// Threads of their own, as in real nodes.
+    /// On dedicated threads, as in real nodes.
     Threads,
-    /// Whoever calls, for whom it takes no time: the simulation has no threads.
+    /// Inline on the caller, and instantly: the simulation has no threads.
     Callers,
-    /// The same, but that each batch of the log takes as long as this says.
+    /// Inline as well, but each log batch takes the time that this function returns.
     Slow(Arc<dyn Fn() -> Duration + Send + Sync>),
 }
 
 /// The host name, version and metrics that the HTTP listener reports.
 #[derive(Clone)]
 pub struct ProcessInfo {
-    /// The machine's name, under which the node may be asked for over HTTP; empty if that is not known.
+    /// The machine's host name, which HTTP requests may use; empty if unknown.
     pub machine: String,
     /// Renders `/metrics`.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
@@ -93,7 +92,7 @@ impl ProcessInfo {
 }
 
 impl NodeOptions {
-    /// A node in the real world.
+    /// The options for a node with the real network, clock and disk.
     pub fn real(config: Config, process: ProcessInfo) -> Self {
         Self {
             config,

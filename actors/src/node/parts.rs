@@ -1,4 +1,4 @@
-//! What of a node runs by itself, and so has to be ended, however far its start has come.
+//! The components of a node that run on their own, and so must be stopped however far the startup has progressed.
 
 use super::root;
 use crate::mailboxes::RootMessage;
@@ -14,18 +14,18 @@ pub(super) struct Parts {
     pub(super) hub: PeerHub,
     pub(super) engine: Worker,
     runs: Arc<RunStore>,
-    /// Ended by the root, once there is one.
+    /// Stopped by the root supervisor, once there is one.
     pub(super) wal: Option<ActorRef<WalMessage>>,
     pub(super) root: Option<ActorRef<RootMessage>>,
 }
 
 impl Parts {
-    /// A node begins with these.
+    /// The components that exist from the start.
     pub(super) fn new(hub: PeerHub, engine: Worker, runs: Arc<RunStore>) -> Self {
         Self { hub, engine, runs, wal: None, root: None }
     }
 
-    /// Ends them, the log after those that write to it.
+    /// Stops all components, the log after its writers.
     pub(super) async fn end(self) {
         if let Some(root) = self.root {
             root::stop(root).await;
@@ -33,7 +33,7 @@ impl Parts {
             root::stop_wal(wal).await;
         }
         self.hub.shutdown().await;
-        // Whoever still holds the context must not keep the engine's files from the next to open them.
+        // A remaining reference to the context must not keep the engine's files from being reopened.
         self.runs.stop().await;
         self.engine.stop().await;
     }

@@ -1,4 +1,4 @@
-//! A node alone on a disk that becomes read-only, and is writable again.
+//! Tests of a single node whose disk becomes read-only, and then writable again.
 
 use super::room_tests::{eventually, execute, is_there, put, reasons};
 use super::{DiskWork, NodeOptions, StorageSource};
@@ -9,8 +9,8 @@ use trandb_cluster::ErrorCode;
 use trandb_runtime::disk::SimDisk;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
-    // Before a write; and between a write and its sync, of which nobody knows what it has left on the disk.
+async fn read_only_disk_rejects_only_writes_and_reports_why() {
+    // The disk fails before a write, or between a write and its sync, which leaves its contents unknown.
     for (calls, is_lost) in [(0, false), (1, true)] {
         let disk = SimDisk::new();
         let options = testing::options(&disk, |_| ());
@@ -28,7 +28,7 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
 
         disk.read_only_after(calls);
         let meeting = execute(&node, write("meeting", 100), Duration::from_millis(1500)).await.unwrap_err();
-        // If a background write meets the read-only disk first, this one is refused.
+        // If a background write hits the read-only disk first, this one is refused.
         let is_refused = meeting.code == ErrorCode::Unavailable;
         assert!(is_refused || meeting.code == ErrorCode::Unknown, "{meeting}");
         eventually("the node says why", || reasons(&node).contains("the disk is read-only")).await;
@@ -42,7 +42,7 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
 
         disk.make_writable();
         let node = if is_lost {
-            // The process does so by itself.
+            // A real process restarts the node by itself.
             let why = node.failed().await;
             assert!(why.rebuild && why.exit_code == 74, "{why:?}");
             node.shutdown().await;

@@ -20,13 +20,13 @@ use trandb_cluster::placement::{Members, Presence, shape_partition, shape_system
 use trandb_cluster::system::SystemState;
 use trandb_cluster::{NodeId, PartitionId};
 
-/// Between two checks.
+/// The interval between checks.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a replica may take to apply what its leader has. One that needs longer is compared again, since the leader has moved on.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
-/// Leaders that are asked at once.
+/// The number of leaders that are queried concurrently.
 const QUESTIONS_MAX: usize = 32;
 
 /// Publishes the groups whose replicas are behind, until there are none.

@@ -1,13 +1,12 @@
-//! Going on from one survivor of a cluster that has lost its majority for good.
+//! Recovers a cluster that has permanently lost its majority from one surviving node.
 //!
-//! Everything happens in one batch of the log, while the node does not run: in each group with a replica here this node becomes
-//! the only member ([`trandb_runtime::raft::survive`]), and the system group gets a command that gives the cluster another id and
-//! removes the other members. So a crash leaves all of it or nothing. What comes back of the old cluster is refused, since it
-//! belongs to another one.
+//! The recovery is one log batch, written while the node is stopped, so it is atomic across crashes. This node becomes the only member of
+//! each group with a replica here ([`trandb_runtime::raft::survive`]), and the system group gets a command that assigns a new cluster ID
+//! and removes the other members. Old members that return are refused, because they belong to another cluster.
 //!
 //! # Caveats
 //!
-//! Nobody can know from here that the others are lost. Those that can be reached are noticed, no more.
+//! This node cannot verify that the others are lost. It only detects those that are reachable.
 
 use super::storage::Storage;
 use super::{NodeOptions, StartError};
@@ -21,7 +20,7 @@ use trandb_cluster::{ClusterId, PartitionId, wire};
 use trandb_runtime::raft::{last_entry, survive};
 use trandb_runtime::wal::RecoveredGroup;
 
-/// How long a member may take to say that it is there.
+/// The timeout for connecting to another member.
 const REACH_MAX: Duration = Duration::from_secs(2);
 
 /// A stopped node's data, to be recovered from.
@@ -34,13 +33,13 @@ pub struct Recovery {
     options: NodeOptions,
 }
 
-/// Why there is no recovery.
+/// The reason why a recovery fails.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// The data cannot be opened.
     #[error(transparent)]
     Data(#[from] StartError),
-    /// It is no member's.
+    /// The data directory does not belong to a cluster member.
     #[error("the data directory belongs to no member of a cluster: there is nothing to recover from")]
     NoMember,
     /// The system group's log is not here.
@@ -67,7 +66,7 @@ impl RecoveryError {
 }
 
 impl Recovery {
-    /// Opens a node's data and looks at what is there. Changes nothing but what each start does.
+    /// Opens and inspects a node's data. It changes no more than a normal startup does.
     ///
     /// # Errors
     /// See [`RecoveryError`].
@@ -85,7 +84,7 @@ impl Recovery {
         let node = storage.identity().node.filter(|_| storage.identity().cluster.is_some());
         let node = node.ok_or(RecoveryError::NoMember)?;
         let expected = storage.expected_system().await?.ok_or(RecoveryError::NoSystem)?.state;
-        // The log is right: the identity follows it when the node starts.
+        // The log is authoritative: the identity is updated from it when the node starts.
         let cluster = expected.cluster_id.ok_or(RecoveryError::NoSystem)?;
         let recovered = storage.take_recovered();
         let mut groups = BTreeMap::new();
@@ -101,12 +100,12 @@ impl Recovery {
         Ok(Self { storage, survivor, groups: recovered, invalidations, options })
     }
 
-    /// What is there.
+    /// The surviving node and its replicas.
     pub fn survivor(&self) -> &Survivor {
         &self.survivor
     }
 
-    /// Makes this node the only member of a new cluster; answers the cluster's id.
+    /// Makes this node the only member of a new cluster, and returns that cluster's ID.
     ///
     /// # Errors
     /// See [`RecoveryError`]; nothing was changed then.

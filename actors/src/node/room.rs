@@ -1,16 +1,14 @@
-//! What a node does while its disk is full or read-only, and when it takes writes again.
+//! A node's behavior while its disk is full or read-only, and when it becomes writable again.
 //!
-//! The log waits by itself ([`trandb_runtime::wal`]) and loses nothing. Meanwhile the node acknowledges nothing, refuses
-//! writes with the reason, is [unfit](super::fitness) to lead, and answers reads. A storage engine that
-//! met such a disk is good for nothing until it is opened anew, which takes a new start of the node: so that is
-//! asked for once the disk takes writes. Until then the log is kept.
+//! The log blocks by itself ([`trandb_runtime::wal`]) and loses nothing. Meanwhile the node acknowledges nothing, refuses writes with the
+//! reason, is [unfit](super::fitness) to lead, and serves reads. A storage engine that has hit such a disk is unusable until it is
+//! reopened, so the node requests a restart once the disk is writable. Until then the log is retained.
 //!
 //! # Caveats
 //!
-//! - A snapshot read waits for the writes that were under way when the log began to wait, and so does not come back before the
-//!   disk takes writes.
-//! - That a disk has become read-only is noticed when something is to be written.
-//! - A file system that made itself read-only after an error may stay so until it is unmounted, for which the node has to be stopped.
+//! - A snapshot read waits for the writes that were in flight when the log blocked, so it does not return until the disk is writable.
+//! - A read-only disk is detected only at the next write.
+//! - A file system that became read-only after an error may stay so until it is unmounted, which requires stopping the node.
 
 use crate::context::Fatal;
 use crate::context::NodeContext;
@@ -23,11 +21,10 @@ use trandb_runtime::datadir::is_read_only;
 use trandb_runtime::disk::has_room;
 use trandb_runtime::engine::EngineError;
 
-/// How often the storage engine is looked at: often enough for a log that grows meanwhile.
+/// The interval between checks of the storage engine. It is short enough, given that the log grows meanwhile.
 const ENGINE_TICK: Duration = Duration::from_secs(10);
 
-/// What an engine should find when it is opened again, in bytes: some checkpoints of small partitions. It only keeps a
-/// node from being started again to no use.
+/// The free space in bytes needed to reopen an engine: enough for some checkpoints of small partitions. It only prevents futile restarts.
 pub const ENGINE_ROOM: u64 = 64 << 20;
 
 /// Runs until the node stops.
@@ -37,7 +34,7 @@ pub(super) async fn watch_log(context: Arc<NodeContext>) {
         context.tell_router(RouterMessage::Publish);
         let local: Vec<PartitionId> = context.local.load().keys().copied().collect();
         for actor in local.into_iter().filter_map(|id| context.partition(id)) {
-            // One that died meanwhile has dropped whoever waited.
+            // An actor that has died has already dropped its waiting callers.
             let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));
         }
         if full.wait_for(Option::is_none).await.is_err() {
@@ -47,18 +44,18 @@ pub(super) async fn watch_log(context: Arc<NodeContext>) {
     }
 }
 
-/// Runs until the node stops, or has to.
+/// Restarts the node once a failed engine can be reopened. Runs until the node stops or must restart.
 pub(super) async fn watch_engine(context: Arc<NodeContext>, directory: PathBuf) {
     loop {
         tokio::time::sleep(ENGINE_TICK).await;
         let directory = directory.clone();
-        let look = move |engine: &dyn trandb_runtime::engine::Engine| -> Result<bool, EngineError> {
+        let check = move |engine: &dyn trandb_runtime::engine::Engine| -> Result<bool, EngineError> {
             Ok(engine.has_failed() && has_room(&directory, ENGINE_ROOM) && !is_read_only(&directory))
         };
-        // An engine whose thread has gone has gone with the node.
-        if context.engine.run(look).await.is_ok_and(|mend| mend) {
+        // The engine's thread ends only when the node stops.
+        if context.engine.run(check).await.is_ok_and(|can_reopen| can_reopen) {
             tracing::error!("the storage engine has failed; the node must restart and recover from disk");
-            context.give_up(Fatal::engine());
+            context.fail_node(Fatal::engine());
             return;
         }
     }

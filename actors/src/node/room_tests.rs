@@ -1,4 +1,4 @@
-//! A node alone on a disk that fills up, or that fails to sync.
+//! Tests of a single node whose disk fills up or fails to sync.
 
 use super::{DiskWork, NodeOptions, RunningNode, StartError, StorageSource};
 use crate::database::RequestContext;
@@ -16,7 +16,7 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Time
 use trandb_runtime::disk::{Full, SimDisk};
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine};
 
-/// On threads, as in production: they wait for room.
+/// Uses I/O threads, as in production: they wait for free space.
 fn options(disk: &SimDisk) -> NodeOptions {
     let mut options = testing::options(disk, |_| ());
     if let StorageSource::Given { work, .. } = &mut options.storage {
@@ -53,16 +53,16 @@ pub(super) fn reasons(node: &RunningNode) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
+async fn full_disk_rejects_only_writes_and_reports_why() {
     let disk = SimDisk::new();
     let node = testing::start(options(&disk)).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     put(&node, "before").await.unwrap();
 
     disk.fill(Some(Full::ToChange));
-    // Nobody knows of it before something is to be written. That is never answered as done or as failed.
+    // A full disk is detected only by a write. That write is never reported as succeeded or failed.
     let meeting = execute(&node, write("meeting", 100), Duration::from_millis(1500)).await.unwrap_err();
-    // A record of the node itself may have met the full disk first.
+    // One of the node's own records may have hit the full disk first.
     let was_refused = meeting.code == ErrorCode::Unavailable && meeting.message.contains("the disk is full");
     assert!(was_refused || meeting.code == ErrorCode::Unknown, "{meeting}");
     eventually("the node says that it is full", || reasons(&node).contains("the disk is full")).await;
@@ -77,13 +77,13 @@ async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
     eventually("the node is ready again", || node.database().health().ready).await;
     put(&node, "after").await.unwrap();
     assert!(!is_there(&node, "while full").await);
-    // What waited for room was written when there was some.
+    // A write that waited for free space has been applied since.
     assert_eq!(is_there(&node, "meeting").await, !was_refused);
     node.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_sync_ends_the_node_which_is_to_be_rebuilt_from_its_disk() {
+async fn failed_sync_restarts_the_node_from_disk() {
     let disk = SimDisk::new();
     let options = options(&disk);
     let StorageSource::Given { disk: given_disk, engine, identity, .. } = &options.storage else {
@@ -115,13 +115,13 @@ async fn a_failed_sync_ends_the_node_which_is_to_be_rebuilt_from_its_disk() {
     node.shutdown().await;
 }
 
-/// An engine that reads nothing while its disk is full, but for the system group.
-struct Tight {
+/// An engine that can read only the system group while its disk is full.
+struct FullDiskEngine {
     engine: MemoryEngine,
     full: AtomicBool,
 }
 
-impl Engine for Tight {
+impl Engine for FullDiskEngine {
     fn partitions(&self) -> Result<Vec<PartitionId>, EngineError> {
         self.engine.partitions()
     }
@@ -164,9 +164,9 @@ impl Engine for Tight {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_engine_without_room_while_partitions_load_is_to_be_opened_anew() {
+async fn full_disk_during_partition_load_requests_a_restart() {
     let disk = SimDisk::new();
-    let engine = Arc::new(Tight { engine: MemoryEngine::new(), full: AtomicBool::new(false) });
+    let engine = Arc::new(FullDiskEngine { engine: MemoryEngine::new(), full: AtomicBool::new(false) });
     let StorageSource::Given { disk: given_disk, identity, .. } = options(&disk).storage else {
         unreachable!()
     };
@@ -197,7 +197,7 @@ async fn an_engine_without_room_while_partitions_load_is_to_be_opened_anew() {
     };
     assert!(why.rebuild && why.exit_code == 74, "{why:?}");
     assert!(why.message.contains("could not read a partition"), "{why:?}");
-    // Nothing of it holds the engine or goes on writing to the log.
+    // The failed node neither holds the engine nor keeps writing to the log.
     assert_eq!(Arc::strong_count(&engine), 1);
 
     engine.full.store(false, Ordering::Relaxed);

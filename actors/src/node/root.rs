@@ -1,5 +1,5 @@
-//! The root supervisor. It starts the node's actors and background tasks, starts again what dies and can be replaced, and fails the
-//! node when something dies that cannot, or dies too often.
+//! The root supervisor. It starts the node's actors and background tasks, and restarts those that die. It fails the node if one cannot be
+//! restarted or dies too often.
 
 use super::StartError;
 use super::kill::kill_actors;
@@ -37,11 +37,11 @@ pub(super) struct RootArguments {
     pub(super) system: Arc<SystemMachine>,
     pub(super) founders: Option<Vec<NodeId>>,
     pub(super) recovered: BTreeMap<PartitionId, RecoveredGroup>,
-    /// Why the write-ahead log takes no more writes, once that is so.
+    /// Set when the write-ahead log has failed.
     pub(super) log_failed: watch::Receiver<Option<WalError>>,
 }
 
-/// The children that can be replaced without anyone noticing but in time.
+/// The children that can be restarted with no effect other than a delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Child {
     Router,
@@ -86,7 +86,7 @@ struct Root {
     log_failed: watch::Receiver<Option<WalError>>,
 }
 
-/// Starts the write-ahead log's actor, before all others: they hold its listener.
+/// Starts the write-ahead log's actor before all others, because they write through its sink.
 pub(super) async fn start_wal(writer: Writer) -> Result<(ActorRef<WalMessage>, WalSink), StartError> {
     let log = Log::new(writer);
     let (actor, _task) = Actor::spawn(None, WalActor, log.clone()).await.map_err(|error| {
@@ -109,9 +109,9 @@ pub(super) async fn stop(root: ActorRef<RootMessage>) {
     }
 }
 
-/// Stops the log's actor where there is no root that would.
+/// Stops the log's actor if there is no root supervisor to do so.
 pub(super) async fn stop_wal(wal: ActorRef<WalMessage>) {
-    // One that a failed root has ended is ended.
+    // A root supervisor that failed may have stopped it already.
     wal.stop_and_wait(None, Some(STOP_MAX)).await.ok();
 }
 
@@ -215,9 +215,9 @@ impl Actor for RootActor {
         };
         if let Err(why) = result {
             tracing::error!(why, "fatal error, the node is stopping");
-            // Actors die of a log that has failed, and may do so before anybody else has noticed.
+            // A failed log makes actors die, possibly before the log's failure has been reported.
             let fatal = root.log_failed.borrow().as_ref().map_or_else(|| Fatal::actor(why), Fatal::log);
-            root.context.give_up(fatal);
+            root.context.fail_node(fatal);
         }
         Ok(())
     }
@@ -226,7 +226,7 @@ impl Actor for RootActor {
         for (_, cell) in root.tasks.iter().skip(1) {
             cell.kill();
         }
-        // In this order: whoever writes ends before the log does.
+        // The order matters: all writers stop before the log.
         for child in [
             Child::SqlJobs,
             Child::Jobs,
@@ -333,21 +333,21 @@ impl Root {
     }
 }
 
-/// A node without a log can promise nothing any more. Said at once: that its groups die of it would hide why.
+/// Fails the node as soon as its log fails. Otherwise the resulting deaths of its groups would hide the cause.
 async fn watch_log(mut log: watch::Receiver<Option<WalError>>, context: Arc<NodeContext>) {
     if let Ok(error) = log.wait_for(Option::is_some).await {
         let error = error.as_ref().expect("waited for");
         tracing::error!(%error, "fatal error: the write-ahead log has failed");
-        context.give_up(Fatal::log(error));
+        context.fail_node(Fatal::log(error));
     }
 }
 
-/// Tells the router of changes of the system group's state.
+/// Notifies the router of changes to the system group's state.
 async fn watch_map(context: Arc<NodeContext>) {
     let mut system = context.system.subscribe();
     loop {
-        // The first time, too: the log may have been replayed after the router looked and before this began. A
-        // restarted node that heard of no change would know no peers, and so never hear of any.
+        // Also on the first iteration: the log may have been replayed between the router's start and this task's. A restarted node that
+        // missed that change would know no peers, and so would never receive another.
         system.borrow_and_update();
         context.tell_router(RouterMessage::MapChanged);
         if system.changed().await.is_err() {
@@ -356,7 +356,7 @@ async fn watch_map(context: Arc<NodeContext>) {
     }
 }
 
-/// Tells the router what peers say with their heartbeats.
+/// Forwards the gossip in the peers' heartbeats to the router.
 async fn watch_gossip(context: Arc<NodeContext>) {
     let mut heard = context.hub.heard();
     loop {
@@ -373,7 +373,7 @@ async fn watch_gossip(context: Arc<NodeContext>) {
     }
 }
 
-/// Tells the replicas of peers that were up and are not any more, or are again.
+/// Notifies the replicas when peers go down or come up.
 async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessage>) {
     let mut states = context.hub.states();
     let mut up = std::collections::BTreeSet::new();
@@ -381,13 +381,13 @@ async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessa
         let now = up_nodes(&states.borrow_and_update());
         for lost in up.difference(&now) {
             tracing::warn!(peer = %lost, "a peer is down");
-            // Replicas that died have failed the node.
+            // If the replicas' supervisor has died, the node has already failed.
             let _ = replicas.cast(ReplicasMessage::PeerLost(*lost));
         }
         for found in now.difference(&up) {
             tracing::info!(peer = %found, "a peer is up");
             let _ = replicas.cast(ReplicasMessage::PeerFound(*found));
-            // It knows nothing of what was said before its link was there.
+            // The peer has missed everything published before its link was established.
             context.tell_router(RouterMessage::Publish);
         }
         up = now;

@@ -1,4 +1,4 @@
-//! The second half of a start: from resources that are taken to a node that serves.
+//! The second half of startup: from acquired resources to a serving node.
 
 use super::forming::{self, Formed, JoinHandler, Newcomer};
 use super::options::ProcessInfo;
@@ -14,7 +14,7 @@ use super::{
 use crate::alarms::Alarms;
 use crate::context::{
     ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
-    SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads, watch_clocks,
+    SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, publish_loads, watch_clocks,
     watch_cpu, watch_memory, watch_storage,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
@@ -47,7 +47,7 @@ use trandb_runtime::peer::{PeerHub, Token};
 use trandb_runtime::published::Published;
 use trandb_runtime::random::Random;
 
-/// A node that has taken its resources.
+/// A node that has acquired its resources.
 pub(super) struct Starting {
     pub(super) started: Instant,
     pub(super) started_since_boot: Option<Duration>,
@@ -68,7 +68,7 @@ pub(super) struct Starting {
     pub(super) process: ProcessInfo,
 }
 
-/// What it has become, beside its parts.
+/// A started node, apart from its [`Parts`].
 pub(super) struct Serving {
     pub(super) context: Arc<NodeContext>,
     pub(super) database: Database,
@@ -79,9 +79,8 @@ pub(super) struct Serving {
 }
 
 impl Starting {
-    /// Finds out which node this is and starts its actors, which are among the `parts` from then on, be it that what comes
-    /// next fails.
-    pub(super) async fn go_on(
+    /// Determines this node's identity and starts its actors. They are added to `parts`, so they are stopped even if a later step fails.
+    pub(super) async fn start_actors(
         self,
         parts: &mut Parts,
         sql: Arc<dyn SqlService>,
@@ -90,16 +89,17 @@ impl Starting {
         let (hub, instance) = (parts.hub.clone(), storage.identity().instance);
         let version_fence = VersionFence::restore(hub.clone(), storage.directory().map(Into::into))?;
         let own = addresses.as_member(&config.node.group);
-        let place = Place::find(&mut storage, &hub, &self.seeds, &config, own.clone(), &self.startup).await?;
+        let view =
+            StartView::find(&mut storage, &hub, &self.seeds, &config, own.clone(), &self.startup).await?;
         if let Some(version) =
-            place.expected.as_ref().map(|expected| expected.state.version()).filter(|it| !it.is_served())
+            view.expected.as_ref().map(|expected| expected.state.version()).filter(|it| !it.is_served())
         {
             // This release writes none of that version's formats.
             version_fence.raise(ClusterVersion::CURRENT).await?;
             tracing::warn!(%version, "this cluster version has no rolling upgrade: clients are served once a majority of the nodes runs this release");
         }
         self.startup.set_reason("the node is loading its replicas".to_owned());
-        hub.identify(place.me).await?;
+        hub.identify(view.me).await?;
 
         let memory = Memory::new(self.memory_bytes);
         let writer = storage.take_writer();
@@ -111,7 +111,7 @@ impl Starting {
         let audit = AuditLog::open(&config.audit).map_err(StartError::Audit)?;
         let issuer = Issuer::open(&config.jwt).map_err(StartError::Issuer)?;
         let context = Arc::new(NodeContext {
-            node: place.me,
+            node: view.me,
             instance,
             version_fence,
             hub: hub.clone(),
@@ -152,7 +152,7 @@ impl Starting {
             stopping: AtomicBool::new(false),
             caught_up: SetOnce::new(),
             system: Published::default(),
-            expected_system: Arc::new(ArcSwapOption::new(place.expected)),
+            expected_system: Arc::new(ArcSwapOption::new(view.expected)),
             routes: Published::default(),
             local: ArcSwap::default(),
             system_group: SystemGroup::default(),
@@ -180,7 +180,7 @@ impl Starting {
         let system = SystemMachine::load(engine, published, context.expected_system.clone())
             .await
             .map_err(StartError::Checkpoint)?;
-        hub.set_peers(place.peers.clone());
+        hub.set_peers(view.peers.clone());
         let failed = context.failed.subscribe();
         let directory: Option<PathBuf> = storage.directory().map(Into::into);
         let (with_system, with_addresses) = (&(context.clone(), system.clone()), &(context.clone(), own));
@@ -206,7 +206,7 @@ impl Starting {
             Task::new("start_time", StopNode, &database, Database::record_start),
             Task::new("readiness", Restart, &context, readiness::watch),
             Task::new("replica_monitor", Restart, &context, monitor::watch),
-            Task::new("loads", Restart, &context, tell_loads),
+            Task::new("loads", Restart, &context, publish_loads),
             Task::new("cpu", Restart, &context, watch_cpu),
             Task::new("closed_timestamps", Restart, &database, Database::close_timestamps),
             Task::new(
@@ -249,7 +249,7 @@ impl Starting {
                 |(context, directory)| room::watch_engine(context, directory),
             ));
         }
-        if let Some(nodes) = place.founders.clone() {
+        if let Some(nodes) = view.founders.clone() {
             tasks.push(Task::new("bootstrap", Restart, &(context.clone(), nodes), |(context, nodes)| {
                 members::found(context, nodes)
             }));
@@ -259,12 +259,12 @@ impl Starting {
             context: context.clone(),
             wal: wal_actor.clone(),
             system: system.clone(),
-            founders: place.founders.as_ref().map(|nodes| nodes.keys().copied().collect()),
+            founders: view.founders.as_ref().map(|nodes| nodes.keys().copied().collect()),
             recovered: storage.take_recovered(),
             log_failed,
         })
         .await
-        // What an actor died of says more than that it did.
+        // The cause of an actor's failure is more informative than the failure to start.
         .map_err(|error| context.failed.borrow().clone().map_or(error, StartError::Failed))?;
         self.join_handler.hand_over(&context);
 
@@ -272,7 +272,7 @@ impl Starting {
         self.startup
             .set_reason("the node has not caught up with the system group since it started".to_owned());
         let cluster = wait_for_cluster(&context, &failed, storage.identity().cluster).await?;
-        storage.remember(place.me, cluster)?;
+        storage.remember(view.me, cluster)?;
         hub.set_cluster(cluster);
         catching_up::wait(&context).await;
         first_admin::wait(&context).await?;
@@ -286,18 +286,18 @@ pub(super) fn log_serving(node: NodeId, cluster: ClusterId, addresses: &Addresse
         postgres = addresses.postgres, grpc = addresses.grpc, peer = addresses.peer, "the node is serving requests");
 }
 
-/// Which node this is, and with whom it begins.
-struct Place {
+/// This node's ID and its initial view of the cluster.
+struct StartView {
     me: NodeId,
-    /// Peers to begin with, until the system group says more.
+    /// The initial peers, until the system group's state replaces them.
     peers: BTreeMap<NodeId, String>,
-    /// The members that the cluster is founded with, where this node is one of them and it may not be yet.
+    /// The founding members, if this node is one of them and the cluster may not be founded yet.
     founders: Option<BTreeMap<NodeId, NodeInfo>>,
-    /// What its log says of the cluster.
+    /// The system state implied by its log.
     expected: Option<Arc<ExpectedSystem>>,
 }
 
-impl Place {
+impl StartView {
     async fn find(
         storage: &mut Storage,
         hub: &PeerHub,
@@ -325,7 +325,7 @@ impl Place {
             }
             if let Some(expected) = expected.filter(|expected| expected.state.cluster_id.is_some()) {
                 let system = &expected.state;
-                // A recovery from a minority was cut off before it could say this.
+                // A recovery from a minority was interrupted before it stored the new cluster ID.
                 if let Some(renamed) = system.cluster_id.filter(|&id| id != cluster) {
                     storage.remember(me, renamed)?;
                     hub.set_cluster(renamed);
@@ -335,10 +335,10 @@ impl Place {
                 return Ok(Self { me, peers, founders: None, expected: Some(Arc::new(expected)) });
             }
         }
-        // A member that was told nothing before it ended is taken in once more, as the same one.
+        // A member that stopped before it received any state is admitted again under the same ID.
         let belongs_to = identity.rejoins.or(identity.cluster);
         let formed = match (identity.node, seeds.is_empty()) {
-            // Stopped while it was founding: it may have voted already, so it stays who it was.
+            // It stopped while founding the cluster. It may have voted already, so it keeps its ID.
             (Some(me), _) if belongs_to.is_none() && storage.knows_system_group() => {
                 let mut nodes = founders(seeds);
                 nodes.insert(me, NodeInfo { instance, addresses: own, removed: false });
@@ -381,8 +381,8 @@ fn founders(seeds: &[String]) -> BTreeMap<NodeId, NodeInfo> {
     (1..).map(NodeId).zip(seeds.iter().map(node)).collect()
 }
 
-/// Waits until the system group's state says which cluster this is: the `known` one, if it is known. The state begins with the last
-/// checkpoint, which may be from before the cluster was recovered under another name.
+/// Waits until the system group's state has a cluster ID, which must equal `known` if that is set. The state starts at the last checkpoint,
+/// which may predate a recovery that changed the ID.
 async fn wait_for_cluster(
     context: &NodeContext,
     failed: &watch::Receiver<Option<Fatal>>,

@@ -26,8 +26,7 @@ use trandb_runtime::wal::{
     Durable, RecoveredGroup, Wal, WalError, WalOptions, WalReader, Writer, WriterOptions,
 };
 
-/// The part of a node's memory that its engine may cache in, where that is less than the engine's default: data needs it
-/// more than what is also on disk.
+/// The engine's cache takes 1/N of a node's memory, if that is below the engine's default. The data needs memory more than this cache does.
 const CACHE_PART: u64 = 16;
 
 /// A node's storage backends.
@@ -41,14 +40,14 @@ struct Media {
 }
 
 /// Where the identity is kept.
-enum Keeper {
+enum IdentityStore {
     Directory(DataDir),
     Memory(Arc<Mutex<Identity>>),
 }
 
 /// A node's storage.
 pub(super) struct Storage {
-    keeper: Keeper,
+    id_store: IdentityStore,
     identity: Identity,
     engine: Worker,
     runs: Arc<RunStore>,
@@ -68,14 +67,14 @@ impl Storage {
     ) -> Result<Self, StartError> {
         let plain =
             |disk, engine, work| Media { disk, wal: "wal".into(), engine, cold: None, cipher: None, work };
-        let (keeper, media) = match storage_source {
+        let (id_store, media) = match storage_source {
             StorageSource::Configured if config.node.ephemeral => {
                 let media = plain(
                     Arc::new(SimDisk::volatile()) as Arc<dyn Disk>,
                     Arc::new(MemoryEngine::new()) as Arc<dyn Engine>,
                     DiskWork::Threads,
                 );
-                (Keeper::Memory(Arc::new(Mutex::new(fresh(random)))), media)
+                (IdentityStore::Memory(Arc::new(Mutex::new(fresh(random)))), media)
             }
             StorageSource::Configured => {
                 let directory = DataDir::open(&config.node.data_dir, || random.next_u64())?;
@@ -93,29 +92,29 @@ impl Storage {
                 };
                 let cold = cold_tier(config, &directory, &*engine, random)?;
                 (
-                    Keeper::Directory(directory),
+                    IdentityStore::Directory(directory),
                     Media { disk: Arc::new(RealDisk), wal, engine, cold, cipher, work: DiskWork::Threads },
                 )
             }
             StorageSource::Given { disk, engine, identity, work } => {
-                (Keeper::Memory(identity), plain(disk, engine, work))
+                (IdentityStore::Memory(identity), plain(disk, engine, work))
             }
         };
-        Self::on(config, keeper, media, random, memory_bytes)
+        Self::on(config, id_store, media, random, memory_bytes)
     }
 
     fn on(
         config: &Config,
-        keeper: Keeper,
+        id_store: IdentityStore,
         media: Media,
         random: &Random,
         memory_bytes: Option<u64>,
     ) -> Result<Self, StartError> {
         let Media { disk, wal, engine, cold, cipher, work } = media;
         let wal = wal.as_path();
-        let identity = match &keeper {
-            Keeper::Directory(directory) => *directory.identity(),
-            Keeper::Memory(identity) => *identity.lock().expect("no holder of the lock panics"),
+        let identity = match &id_store {
+            IdentityStore::Directory(directory) => *directory.identity(),
+            IdentityStore::Memory(identity) => *identity.lock().expect("no holder of the lock panics"),
         };
         if let Some(cluster) = identity.cluster {
             refuse_without_log(&*disk, wal, cluster)?;
@@ -125,7 +124,7 @@ impl Storage {
         if let Some((segment, offset)) = recovered.torn_tail {
             tracing::info!(segment, offset, "truncated an incomplete write at the end of the log");
         }
-        if let Keeper::Directory(directory) = &keeper
+        if let IdentityStore::Directory(directory) = &id_store
             && migrate(directory.path(), &mut log, &recovered.groups, &*engine)?
         {
             drop(log);
@@ -158,7 +157,7 @@ impl Storage {
             DiskWork::Slow(takes) => (Writer::slow(log, move || takes()), Worker::inline(engine)),
         };
         let (durable, recovered) = (writer.durable(), recovered.groups);
-        Ok(Self { keeper, identity, engine, runs, reader, durable, writer: Some(writer), recovered })
+        Ok(Self { id_store, identity, engine, runs, reader, durable, writer: Some(writer), recovered })
     }
 
     /// How far the log is durable.
@@ -170,8 +169,7 @@ impl Storage {
         &self.identity
     }
 
-    /// What is known here of the cluster, if anything is: the system group's state if all of its log is committed, which it need
-    /// not be.
+    /// The system group's state, if any, assuming that its entire local log is committed, which is not guaranteed.
     pub(super) async fn expected_system(&self) -> Result<Option<ExpectedSystem>, StartError> {
         let mut log = Vec::new();
         for (&index, &(term, location)) in
@@ -189,11 +187,11 @@ impl Storage {
         self.recovered.contains_key(&PartitionId::SYSTEM)
     }
 
-    /// Where it lies, if that is a directory.
+    /// The data directory, if there is one.
     pub(super) fn directory(&self) -> Option<&Path> {
-        match &self.keeper {
-            Keeper::Directory(directory) => Some(directory.path()),
-            Keeper::Memory(_) => None,
+        match &self.id_store {
+            IdentityStore::Directory(directory) => Some(directory.path()),
+            IdentityStore::Memory(_) => None,
         }
     }
 
@@ -217,27 +215,27 @@ impl Storage {
         std::mem::take(&mut self.recovered)
     }
 
-    /// This directory belongs to a founder of a cluster that has no name yet.
+    /// Records that this directory belongs to a founder of a cluster that has no ID yet.
     pub(super) fn remember_founder(&mut self, node: NodeId) -> Result<(), StartError> {
         self.set(Identity { node: Some(node), ..self.identity })
     }
 
-    /// This directory belongs to this node of this cluster from now on.
+    /// Records that this directory belongs to this node of this cluster.
     pub(super) fn remember(&mut self, node: NodeId, cluster: ClusterId) -> Result<(), StartError> {
         let identity = Identity { node: Some(node), cluster: Some(cluster), ..self.identity };
         self.set(Identity { rejoins: None, was: None, ..identity })
     }
 
-    /// From now on leases of this length are promised. Answers the longest one that may have been promised and not be over:
-    /// settings can have been changed since, and the node killed several times.
-    pub(super) fn promise(&mut self, lease_ms: u64) -> Result<u64, StartError> {
+    /// Records that the node grants leases of this length. Returns the longest lease that may still be valid: the settings may have
+    /// changed, and the node may have been killed several times since it was granted.
+    pub(super) fn record_lease(&mut self, lease_ms: u64) -> Result<u64, StartError> {
         let lease_ms = lease_ms.max(self.identity.lease_ms);
         self.set(Identity { lease_ms, ..self.identity })?;
         Ok(lease_ms)
     }
 
-    /// All promises of leases longer than that are over.
-    pub(super) fn promise_no_longer(&mut self, lease_ms: u64) -> Result<(), StartError> {
+    /// Records that all leases longer than this have expired.
+    pub(super) fn shorten_recorded_lease(&mut self, lease_ms: u64) -> Result<(), StartError> {
         self.set(Identity { lease_ms, ..self.identity })
     }
 
@@ -245,9 +243,9 @@ impl Storage {
         if identity == self.identity {
             return Ok(());
         }
-        match &mut self.keeper {
-            Keeper::Directory(directory) => directory.set_identity(identity)?,
-            Keeper::Memory(kept) => *kept.lock().expect("no holder of the lock panics") = identity,
+        match &mut self.id_store {
+            IdentityStore::Directory(directory) => directory.set_identity(identity)?,
+            IdentityStore::Memory(kept) => *kept.lock().expect("no holder of the lock panics") = identity,
         }
         self.identity = identity;
         Ok(())
@@ -310,8 +308,8 @@ fn migrate(
     Ok(true)
 }
 
-/// A member's log is made before it becomes one, so a directory without one has lost it: votes and entries that
-/// others count on. Beginning an empty one would break promises instead of admitting it.
+/// A node creates its log before it becomes a member, so a member without one has lost votes and entries that others rely on. Starting with
+/// an empty log would silently break those guarantees.
 fn refuse_without_log(disk: &dyn Disk, wal: &Path, cluster: ClusterId) -> Result<(), StartError> {
     let unreadable = |error| WalError::Io { action: "list", file: wal.to_owned(), source: Arc::new(error) };
     let lost = !disk.exists(wal).map_err(unreadable)? || disk.read_dir(wal).map_err(unreadable)?.is_empty();
@@ -322,8 +320,8 @@ fn refuse_without_log(disk: &dyn Disk, wal: &Path, cluster: ClusterId) -> Result
     Ok(())
 }
 
-/// The log goes only up to what a durable checkpoint holds. An engine whose file rotted may open all the same, as an
-/// older state of itself or an empty one: serving that would take writes back that were acknowledged.
+/// The log is truncated only up to a durable checkpoint. An engine with a corrupt file may still open, with an older or empty state, and
+/// serving that would lose acknowledged writes.
 fn refuse_lost_checkpoints(
     engine: &dyn Engine,
     recovered: &BTreeMap<PartitionId, RecoveredGroup>,

@@ -1,4 +1,4 @@
-//! Storage whose engine holds less than the log was purged to, and what a directory remembers of promises.
+//! Tests of an engine whose checkpoint is older than the log's truncation point, and of the lease duration stored in a directory.
 
 use super::*;
 use crate::partition::{checkpoint_meta, make_valid};
@@ -9,7 +9,7 @@ use trandb_runtime::wal::{Record, RecordKind};
 const PURGED: u64 = 7;
 const P: PartitionId = PartitionId(3);
 
-/// A log of which `group` has purged all up to [`PURGED`].
+/// A log that `group` has purged up to [`PURGED`].
 fn purged_log(group: PartitionId) -> SimDisk {
     let disk = SimDisk::new();
     let options = WalOptions { segment_bytes: 64 << 10, salt: 5 };
@@ -32,13 +32,13 @@ async fn open(disk: &SimDisk, engine: &MemoryEngine) -> Result<Storage, StartErr
     Storage::open(&Config::default(), storage_source, Arc::new(|_| ()), &Random::seeded(1), None).await
 }
 
-/// Why it is refused; none when it opens.
+/// The error message and exit code; none if the storage opens.
 async fn refusal(disk: &SimDisk, engine: &MemoryEngine) -> Option<(String, u8)> {
     open(disk, engine).await.err().map(|error| (error.to_string(), error.exit_code()))
 }
 
 #[tokio::test]
-async fn a_checkpoint_below_what_was_purged_is_refused() {
+async fn checkpoint_below_the_purged_index_is_refused() {
     let disk = purged_log(P);
     let engine = MemoryEngine::new();
     let none =
@@ -68,7 +68,7 @@ async fn only_the_valid_generation_counts() {
 }
 
 #[tokio::test]
-async fn the_system_group_is_held_to_it_too() {
+async fn system_checkpoint_below_the_purged_index_is_refused() {
     let disk = purged_log(PartitionId::SYSTEM);
     let engine = MemoryEngine::new();
     for (index, refused) in [(None, true), (Some(PURGED - 1), true), (Some(PURGED), false)] {
@@ -91,7 +91,7 @@ async fn a_checkpoint_that_cannot_be_decoded_is_corrupt() {
 }
 
 #[tokio::test]
-async fn what_the_log_says_of_the_cluster_is_known_without_a_checkpoint() {
+async fn expected_system_state_needs_no_checkpoint() {
     let disk = SimDisk::new();
     let node = crate::testing::start(crate::testing::options(&disk, |_| ())).await.expect("starts");
     crate::testing::wait_ready(&node).await;
@@ -109,7 +109,7 @@ async fn what_the_log_says_of_the_cluster_is_known_without_a_checkpoint() {
 }
 
 #[tokio::test]
-async fn the_longest_lease_is_owed_until_all_are_over() {
+async fn longest_lease_is_recorded_until_it_expires() {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
     let start = async || {
         let storage_source = StorageSource::Given {
@@ -123,11 +123,11 @@ async fn the_longest_lease_is_owed_until_all_are_over() {
                 .await;
         opened.unwrap_or_else(|error| panic!("{error}"))
     };
-    assert_eq!(start().await.promise(1_500).ok(), Some(1_500));
-    // Killed twice, with shorter settings: the first promise may not be over.
-    assert_eq!(start().await.promise(400).ok(), Some(1_500));
+    assert_eq!(start().await.record_lease(1_500).ok(), Some(1_500));
+    // Killed twice, with a shorter lease configured: the first lease may still be valid.
+    assert_eq!(start().await.record_lease(400).ok(), Some(1_500));
     let mut storage = start().await;
-    assert_eq!(storage.promise(400).ok(), Some(1_500));
-    storage.promise_no_longer(400).expect("is noted");
-    assert_eq!(start().await.promise(400).ok(), Some(400));
+    assert_eq!(storage.record_lease(400).ok(), Some(1_500));
+    storage.shorten_recorded_lease(400).expect("is noted");
+    assert_eq!(start().await.record_lease(400).ok(), Some(400));
 }

@@ -44,7 +44,7 @@ pub(super) async fn finalize_if_outdated(context: &NodeContext) {
 pub(super) async fn finalize_if_alone(context: &NodeContext) {
     let version = ClusterVersion::CURRENT;
     let is_alone = || context.system().members().map(|(node, _)| node).eq([context.node]);
-    while context.cluster_version() < version && is_alone() && context.no_room().is_none() {
+    while context.cluster_version() < version && is_alone() && context.log_write_error().is_none() {
         if let Err(error) = context.version_fence.raise(version).await {
             return tracing::warn!(%error, "the upgrade is not finalized");
         }

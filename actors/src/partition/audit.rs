@@ -1,23 +1,23 @@
-//! Divergence: replicas that do not hold the same, found while they serve.
+//! Detects replicas that have diverged, while they serve requests.
 //!
 //! ```text
-//! every replica, each tick:   walk the memory ──not what was written──▶ damaged: alarm, Doubt ──▶ its leader asks at once
+//! every replica, each tick:   scrub the memory ──checksum mismatch──▶ damaged: alarm, Doubt ──▶ its leader checks at once
 //!
 //! leader, every other tick:   ask all replicas for digest and soundness at one log index
 //!                             └─▶ cluster::audit::judge ──wrong──▶ Suspect ──▶ the replica on that node
-//!                                                                               │ alarm, serves nothing,
-//!                                                                               ▼ leads no more
-//!                                                             rebuild from a replica that is right
+//!                                                                               │ alarm, stops serving,
+//!                                                                               ▼ gives up leadership
+//!                                                             rebuild from a correct replica
 //! ```
 //!
-//! So a replica whose digest differs is found within two ticks and what the answers take, and one whose memory was damaged
-//! within two walks. A walk takes a tick for up to 4,096 keys or 2 MiB, and longer for larger partitions: for a million keys
-//! over 16 partitions 16 ticks. A partition that nobody writes to is asked about more rarely.
+//! A differing digest is thus found within two ticks plus the response time, and damaged memory within two scrub passes. A pass takes one
+//! tick for up to 4,096 keys or 2 MiB, and longer for larger partitions: 16 ticks for a million keys in 16 partitions. A partition without
+//! writes is compared less often.
 //!
-//! A replica is suspect only where another one is right, so that no mistake of these checks stops a partition. Damage
-//! without that is alarmed all the same.
+//! A replica becomes suspect only if another one is correct, so that a false positive cannot stop a partition. Damage raises an alarm in
+//! any case.
 //!
-//! **Caveat:** until it is found, a damaged value is served by a leader as it is.
+//! **Caveat:** a leader serves a damaged value until the damage is detected.
 
 use super::Partition;
 use super::digests::reports;
@@ -33,41 +33,41 @@ use trandb_cluster::run::RunError;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::rpc::Reply;
 
-/// Keys that one step of the walk, one per tick, looks at: about a millisecond, for which the partition does nothing else.
+/// The keys checked by one scrub step, which runs once per tick and blocks the partition for about a millisecond.
 const CHECK_KEYS_PER_STEP: usize = 4096;
 
-/// Bytes of values that it hashes: less than a millisecond.
+/// The bytes of values hashed by one step: less than a millisecond.
 const CHECK_BYTES_PER_STEP: usize = 2 << 20;
 
-/// After a walk, a sleeping partition pauses for one tick per so many versions in memory, and at most for so many ticks. Otherwise an idle
-/// node would hash a large SQL catalog every second.
+/// After a scrub pass, a sleeping partition pauses for one tick per this many versions in memory, up to a maximum. Otherwise an idle node
+/// would hash a large SQL catalog every second.
 const VERSIONS_PER_PAUSED_TICK: u64 = 256;
 const PAUSED_TICKS_MAX: u64 = 30;
 
-/// Ticks from one round of questions to the next.
+/// The ticks between rounds of digest comparison.
 const TICKS_PER_ROUND: u32 = 2;
 
-/// The same while nothing is written and all replicas agreed on what there is: idle nodes hardly talk.
+/// The same while there are no writes and all replicas agreed in the last round, so that idle nodes send few messages.
 const TICKS_PER_IDLE_ROUND: u32 = 6;
 
-/// How long the replicas are given to come to the leader's log index and to answer.
+/// How long the replicas may take to reach the leader's log index and respond.
 const ROUND_MAX: Duration = Duration::from_millis(1500);
 
-/// How long it may take to tell a replica something.
-const TELL_MAX: Duration = Duration::from_secs(2);
+/// The timeout for notifying a replica.
+const NOTIFY_MAX: Duration = Duration::from_secs(2);
 
-/// From one rebuilding that succeeded to the next at least: should they not help, the node does other things, too.
-const AGAIN_AFTER: Duration = Duration::from_secs(10);
+/// The minimum time between a successful rebuild and the next, so that rebuilds that do not help cannot monopolize the node.
+const REBUILD_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
-/// After a rebuilding, what was found before it is heard of within this time: a round and a call of the leader's.
+/// Findings from before a rebuild can arrive for this long after it: one round plus the leader's call.
 const LATE_MAX: Duration = Duration::from_secs(6);
 
-/// Where this replica's rebuilding stands.
+/// The state of this replica's rebuild.
 #[derive(Debug, Default)]
 pub(super) struct Rebuild {
-    /// Another replica's state that is not of use yet.
+    /// A fetched state that cannot be installed yet.
     pub(super) waiting: Option<Box<Fetched>>,
-    /// When the last one succeeded, and the index that this replica had applied then.
+    /// When the last rebuild succeeded, and this replica's applied index at that time.
     done: Option<(Instant, u64)>,
 }
 
@@ -76,25 +76,25 @@ pub(super) struct Rebuild {
 pub(super) struct Audit {
     /// Ticks since the last round began.
     ticks: u32,
-    /// Ticks until the next walk begins, if the partition goes on sleeping.
+    /// The ticks until the next scrub pass, if the partition keeps sleeping.
     paused_ticks: u64,
-    /// A round is under way.
+    /// A round is in progress.
     asking: bool,
     /// The log index at which all voters last agreed, if they did so in the last round.
     agreed: Option<u64>,
-    /// The walk has found that the memory is not what was written.
+    /// Scrubbing has found corrupt memory.
     damaged: bool,
     /// A run on disk is damaged.
     has_damaged_run: bool,
-    /// The last round found a replica that is wrong, or could not tell.
+    /// The last round found an incorrect replica, or was inconclusive.
     has_findings: bool,
     pub(super) rebuild: Rebuild,
 }
 
 impl Partition {
-    /// Once per tick: walks on, and asks the replicas if this one leads and it is time.
+    /// Runs once per tick: scrubs a step, and starts a round if this replica leads and one is due.
     pub(super) fn audit(&mut self) {
-        self.walk();
+        self.scrub();
         self.audit.ticks = self.audit.ticks.saturating_add(1);
         let idle = self.audit.agreed == Some(self.state(|state| state.applied()));
         let due = self.audit.ticks >= if idle { TICKS_PER_IDLE_ROUND } else { TICKS_PER_ROUND };
@@ -102,28 +102,28 @@ impl Partition {
             Some(voters) if due => self.ask_replicas(voters),
             Some(_) => {}
             None => {
-                // Whoever leads now finds out by itself.
+                // The current leader does its own checks.
                 self.context.alarms.end_all(self.id, |about| about != About::Own);
                 (self.audit.agreed, self.audit.has_findings) = (None, false);
-                self.tell_leader();
+                self.notify_leader();
             }
         }
     }
 
-    /// Has the leader ask at once, if this replica is known to be wrong and nothing is done about it yet.
-    fn tell_leader(&self) {
+    /// Asks the leader for an immediate round, if this replica is known to be unsound and is not being rebuilt yet.
+    fn notify_leader(&self) {
         let Some(leader) = self.context.leader(self.id).filter(|&leader| leader != self.context.node) else {
             return;
         };
         if !self.is_sound() && self.fetching.is_none() {
             let me = self.context.node;
             let make = move |reply| PartitionMessage::Doubt(me, reply);
-            tokio::spawn(tell(self.context.clone(), self.id, leader, make));
+            tokio::spawn(notify(self.context.clone(), self.id, leader, make));
         }
     }
 
-    /// A replica says that it is wrong.
-    pub(super) fn doubted(&mut self, by: NodeId) {
+    /// Handles a replica's report that its own state is incorrect.
+    pub(super) fn handle_doubt(&mut self, by: NodeId) {
         tracing::debug!(partition = %self.id, %by, "a replica asks to be looked at");
         if let Some(voters) = self.led_voters() {
             self.ask_replicas(voters);
@@ -135,7 +135,7 @@ impl Partition {
         self.audit.has_findings || !self.is_sound()
     }
 
-    /// Whether nothing is known to be wrong with this replica.
+    /// Whether this replica has no known damage or divergence.
     pub(super) fn is_sound(&self) -> bool {
         !self.audit.has_damaged_run && self.is_memory_sound()
     }
@@ -154,12 +154,12 @@ impl Partition {
         self.raise_own(Fault::Damaged);
         match self.led_voters() {
             Some(voters) => self.ask_replicas(voters),
-            None => self.tell_leader(),
+            None => self.notify_leader(),
         }
     }
 
-    /// One step of the walk.
-    fn walk(&mut self) {
+    /// Runs one scrub step.
+    fn scrub(&mut self) {
         // The ticks of a resting partition are rare already.
         if self.audit.paused_ticks > 0 && self.ticks.sleeps() && !self.ticks.is_resting {
             self.audit.paused_ticks -= 1;
@@ -176,16 +176,16 @@ impl Partition {
         tracing::error!(partition = %self.id, %found, %kept, applied = self.state(|state| state.applied()),
             "a replica's in-memory state is corrupt");
         self.raise_own(Fault::Damaged);
-        // As a leader it asks the others at once.
+        // A leader starts a round immediately.
         self.audit.ticks = TICKS_PER_IDLE_ROUND;
     }
 
-    /// The voters, if Raft has this replica lead: also one that may not serve finds out who is right.
+    /// The voters, if this replica is the Raft leader. Even a leader that may not serve determines which replicas are correct.
     fn led_voters(&self) -> Option<Vec<NodeId>> {
         self.core(|core| core.group().leads().then(|| core.group().voters().into_iter().collect()))
     }
 
-    /// Begins a round, unless one is under way.
+    /// Starts a round, unless one is in progress.
     fn ask_replicas(&mut self, voters: Vec<NodeId>) {
         if self.audit.asking {
             return;
@@ -197,12 +197,12 @@ impl Partition {
         tokio::spawn(async move {
             let deadline = Instant::now() + ROUND_MAX;
             let reports = reports(&context, id, &voters, index, deadline).await;
-            // A leader that died meanwhile begins anew when it leads again.
+            // If the actor has died, its successor starts a new round when it leads.
             let _ = me.cast(PartitionMessage::Local(LocalPartition::Reported { index, voters, reports }));
         });
     }
 
-    /// A round has ended: what the replicas say is judged, and those that are wrong are told.
+    /// Ends a round: evaluates the reports, and notifies the incorrect replicas.
     pub(super) fn reported(&mut self, index: u64, voters: &[NodeId], reports: &[Report]) {
         self.audit.asking = false;
         if self.led_voters().is_none() {
@@ -228,7 +228,7 @@ impl Partition {
             About::All => true,
         });
         if !wrong.is_empty() {
-            // Until all is well it is looked at each tick.
+            // Check on every tick until the problem is resolved.
             self.audit.ticks = TICKS_PER_ROUND;
         }
         for (node, fault) in wrong {
@@ -242,7 +242,7 @@ impl Partition {
                 self.suspect(call);
             } else {
                 let make = |reply| PartitionMessage::Suspect(call, reply);
-                tokio::spawn(tell(self.context.clone(), self.id, node, make));
+                tokio::spawn(notify(self.context.clone(), self.id, node, make));
             }
         }
     }
@@ -256,8 +256,7 @@ impl Partition {
         }
     }
 
-    /// This replica was found wrong: from now on it serves nothing, and it is rebuilt. Said again, it tries again if the
-    /// last attempt failed.
+    /// Marks this replica as incorrect: it stops serving and is rebuilt. A repeated call retries a failed rebuild.
     pub(super) fn suspect(&mut self, call: SuspectCall) {
         let SuspectCall { index, fault, lenders } = call;
         let is_news = |(at, to): (Instant, u64)| index > to || at.elapsed() >= LATE_MAX;
@@ -270,16 +269,16 @@ impl Partition {
             self.raise_own(fault);
             self.request_turn();
         }
-        let is_early = self.audit.rebuild.done.is_some_and(|(at, _)| at.elapsed() < AGAIN_AFTER);
+        let is_early = self.audit.rebuild.done.is_some_and(|(at, _)| at.elapsed() < REBUILD_INTERVAL_MIN);
         if is_early {
             return;
         }
         if self.core(|core| core.group().leads())
-            && let Some(&heir) = lenders.iter().find(|&&node| node != self.context.node)
+            && let Some(&successor) = lenders.iter().find(|&&node| node != self.context.node)
         {
-            // Another try follows with the next round, should it not succeed.
+            // If the transfer fails, the next round retries it.
             let (port, _) = ractor::concurrency::oneshot();
-            let hand_over = LocalPartition::HandOver(heir, port.into());
+            let hand_over = LocalPartition::HandOver(successor, port.into());
             let _ = self.me.cast(PartitionMessage::Local(hand_over));
         }
         self.fetch(lenders);
@@ -291,8 +290,8 @@ impl Partition {
         self.context.gauges.wrong(self.id, true);
     }
 
-    /// The state is another one now, which is right and durable.
-    pub(super) fn is_right_again(&mut self, from: NodeId) {
+    /// Records that the state was replaced by a correct and durable one.
+    pub(super) fn finish_rebuild(&mut self, from: NodeId) {
         (self.audit.damaged, self.audit.has_damaged_run) = (false, false);
         let applied = self.core(|core| {
             core.set_suspect(false);
@@ -306,19 +305,19 @@ impl Partition {
     }
 }
 
-/// Tells a replica elsewhere. What it does not hear is said again: it goes on being wrong.
-async fn tell(
+/// Notifies a remote replica. A lost message is sent again, because the fault persists.
+async fn notify(
     context: Arc<NodeContext>,
     id: PartitionId,
     node: NodeId,
     make: impl FnOnce(Reply<()>) -> PartitionMessage,
 ) {
-    if let Err(error) = context.hub.call(node, &id.to_string(), TELL_MAX, 256, make).await {
+    if let Err(error) = context.hub.call(node, &id.to_string(), NOTIFY_MAX, 256, make).await {
         tracing::warn!(partition = %id, replica = %node, %error, "could not notify a replica that it has diverged");
     }
 }
 
-/// Whether the replica of a partition on a node says that it is wrong.
+/// Whether a node's replica of a partition reports itself as unsound.
 pub(crate) async fn is_wrong(context: &NodeContext, id: PartitionId, node: NodeId, within: Duration) -> bool {
     let ask = DigestCall { at: None };
     let make = |reply| PartitionMessage::Digest(ask, reply);
@@ -326,7 +325,7 @@ pub(crate) async fn is_wrong(context: &NodeContext, id: PartitionId, node: NodeI
     answer.is_ok_and(|answer| !answer.sound)
 }
 
-/// What an actor that has loaded its state anew leaves behind of its predecessor's troubles.
+/// Clears the alarms of a previous actor after the state has been reloaded.
 pub(super) fn loaded(context: &NodeContext, id: PartitionId) {
     context.alarms.end_all(id, |_| true);
     context.gauges.wrong(id, false);

@@ -3,7 +3,7 @@
 //! The replica is empty until then: it votes, but cannot be elected. If it fails to build the state, it gets a snapshot from its leader.
 
 use super::checkpoint::checkpoint_now;
-use super::fetch::{Fetching, borrow_runs};
+use super::fetch::{Fetching, pull_runs};
 use super::{FOUNDING, Partition};
 use crate::context::NodeContext;
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage};
@@ -30,7 +30,7 @@ const CHECKPOINT_MAX: Duration = Duration::from_secs(60);
 /// For this long after the base is installed, an offer of a snapshot may answer the replica's empty log.
 const STALE_OFFERS: Duration = Duration::from_secs(1);
 
-/// Between two looks at the system state or at the source.
+/// The interval between checks of the system state or the source.
 const POLL: Duration = Duration::from_millis(10);
 
 /// Bytes that one step reads.
@@ -169,19 +169,19 @@ impl BaseTask {
             return result;
         }
 
-        let mut lenders = self
+        let mut senders = self
             .context
             .system()
             .partitions
             .get(&source)
             .map(|info| info.replicas.clone())
             .unwrap_or_default();
-        lenders.retain(|&node| node != self.context.node && self.context.is_node_up(node));
+        senders.retain(|&node| node != self.context.node && self.context.is_node_up(node));
         let leader = self.context.leader(source);
-        lenders.sort_by_key(|&node| Some(node) != leader);
-        for from in lenders {
+        senders.sort_by_key(|&node| Some(node) != leader);
+        for from in senders {
             result =
-                borrow_runs(&self.context, source, from, &|header| header.covers(self.reshape, base)).await;
+                pull_runs(&self.context, source, from, &|header| header.covers(self.reshape, base)).await;
             if result.is_ok() {
                 break;
             }
@@ -215,7 +215,7 @@ impl BaseTask {
     }
 }
 
-/// How far the replica on this node is with its first state.
+/// The progress of this node's replica in building its base.
 pub(crate) async fn base_progress(context: &NodeContext, id: PartitionId) -> Result<BaseProgress, String> {
     const DEADLINE: Duration = Duration::from_secs(1);
     let actor = context.partition(id).ok_or_else(|| format!("no replica of {id} runs here"))?;

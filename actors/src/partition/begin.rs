@@ -1,4 +1,4 @@
-//! What a replica's Raft begins with: its checkpoint and its log, or the founding members.
+//! Initializes a replica's Raft state from its checkpoint and log, or from the founding members.
 
 use crate::context::{Fatal, NodeContext};
 use std::io;
@@ -7,10 +7,10 @@ use trandb_cluster::raft::{EntryLog, Group, LogId, Membership, MembershipAt, Opt
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::raft::Journal;
 
-/// The first entry of every group. It names the founders and is in no log: whoever lacks it fetches the state of another replica.
+/// The first entry of every group. It names the founders and is in no log, so a replica that lacks it must fetch a snapshot.
 pub(crate) const FOUNDING: LogId = LogId { term: 1, index: 1 };
 
-/// Begins a replica's Raft behind its checkpoint; answers the last entry that the state holds, too.
+/// Starts a replica's Raft group from its checkpoint. Also returns the last entry that the state includes.
 ///
 /// # Errors
 /// When the log has failed, or contradicts the checkpoint.
@@ -32,18 +32,18 @@ pub(crate) async fn begin_group(
     }
     let applied = checkpoint.unwrap_or_else(|| stored.base().clone());
     if stored.term_at(applied.id.index) != Some(applied.id.term) {
-        // The node ended after it had written a fetched state, and before the log went on behind it.
+        // The node stopped after writing a fetched state, and before restarting the log from it.
         journal.write_and_wait(vec![Record::Restart(applied.clone())]).await?;
         stored = journal.stored();
     }
     if stored.vote().term < applied.id.term {
-        // The replica has built that state itself, before it heard of any term.
+        // The replica built that state itself, before it learned of any term.
         journal.write_and_wait(vec![Record::Vote(Vote { term: applied.id.term, node: None })]).await?;
         stored = journal.stored();
     }
     let applied = stored.members_at(context.node, applied);
     let timing = &context.config.raft;
-    // A replica that voted or followed before has forgotten which leases it granted, some of them with other settings.
+    // A replica that has voted or followed before has forgotten the leases it granted, possibly under different settings.
     let votes_from = if is_pristine { Duration::ZERO } else { context.now() + context.owed_lease };
     let options = Options {
         me: context.node,
@@ -59,7 +59,7 @@ pub(crate) async fn begin_group(
     let start = Start { vote: stored.vote(), committed: stored.committed(), applied: applied.clone(), log };
     let group = Group::new(options, start, context.now()).map_err(|why| {
         let why = io::Error::other(format!("{id}: {why}"));
-        context.give_up(Fatal::unreadable_log(&why));
+        context.fail_node(Fatal::unreadable_log(&why));
         why
     })?;
     Ok((group, applied))

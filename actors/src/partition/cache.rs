@@ -23,10 +23,10 @@ const HOT_HISTORY_MS: u64 = 1_000;
 /// It stays for an open transaction up to this age, unless memory is short.
 const HOT_SNAPSHOT_MS_MAX: u64 = 15_000;
 
-/// The lists of recent versions for feeds and standbys cannot be evicted, so they get one part in so many of the memory limit.
+/// The lists of recent versions for feeds and standbys cannot be evicted, so they are limited to 1/N of the memory limit.
 const RECENT_SHARE: u64 = 16;
 
-/// The SQL catalog is pinned while it takes at most one part in so many of the memory limit.
+/// The SQL catalog is pinned while it takes at most 1/N of the memory limit.
 const CATALOG_SHARE: u64 = 32;
 
 /// Loads of one key each that a reader thread takes together. Waking a thread costs more than a cached read.
@@ -58,8 +58,8 @@ struct Eviction {
 }
 
 impl Partition {
-    /// Starts loads from the runs of the last checkpoint, and from the blocks that were ingested since.
-    /// The log waits for those in `required`. Any other one may be paced, and a large one fails if memory has no room for it.
+    /// Starts loads from the runs of the last checkpoint, and from the blocks that were ingested since. The log waits for those in
+    /// `required`. Any other load may be paced, and a large one fails if it does not fit in memory.
     pub(super) fn start_loads(&self, loads: Vec<(u64, Arc<Load>)>, required: &[u64]) {
         if loads.is_empty() {
             return;
@@ -149,7 +149,7 @@ impl Partition {
         }
     }
 
-    /// Tells the state how much history to keep in memory, and which keyspaces are pinned.
+    /// Sets how much history the state keeps in memory, and which keyspaces are pinned.
     pub(super) fn tend_cache(&mut self) {
         let now = self.context.turn_now(self.id);
         let recent = Timestamp::from_millis(now.clock_ms.saturating_sub(HOT_HISTORY_MS));
@@ -189,7 +189,7 @@ impl Partition {
         pinned
     }
 
-    /// Tells the node how much memory this partition takes, and starts a checkpoint if too much of that is unflushed.
+    /// Reports this partition's memory use to the node, and starts a checkpoint if too much of it is unflushed.
     pub(super) fn report_memory(&mut self) {
         let (resident, unflushed) = self.state(|state| (state.bytes(), state.unflushed_bytes()));
         self.context.storage.report(&self.replica, resident, unflushed);
@@ -209,7 +209,7 @@ impl Partition {
         self.report_memory();
     }
 
-    /// Starts to evict so many bytes, instead of any earlier amount.
+    /// Starts to evict `bytes`, replacing any earlier target.
     pub(super) fn evict(&mut self, bytes: u64) {
         if self.cache.not_before.is_some_and(|until| Instant::now() < until) {
             return;

@@ -1,5 +1,5 @@
-//! Checkpoints: the versions installed since the last one, written to the storage engine while the partition
-//! goes on, then committed together with the log index that they reach to. From cluster version 3 on they are written as a run.
+//! Checkpoints. The versions installed since the last one are written to the storage engine while the partition keeps serving, and then
+//! committed together with their log index. From cluster version 3 on they are written as a run.
 
 use super::Partition;
 use super::ReplicaState;
@@ -22,20 +22,20 @@ use trandb_cluster::stored::StoredMeta;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::Engine;
 
-/// How long the actor is waited for within a checkpoint. It answers in microseconds unless it is dead.
+/// The timeout for a checkpoint's requests to the actor, which answers in microseconds unless it is dead.
 const ACTOR_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Bytes of versions that are handed to the storage engine at once.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Records that the storage engine is told to remove at once.
+/// The number of records removed from the storage engine at once.
 const REMOVES_MAX: usize = 4096;
 
-/// The longest rest after each part of a received state that is written. It rests as long as the part took, so that one
-/// state takes half of the engine's time at most; a slow disk makes it wait no longer than this.
-const WHOLE_REST_MAX: Duration = Duration::from_millis(50);
+/// The longest pause after writing a part of a received snapshot. The pause equals the part's write time, so that one snapshot takes at
+/// most half of the engine's time. This limit applies on slow disks.
+const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// History leaves memory only with a checkpoint. One is due after the first interval if there are so many bytes of history, and after the
+/// History leaves memory only with a checkpoint. One is due after the first interval if there are `HISTORY_BYTES` of history, and after the
 /// second if there is any, or if `VACUUM` waits for one.
 const HISTORY_BYTES: u64 = 256 << 10;
 const HISTORY_INTERVALS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
@@ -54,11 +54,11 @@ pub(super) struct Schedule {
     has_failed: bool,
     /// The next one does not wait until it is due.
     forced: bool,
-    /// Tells runs apart: a received snapshot overtakes one that is under way.
+    /// Identifies the running checkpoint, which a received snapshot can supersede.
     run: u64,
-    /// Log index of the one that is being written.
+    /// The log index of the checkpoint being written.
     writing: u64,
-    /// Log index of the last one, and of the one before: the log may go up to the latter.
+    /// The log indexes of the last checkpoint and of the previous one. The log may be truncated up to the latter.
     marks: (u64, u64),
 }
 
@@ -77,12 +77,12 @@ impl Schedule {
         }
     }
 
-    /// The state was replaced by one that is durable: what is being written of the old one ends.
+    /// Abandons any running checkpoint, because the state was replaced by a durable one.
     pub(super) fn overtaken(&mut self) {
         *self = Self { run: self.run + 1, ..Self::new(Instant::now()) };
     }
 
-    /// Whether `run` has not been overtaken.
+    /// Whether `run` has not been superseded.
     fn is_current(&self, run: u64) -> bool {
         self.running && self.run == run
     }
@@ -116,7 +116,7 @@ impl Partition {
     pub(super) fn force_checkpoint(&mut self) {
         self.checkpoint.forced = true;
         self.start_checkpoint_if_due();
-        // What nothing can be written for is not owed later, either.
+        // If no checkpoint could start, the request does not carry over.
         self.checkpoint.forced &= self.checkpoint.running;
     }
 
@@ -132,7 +132,7 @@ impl Partition {
             (state.applied(), state.log_measure(), converts && state.versions() > 0)
         });
         let (last, before) = self.checkpoint.marks;
-        // A clean partition is checkpointed once more, so that its log may go up to the last one.
+        // A clean partition is checkpointed once more, so that its log can be truncated up to the last checkpoint.
         let moved = applied > last || last > before || converts;
         // Otherwise every start and every failover would cost each idle partition two checkpoints.
         let is_periodic = self.checkpoint.has_commands || !self.ticks.sleeps();
@@ -144,8 +144,8 @@ impl Partition {
         if !moved || !due || self.core(|core| core.is_replaying()) {
             return;
         }
-        // What is wrong in memory is not made durable; the log keeps what is right until the replica is rebuilt. And a storage engine
-        // that meets a read-only disk is good for nothing afterwards.
+        // Corrupt memory must not become durable; the log keeps the correct data until the replica is rebuilt. And a storage engine that
+        // hits a read-only disk is unusable afterwards.
         if !self.is_memory_sound() || self.context.is_disk_read_only() {
             return;
         }
@@ -217,26 +217,26 @@ impl Partition {
         if committed {
             self.checkpoint.marks = (self.checkpoint.writing, self.checkpoint.marks.0);
         }
-        self.open_waiting_loans();
+        self.open_waiting_transfers();
         if committed {
             self.flushed();
         }
     }
 
-    /// Lets entries of the log go that are in two checkpoints, but for some that followers may want.
+    /// Truncates the log entries that two checkpoints include, except for some that followers may need.
     pub(super) fn compact(&mut self) {
         let Some(purgeable) = self.replica.purgeable() else { return };
         let last = self.core(|core| core.group().last().index);
         self.purge(purgeable.min(last.saturating_sub(self.context.config.raft.kept_entries)));
     }
 
-    /// Lets entries of the log go up to that one.
+    /// Truncates the log up to that index, as far as is safe.
     pub(super) fn purge(&mut self, upto: u64) {
         // A state that replaces a damaged one may be older, and then needs the log.
         if self.fetching.is_some() && !self.is_sound() {
             return;
         }
-        let needed_from = self.loans.needed_from().unwrap_or(u64::MAX);
+        let needed_from = self.transfers.needed_from().unwrap_or(u64::MAX);
         let upto = upto.min(self.replica.purgeable().unwrap_or(0)).min(needed_from);
         let purged = self.core(|core| {
             let before = core.group().base();
@@ -250,11 +250,10 @@ impl Partition {
     }
 }
 
-/// Between two looks at whether a checkpoint that was asked for is written.
-const LOOK: Duration = Duration::from_millis(20);
+/// The interval between checks whether a requested checkpoint is written.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Has the replica here write a checkpoint that holds all it has applied by now. The log index that its newest one
-/// reaches to.
+/// Makes the local replica write a checkpoint of everything applied so far. Returns the log index of its newest checkpoint.
 pub(crate) async fn checkpoint_now(
     context: &NodeContext,
     id: PartitionId,
@@ -275,9 +274,9 @@ pub(crate) async fn checkpoint_now(
         if Instant::now() >= until {
             return Err(format!("the checkpoint of {id} was not written within {within:?}"));
         }
-        // Asked for again and again: one that was under way may not reach as far, and one can fail.
+        // The request is repeated, because a checkpoint that was already running may end too early, and one can fail.
         let _ = actor()?.cast(PartitionMessage::Local(LocalPartition::Checkpoint));
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -299,8 +298,7 @@ async fn run(
     }
 }
 
-/// Writes a state that this replica does not hold yet beside what the engine has, and makes it the valid checkpoint. Answers its
-/// generation.
+/// Writes a fetched state beside the engine's current one, and makes it the valid checkpoint. Returns its generation.
 pub(super) async fn write_whole(
     context: &NodeContext,
     id: PartitionId,
@@ -316,7 +314,7 @@ pub(super) async fn write_whole(
     while let Some(puts) = state.checkpoint_puts(CHUNK_BYTES) {
         let started = Instant::now();
         context.engine.run(move |engine| engine.put(place, &puts)).await.map_err(io::Error::other)?;
-        tokio::time::sleep(started.elapsed().min(WHOLE_REST_MAX)).await;
+        tokio::time::sleep(started.elapsed().min(SNAPSHOT_PAUSE_MAX)).await;
     }
     let commit = move |engine: &dyn Engine| {
         engine.commit(place, &meta)?;
@@ -374,7 +372,7 @@ async fn flush_and_commit(
             })
             .await?;
         if large > 0 {
-            tokio::time::sleep(context.large_writes.rest_of_checkpoint(large)).await;
+            tokio::time::sleep(context.large_writes.checkpoint_pause(large)).await;
         }
     }
     let (info, new_run) = context.engine.run(move |_| output.finish()).await?.unzip();

@@ -11,10 +11,10 @@ use trandb_cluster::digest::Digest;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::rpc::Reply;
 
-/// How long one replica may take to answer, the time it needs to catch up included.
+/// How long one replica may take to respond, including the time to catch up.
 pub(crate) const REPLICA_DEADLINE: Duration = Duration::from_secs(2);
 
-/// What those replicas say of themselves at log index `at` that answer in time and still know it.
+/// The reports for log index `at`, from the replicas that respond in time and still have that digest.
 pub(crate) async fn reports(
     context: &NodeContext,
     id: PartitionId,

@@ -1,4 +1,4 @@
-//! Carries out what a turn of the replica asks for.
+//! Executes the effects of a replica's turn.
 
 use super::Partition;
 use crate::context::find_deadlocks;
@@ -18,7 +18,7 @@ use trandb_runtime::fault::reach;
 use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::witness;
 
-/// Between two turns that nobody asked for.
+/// The minimum interval between timer-driven turns.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
 /// A batch holds up all later ones until it has its timestamps, so it gets exactly one result: an error if the oracle dies with the request.
@@ -45,14 +45,14 @@ impl Drop for TimestampRequest {
 const LARGE_MAX: Duration = Duration::from_secs(10);
 
 /// Messages that wait until a large one to the same follower has arrived.
-pub(super) struct Line {
+pub(super) struct SendQueue {
     /// The term and index of the last entry in these messages.
     upto: (u64, u64),
     waiting: VecDeque<GroupMessage>,
 }
 
 impl Partition {
-    /// Runs a turn with all that has gathered.
+    /// Runs a turn over all queued inputs.
     pub(super) fn turn(&mut self) -> Result<(), ActorProcessingErr> {
         if self.ticks.is_resting {
             // The keyspace may have asked for a longer history since the last tick.
@@ -80,12 +80,12 @@ impl Partition {
                 )
             });
             let mut effects = effects?;
-            // If its timestamps can be had at once, the turn goes on with them.
+            // If the timestamps are available immediately, the turn continues with them.
             let first = effects
                 .stamps
                 .and_then(|stamps| Some((stamps.batch, self.context.timestamps_now(stamps.count)?)));
             effects.stamps = effects.stamps.filter(|_| first.is_none());
-            self.carry_out(effects);
+            self.execute_effects(effects);
             match first {
                 Some((batch, first)) => {
                     (now.fence, now.revocations) =
@@ -97,7 +97,7 @@ impl Partition {
         };
         self.replica.load().add_turn_time(self.context.now().saturating_sub(now.time));
         self.wake_at(due, now.time);
-        self.notice(lead, is_cut_off);
+        self.report_leader(lead, is_cut_off);
         self.notice_sleep(sleeps);
         if self.input_queue.end_turn(patience) {
             self.request_turn();
@@ -105,7 +105,7 @@ impl Partition {
         Ok(())
     }
 
-    pub(super) fn carry_out(&mut self, effects: Effects<super::WaitingCaller>) {
+    pub(super) fn execute_effects(&mut self, effects: Effects<super::WaitingCaller>) {
         if effects.more {
             self.request_turn();
         }
@@ -182,44 +182,44 @@ impl Partition {
                     }
                     context.turns.give(&input_queue, Input::Synced(number));
                 }
-                // It ends the node, and until then nobody should wait.
+                // The failure stops the node, and callers must not wait until then.
                 Err(_) => input_queue.end(),
             }
         });
     }
 
-    /// Sends a message to another replica, behind a large one that is on its way there.
+    /// Sends a message to another replica, after any large message that is in flight to it.
     fn send(&mut self, to: NodeId, message: GroupMessage) {
         if !message.is_in_order() {
             return self.context.post(to, self.id, &message);
         }
-        if let Some(line) = self.lines.get_mut(&to) {
-            // Raft sends again what is not answered in time, which large messages never are. The rest is bounded by what it leaves
-            // unanswered.
-            if message.reaches() > line.upto {
-                line.upto = message.reaches();
-                line.waiting.push_back(message);
+        if let Some(queue) = self.send_queues.get_mut(&to) {
+            // Raft resends messages that are not acknowledged in time, as large ones never are, so duplicates are dropped. Raft's limit on
+            // unacknowledged messages bounds the rest.
+            if message.reaches() > queue.upto {
+                queue.upto = message.reaches();
+                queue.waiting.push_back(message);
             }
         } else if message.weight() <= POST_BYTES_MAX {
             self.context.post(to, self.id, &message);
         } else {
-            self.lines.insert(to, Line { upto: message.reaches(), waiting: VecDeque::new() });
+            self.send_queues.insert(to, SendQueue { upto: message.reaches(), waiting: VecDeque::new() });
             let (context, id, me) = (self.context.clone(), self.id, self.me.clone());
             tokio::spawn(async move {
                 let weight = message.weight();
                 let call = PeerCall { from: context.node, message };
                 let make = |reply| PartitionMessage::Peer(call, reply);
-                // Raft sends again what is lost.
+                // Raft resends lost messages.
                 let _: Result<(), _> = context.hub.call(to, &id.to_string(), LARGE_MAX, weight, make).await;
                 let _ = me.cast(PartitionMessage::Local(LocalPartition::Arrived(to)));
             });
         }
     }
 
-    /// A large message has arrived, or is lost: those behind it may go.
-    pub(super) fn go_on_sending(&mut self, to: NodeId) {
-        let Some(line) = self.lines.remove(&to) else { return };
-        for message in line.waiting {
+    /// Sends the messages that were queued behind a large one, which was delivered or lost.
+    pub(super) fn resume_sending(&mut self, to: NodeId) {
+        let Some(queue) = self.send_queues.remove(&to) else { return };
+        for message in queue.waiting {
             self.send(to, message);
         }
     }
@@ -249,7 +249,7 @@ impl Partition {
         });
     }
 
-    /// Asks the anchor of a transaction what became of it.
+    /// Asks the anchor of a transaction for its status.
     fn push(&self, push: Push) {
         metrics::counter!("trandb_txn_pushes_total").increment(1);
         let (context, input_queue) = (self.context.clone(), self.input_queue.clone());
@@ -258,13 +258,13 @@ impl Partition {
             if matches!(answer, Ok(TxnApplied::Aborted(_))) {
                 tracing::debug!(txn = %push.by.txn, "a pushed transaction is aborted");
             }
-            // A partition that died meanwhile has dropped who waited; they ask again.
+            // If the partition has died, it has dropped its waiting callers, which retry.
             let Push { by, number } = push;
             context.turns.give(&input_queue, Input::Pushed { txn: by.txn, number, answer });
         });
     }
 
-    /// Tells the other partitions of a commit whose coordinator is gone.
+    /// Resolves a committed transaction in the other partitions after its coordinator is gone.
     fn finish(&self, txn: TxnId, at: Timestamp, participants: Vec<PartitionId>) {
         let (context, input_queue, anchor) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
@@ -273,7 +273,7 @@ impl Partition {
         });
     }
 
-    /// Has the actor woken when the replica has something to do by itself.
+    /// Sets a timer for the replica's next deadline.
     fn wake_at(&mut self, due: Duration, now: Duration) {
         let due = due.max(now + PAUSE_MIN);
         if self.alarm_clock.set(due) {
@@ -283,10 +283,14 @@ impl Partition {
         }
     }
 
-    /// Tells others of a new leader or new members.
-    fn notice(&mut self, (term, leader, vote): (u64, Option<NodeId>, Option<NodeId>), is_cut_off: bool) {
-        if vote == Some(self.context.node) && term > self.stood_in {
-            self.stood_in = term;
+    /// Reports a change of leader or membership to the router and the metrics.
+    fn report_leader(
+        &mut self,
+        (term, leader, vote): (u64, Option<NodeId>, Option<NodeId>),
+        is_cut_off: bool,
+    ) {
+        if vote == Some(self.context.node) && term > self.campaign_term {
+            self.campaign_term = term;
             self.context.gauges.election(self.id);
         }
         if std::mem::replace(&mut self.is_cut_off, is_cut_off) != is_cut_off {

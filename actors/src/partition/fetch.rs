@@ -1,12 +1,12 @@
-//! Taking another replica's state: because the leader does not have the entries any more that this replica lacks, or because the
-//! state here was found to be wrong.
+//! Fetches a snapshot from another replica, because the leader no longer has the entries that this replica lacks, or because the local
+//! state is incorrect.
 //!
 //! ```text
-//! borrow the state chunk by chunk ──▶ write it beside the old checkpoint, make it the valid one ──▶ take it in place of the old state
-//!                                     (this replica votes and follows meanwhile)                    Raft or the log goes on from there
+//! fetch the state chunk by chunk ──▶ write it beside the old checkpoint, make it the valid one ──▶ replace the old state with it
+//!                                    (this replica votes and follows meanwhile)                    Raft or the log continues from there
 //! ```
 //!
-//! A crash finds either the old checkpoint or the new one, and the log leads on from both.
+//! A crash leaves either the old checkpoint or the new one, and the log continues from both.
 
 use super::checkpoint::write_whole;
 use super::{Partition, ReplicaState, manifest};
@@ -29,56 +29,56 @@ use trandb_runtime::fault::{Planted, is_planted, reach};
 use trandb_runtime::rpc::RpcError;
 use trandb_runtime::runs::StoredRun;
 
-/// How long a lender may take for its first answer to a question. An answer can be lost though the link holds, and a slow link may
-/// need longer for a large value, so the next attempts wait twice as long each.
-const LENDER_MAX: Duration = Duration::from_secs(2);
+/// The initial timeout of a request to the sender. A response can be lost although the link is up, and a large value can take longer on a
+/// slow link, so each retry doubles it.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a transfer whose link broke is gone on with.
+/// How long a transfer tries to resume after its link broke.
 const RESUME_MAX: Duration = Duration::from_secs(25);
 
-/// How long a lender whose node is up may have no replica: its actor may just start anew.
+/// How long a sender whose node is up may have no replica: its actor may be restarting.
 const ABSENT_MAX: Duration = Duration::from_secs(1);
 
-/// Between two attempts to go on.
+/// The pause between attempts to resume.
 const RESUME_PAUSE: Duration = Duration::from_millis(250);
 
-/// A fetch that is under way.
+/// A fetch in progress.
 #[derive(Default)]
 pub(super) struct Fetching {
-    lenders: Vec<NodeId>,
-    /// Another replica has offered its state meanwhile: one that is down is not waited for.
+    senders: Vec<NodeId>,
+    /// Another replica has offered a snapshot meanwhile, so the fetch does not wait for a sender that is down.
     has_other_offer: Arc<AtomicBool>,
 }
 
 impl Partition {
-    /// Begins to fetch the state of one of these replicas, unless that is being done.
-    pub(super) fn fetch(&mut self, lenders: Vec<NodeId>) {
+    /// Starts to fetch a snapshot from one of these replicas, unless a fetch is in progress.
+    pub(super) fn fetch(&mut self, senders: Vec<NodeId>) {
         if let Some(fetching) = &self.fetching {
-            if !lenders.iter().all(|lender| fetching.lenders.contains(lender)) {
+            if !senders.iter().all(|sender| fetching.senders.contains(sender)) {
                 fetching.has_other_offer.store(true, Ordering::Relaxed);
             }
             return;
         }
         let has_other_offer = Arc::new(AtomicBool::new(false));
-        self.fetching = Some(Fetching { lenders: lenders.clone(), has_other_offer: has_other_offer.clone() });
+        self.fetching = Some(Fetching { senders: senders.clone(), has_other_offer: has_other_offer.clone() });
         let (context, id, me) = (self.context.clone(), self.id, self.me.clone());
         tokio::spawn(async move {
             let mut result = Err("there is no other replica to fetch from".to_owned());
-            for from in lenders.into_iter().filter(|&from| from != context.node) {
+            for from in senders.into_iter().filter(|&from| from != context.node) {
                 let turn = context.fetch_turn.acquire().await.ok();
-                let mut loan =
+                let mut receiver =
                     Receiver { context: &context, id, from, turn, has_other_offer: &has_other_offer };
-                result = loan.fetch().await.map_err(|why| format!("{from}: {why}"));
+                result = receiver.fetch().await.map_err(|why| format!("{from}: {why}"));
                 if result.is_ok() {
                     break;
                 }
             }
-            // An actor that died meanwhile has loaded its state anew.
+            // If the actor has died, its successor has reloaded the state.
             let _ = me.cast(PartitionMessage::Local(LocalPartition::Fetched(result.map(Box::new))));
         });
     }
 
-    /// A state is here, or is not to be had.
+    /// Handles the result of a fetch.
     pub(super) fn fetched(
         &mut self,
         fetched: Result<Box<Fetched>, String>,
@@ -89,7 +89,7 @@ impl Partition {
                 self.take_fetched();
             }
             Err(why) => {
-                match self.fetching.as_ref().is_some_and(|fetching| fetching.lenders.is_empty()) {
+                match self.fetching.as_ref().is_some_and(|fetching| fetching.senders.is_empty()) {
                     true => tracing::warn!(partition = %self.id, why, "could not build the replica's state"),
                     false => {
                         tracing::warn!(partition = %self.id, why, "could not fetch a snapshot from another replica")
@@ -101,8 +101,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Has a fetched state written, once it is of use: it reaches further than the log leads, or it takes the place of a wrong one
-    /// that holds as much.
+    /// Writes a fetched state once it is usable: it reaches beyond the log, or it replaces an incorrect state that has applied as much.
     pub(super) fn take_fetched(&mut self) {
         let Some(fetched) = &self.audit.rebuild.waiting else { return };
         let at = fetched.at.id;
@@ -133,7 +132,7 @@ impl Partition {
         });
     }
 
-    /// The fetched state is durable and takes the place of the old one.
+    /// Replaces the old state with the fetched one, which is now durable.
     pub(super) fn written(&mut self, written: Written) -> Result<(), ActorProcessingErr> {
         let Written { fetched: Fetched { from, at, state, runs }, generation, _writing } = written;
         let is_base = from == self.context.node;
@@ -148,7 +147,7 @@ impl Partition {
             runs.map(|(header, manifest, runs)| Checkpointed { header, at: at.clone(), manifest, runs });
         self.replica.set_checkpointed_runs(runs.map(Arc::new));
         self.checkpoint.overtaken();
-        self.loans.forget();
+        self.transfers.forget();
         let was_suspect = !self.is_sound();
         let (restarts_log, applied, members) = self.core(|core| {
             let group = core.group();
@@ -156,7 +155,7 @@ impl Partition {
         });
         let replayed = read_entries(&self.replica, self.id, at.id.index + 1..=applied, &members)?;
         let effects = self.core(|core| core.install(&at, state, replayed))?;
-        self.carry_out(effects);
+        self.execute_effects(effects);
         self.tend_cache();
         if is_base {
             tracing::info!(partition = %self.id, runs = self.replica.checkpointed_runs().map_or(0, |base| base.runs.len()), "replica started from shared runs");
@@ -167,7 +166,7 @@ impl Partition {
             self.context.gauges.snapshot_installed(self.id);
         }
         if was_suspect {
-            self.is_right_again(from);
+            self.finish_rebuild(from);
         }
         // Until its next turn, the group reports the applied index of the old state.
         self.turn()
@@ -200,7 +199,7 @@ async fn write(
     replica: &Arc<ReplicaState>,
     mut fetched: Fetched,
 ) -> std::io::Result<Written> {
-    if let Some(full) = context.no_room() {
+    if let Some(full) = context.log_write_error() {
         return Err(std::io::Error::other(full.message));
     }
     let writing = replica.writing().await;
@@ -215,24 +214,24 @@ async fn write(
 }
 
 /// Copies the runs of another replica's checkpoint to this node, if its header is usable. They are temporary.
-pub(super) async fn borrow_runs(
+pub(super) async fn pull_runs(
     context: &NodeContext,
     id: PartitionId,
     from: NodeId,
     is_usable: &(dyn Fn(&PartitionHeader) -> bool + Sync),
 ) -> Result<(Manifest, Vec<StoredRun>), String> {
     let (turn, has_other_offer) = (context.fetch_turn.acquire().await.ok(), AtomicBool::new(true));
-    let mut borrower = Receiver { context, id, from, turn, has_other_offer: &has_other_offer };
+    let mut receiver = Receiver { context, id, from, turn, has_other_offer: &has_other_offer };
     let TransferAnswer::Runs(opened, mut manifest) =
-        borrower.ask(TransferCall::Open { by: context.node }).await?
+        receiver.ask(TransferCall::Open { by: context.node }).await?
     else {
         return Err("unexpected response".into());
     };
     let runs = match is_usable(&opened.header) {
-        true => borrower.copy_runs(opened.loan, &mut manifest).await,
+        true => receiver.copy_runs(opened.loan, &mut manifest).await,
         false => Err(format!("the checkpoint of {id} on {from} lacks versions")),
     };
-    let _ = borrower.ask(TransferCall::Close { loan: opened.loan }).await;
+    let _ = receiver.ask(TransferCall::Close { loan: opened.loan }).await;
     Ok((manifest, runs?))
 }
 
@@ -241,7 +240,7 @@ struct Receiver<'a> {
     context: &'a NodeContext,
     id: PartitionId,
     from: NodeId,
-    /// The node fetches one state at a time, because all are written to the same disk. While the lender is down, others may fetch.
+    /// The node fetches one state at a time, because all are written to the same disk. The permit is released while the sender is down.
     turn: Option<SemaphorePermit<'a>>,
     has_other_offer: &'a AtomicBool,
 }
@@ -253,7 +252,7 @@ impl Receiver<'_> {
             TransferAnswer::Runs(opened, manifest) => (opened.loan, self.fetch_runs(*opened, manifest).await),
             _ => return Err("unexpected response".into()),
         };
-        // A loan that is not closed ends by itself.
+        // A transfer that is not closed times out.
         let _ = self.ask(TransferCall::Close { loan }).await;
         fetched
     }
@@ -293,7 +292,7 @@ impl Receiver<'_> {
         let (store, failed) = (&self.context.runs, |error| format!("could not write the snapshot: {error}"));
         let (mut output, mut after) = (store.create(Tier::Warm), None);
         loop {
-            if let Some(full) = self.context.no_room().or_else(|| self.context.no_disk_space()) {
+            if let Some(full) = self.context.log_write_error().or_else(|| self.context.no_disk_space()) {
                 return Err(full.message);
             }
             let answer = self.ask(TransferCall::Versions { loan, run, after }).await?;
@@ -331,7 +330,7 @@ impl Receiver<'_> {
         let (store, failed) = (&self.context.runs, |error| format!("could not write the snapshot: {error}"));
         let mut copy = store.copy(info.summary);
         while let Some(from) = copy.next_block() {
-            if let Some(full) = self.context.no_room().or_else(|| self.context.no_disk_space()) {
+            if let Some(full) = self.context.log_write_error().or_else(|| self.context.no_disk_space()) {
                 return Err(full.message);
             }
             let answer = self.ask(TransferCall::Blocks { loan, run, from }).await?;
@@ -374,16 +373,16 @@ impl Receiver<'_> {
         Ok(Fetched { from: self.from, at, state, runs: None })
     }
 
-    /// Asks the lender, again if the link breaks meanwhile.
+    /// Sends a request to the sender, and retries if the link breaks.
     async fn ask(&mut self, call: TransferCall) -> Result<TransferAnswer, String> {
         let began = Instant::now();
-        let mut patience = LENDER_MAX;
+        let mut timeout = FIRST_TIMEOUT;
         let mut is_resumed = false;
         loop {
             let call = call.clone();
             let make = |reply| PartitionMessage::Lend(call, reply);
             let answer: Result<Result<TransferAnswer, String>, RpcError> =
-                self.context.hub.call(self.from, &self.id.to_string(), patience, 256, make).await;
+                self.context.hub.call(self.from, &self.id.to_string(), timeout, 256, make).await;
             let waited = began.elapsed();
             match answer {
                 Ok(answer) => {
@@ -393,15 +392,15 @@ impl Receiver<'_> {
                     return answer;
                 }
                 Err(error @ (RpcError::Decode | RpcError::TooLarge)) => return Err(error.to_string()),
-                Err(RpcError::Unreachable) if self.is_lender_up() && waited >= ABSENT_MAX => {
+                Err(RpcError::Unreachable) if self.is_sender_up() && waited >= ABSENT_MAX => {
                     return Err("it has no replica any more".into());
                 }
                 Err(error) if waited >= RESUME_MAX => return Err(error.to_string()),
-                Err(RpcError::Timeout) => patience *= 2,
+                Err(RpcError::Timeout) => timeout *= 2,
                 Err(_) => {}
             }
             is_resumed = true;
-            if !self.is_lender_up() {
+            if !self.is_sender_up() {
                 if self.has_other_offer.load(Ordering::Relaxed) {
                     return Err("it is down, and another replica offers its state".into());
                 }
@@ -414,7 +413,7 @@ impl Receiver<'_> {
         }
     }
 
-    fn is_lender_up(&self) -> bool {
+    fn is_sender_up(&self) -> bool {
         self.context.hub.states().borrow().get(&self.from).is_some_and(|state| state.is_up())
     }
 }

@@ -7,11 +7,11 @@ use trandb_replica::Input;
 /// A list of this length is left alone.
 const LISTED_MIN: usize = 4;
 
-/// The list may have one more entry for so many keyspaces of the cluster: shortening it visits all of them.
+/// The list may have one more entry per this many keyspaces in the cluster, because shortening it visits all of them.
 const KEYSPACES_PER_LISTED: usize = 8;
 
 impl Partition {
-    /// Has the leader replace the list with ranges if it is long. An attempt that fails is repeated after the next drop.
+    /// Makes the leader replace a long list with ranges. A failed attempt is repeated after the next drop.
     pub(super) fn forget_keyspaces(&mut self) {
         let (listed, system) = (self.state(|state| state.forgettable()), self.context.system());
         // Keyspaces that the system group still lists stay in the list.

@@ -1,5 +1,5 @@
-//! The way of requests and of other replicas' messages to a partition. They pass no mailbox: they wait in the partition's seat for its
-//! next turn. A leader that has a lease answers short reads without one.
+//! Delivers requests and other replicas' messages to a partition. They bypass the mailbox and wait in the partition's input queue for its
+//! next turn. A leader with a lease answers short reads without a turn.
 
 use super::{ReplicaState, trace};
 use crate::context::{NodeContext, Rejection};
@@ -24,7 +24,7 @@ pub(crate) fn deliver(
     replica: &ReplicaState,
     message: PartitionMessage,
 ) -> bool {
-    let Some(input_queue) = replica.input_queue().filter(|input_queue| input_queue.is_taken()) else {
+    let Some(input_queue) = replica.input_queue().filter(|input_queue| input_queue.is_running()) else {
         return false;
     };
     let span = |name, trace| trace::step(name, trace, context.node, id);
@@ -63,7 +63,7 @@ pub(crate) fn deliver(
             Input::Keys { refused, ops: call.ops, caller }
         }
         PartitionMessage::Scan(ScanCall { scan, epoch, trace }, reply) => {
-            if let Some(error) = misled_scan(context, id, replica, epoch, &scan) {
+            if let Some(error) = misrouted_scan(context, id, replica, epoch, &scan) {
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
@@ -126,7 +126,7 @@ pub(crate) fn deliver(
     true
 }
 
-/// Why requests for these keys are not for this partition, if so: their sender goes by another map than this node.
+/// The error if these keys do not belong to this partition, because the sender uses a different map than this node.
 fn misrouted<'a>(
     context: &NodeContext,
     id: PartitionId,
@@ -146,8 +146,8 @@ fn misrouted<'a>(
     Some(other_map(id, table.epoch()))
 }
 
-/// The same of a part of a range.
-fn misled_scan(
+/// The same for a partition's part of a range scan.
+fn misrouted_scan(
     context: &NodeContext,
     id: PartitionId,
     replica: &ReplicaState,
@@ -177,14 +177,14 @@ fn other_map(id: PartitionId, epoch: Epoch) -> Error {
     Error::unavailable(format!("{id} does not hold the key, by the partition map {epoch}"))
 }
 
-/// Why the values among these are not put, for lack of memory.
+/// The rejection for the puts among these operations, if memory or disk space is lacking.
 fn admit(context: &NodeContext, id: PartitionId, replica: &ReplicaState, ops: &[KeyOp]) -> Option<Rejection> {
     let (mut count, mut bytes) = (0, 0);
     for op in ops {
         let KeyOp::Write(write) = op else { continue };
         count += usize::from(write.is_put());
         bytes += if write.is_put() { write.weight() } else { 0 };
-        // The old value stays in memory as history, so the new one needs room for all of its bytes.
+        // The old value stays in memory as history, so the new one needs memory for all of its bytes.
         if write.change.as_ref().is_some_and(Change::keeps_length) {
             bytes += replica.core(|core| core.state().value_bytes(&write.key)).unwrap_or(0);
         }

@@ -1,4 +1,4 @@
-//! Requests that come by another partition map than the node's.
+//! Tests of requests that were routed with a different partition map than the node's.
 
 use super::deliver;
 use crate::mailboxes::{Answer, Execute, PartitionMessage};
@@ -10,7 +10,7 @@ use trandb_runtime::disk::SimDisk;
 use trandb_runtime::rpc::Reply;
 
 #[tokio::test]
-async fn a_key_that_lies_elsewhere_is_refused_whoever_has_the_older_map() {
+async fn misrouted_key_is_refused_for_older_and_newer_maps() {
     let disk = SimDisk::new();
     let node =
         testing::start(testing::options(&disk, |_| {})).await.unwrap_or_else(|error| panic!("{error}"));

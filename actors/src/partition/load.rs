@@ -46,9 +46,9 @@ pub(super) async fn load(
         })
         .await
         .inspect_err(|error| {
-            // Another try would find the same.
+            // A retry would fail the same way.
             let damaged = error.kind() == io::ErrorKind::InvalidData;
-            context.give_up(if damaged { Fatal::damaged(error) } else { Fatal::unreadable(error) });
+            context.fail_node(if damaged { Fatal::damaged(error) } else { Fatal::unreadable(error) });
         })?;
     replica.set_generation(generation);
     let Some((state, at, runs)) = loaded else { return Ok(None) };

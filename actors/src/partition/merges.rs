@@ -76,7 +76,8 @@ impl Partition {
         let is_reshaping = (lifecycle.is_pinned() || lifecycle.stage == Stage::Filling)
             && self.merges.runs < RESHAPING_RUNS_MAX
             && !self.context.storage.is_short();
-        if is_paused || is_reshaping || self.context.no_room().is_some() || self.context.is_stopping() {
+        if is_paused || is_reshaping || self.context.log_write_error().is_some() || self.context.is_stopping()
+        {
             return;
         }
 
@@ -173,7 +174,7 @@ struct MergeTask {
     id: PartitionId,
     replica: Arc<ReplicaState>,
     me: ActorRef<PartitionMessage>,
-    /// Of the runs of its span.
+    /// The IDs of the runs in its span.
     ids: Vec<u64>,
     _space: MemoryReservation,
 }

@@ -1,12 +1,12 @@
-//! A partition's actor: the thin shell around its replica ([`trandb_replica`]), which decides everything.
+//! A partition's actor: a thin shell around its replica ([`trandb_replica`]), which makes all decisions.
 //!
 //! ```text
-//! inputs gather in the seat ──▶ one turn of the replica ──▶ answers, records for the log, messages to peers,
-//!                                                          questions to the oracle and to other partitions
+//! input queue ──▶ one turn of the replica ──▶ responses, log records, messages to peers,
+//!                                             requests to the oracle and to other partitions
 //! ```
 //!
-//! Requests and other replicas' messages pass no mailbox (`intake.rs`): the actor gets one message per turn. If it dies, its successor
-//! loads the checkpoint and goes on from the log.
+//! Requests and other replicas' messages bypass the mailbox (`intake.rs`): the actor gets one message per turn. If it dies, its successor
+//! loads the checkpoint and replays the log.
 
 mod audit;
 mod base;
@@ -59,44 +59,43 @@ use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::pace;
 use trandb_runtime::raft::witness;
 
-/// Keys looked at and versions forgotten in one step of garbage collection: about half a millisecond, in which the partition answers
-/// nothing.
+/// The keys visited and versions removed by one garbage collection step, which blocks the partition for about half a millisecond.
 const COLLECT_MAX: usize = 512;
 
 /// The same while memory is needed. It must outpace a spilled commit, of which each entry supersedes up to 1,024 versions.
 const URGENT_COLLECT_MAX: usize = 4096;
 
-/// Between two steps while there is more to forget. All partitions may have garbage at once.
+/// The pause between steps while garbage remains. All partitions may have garbage at once.
 const COLLECT_PAUSE: Duration = Duration::from_millis(1);
 
 /// The actor. See the module.
 pub(crate) struct PartitionActor;
 
-/// What the actor is started with.
+/// The actor's arguments.
 pub(crate) struct PartitionArguments {
     /// The node.
     pub context: Arc<NodeContext>,
-    /// Which partition.
+    /// The partition.
     pub id: PartitionId,
-    /// What it shares with the rest of the node.
+    /// The state that it shares with the rest of the node.
     pub replica: Arc<ReplicaState>,
-    /// The members to begin with, where the group is new and this node is one of them.
+    /// The initial members, if the group is new and this node is one of them.
     pub founders: Option<Vec<NodeId>>,
 }
 
-/// What the actor owns.
+/// The actor's state.
 pub(crate) struct Partition {
     context: Arc<NodeContext>,
     id: PartitionId,
     replica: Arc<ReplicaState>,
     me: ActorRef<PartitionMessage>,
     input_queue: Arc<InputQueue>,
-    /// When the actor is woken for what the replica has to do by itself.
+    /// The timer for the replica's next deadline.
     alarm_clock: AlarmClock,
     ticks: ticks::Ticks,
-    lines: BTreeMap<NodeId, effects::Line>,
+    send_queues: BTreeMap<NodeId, effects::SendQueue>,
     seen: Lead,
-    stood_in: u64,
+    campaign_term: u64,
     is_cut_off: bool,
     /// Whether `seen` has the members before a change that has not settled.
     is_settling: bool,
@@ -108,9 +107,9 @@ pub(crate) struct Partition {
     /// [`NodeContext::flush_bytes`] as of the last tick.
     flush_bytes: u64,
     audit: audit::Audit,
-    loans: send_snapshot::Transfers,
+    transfers: send_snapshot::Transfers,
     is_collecting: bool,
-    /// For how long its past can be read at present.
+    /// How much history it currently retains.
     history_ms: u64,
     fetching: Option<fetch::Fetching>,
     /// When it started from shared runs.
@@ -145,7 +144,7 @@ impl Actor for PartitionActor {
         let history_ms = context.history_ms_after(id, u64::MAX);
         let mut core = Replica::new(id, context.node, group, state, history_ms);
         core.is_watched = witness::is_heard();
-        let stood_in = core.group().term();
+        let campaign_term = core.group().term();
         replica.set_core(Some(core));
         audit::loaded(&context, id);
         let input_queue = InputQueue::new(me.clone());
@@ -159,9 +158,9 @@ impl Actor for PartitionActor {
             input_queue,
             alarm_clock: AlarmClock::default(),
             ticks: ticks::Ticks::default(),
-            lines: BTreeMap::new(),
+            send_queues: BTreeMap::new(),
             seen: Lead::default(),
-            stood_in,
+            campaign_term,
             is_cut_off: false,
             is_settling: false,
             shown: None,
@@ -170,7 +169,7 @@ impl Actor for PartitionActor {
             merges: merges::Merges::default(),
             flush_bytes,
             audit: audit::Audit::default(),
-            loans: send_snapshot::Transfers::default(),
+            transfers: send_snapshot::Transfers::default(),
             is_collecting: false,
             history_ms,
             fetching: None,
@@ -214,14 +213,14 @@ impl Actor for PartitionActor {
                 reply.send(DigestReply { applied, digest, sound: partition.is_sound() });
             }
             PartitionMessage::Doubt(by, reply) => {
-                partition.doubted(by);
+                partition.handle_doubt(by);
                 reply.send(());
             }
             PartitionMessage::Suspect(call, reply) => {
                 partition.suspect(call);
                 reply.send(());
             }
-            PartitionMessage::Lend(call, reply) => partition.lend(call, reply),
+            PartitionMessage::Lend(call, reply) => partition.serve_transfer(call, reply),
             PartitionMessage::Local(local) => partition.local(local)?,
             // `PeerHub::call` to this node's own actor puts requests into the mailbox.
             request => {
@@ -252,7 +251,7 @@ impl Partition {
                 let caller = WaitingCaller::new(Port::Group(reply), Span::none());
                 self.take(Input::ChangeMembers { members, caller });
             }
-            LocalPartition::Arrived(to) => self.go_on_sending(to),
+            LocalPartition::Arrived(to) => self.resume_sending(to),
             LocalPartition::Reported { index, voters, reports } => self.reported(index, &voters, &reports),
             LocalPartition::Fetched(fetched) => self.fetched(fetched)?,
             LocalPartition::Written(written) => self.written(*written)?,
@@ -281,26 +280,26 @@ impl Partition {
         Ok(())
     }
 
-    /// Looks at the replica, or changes it.
-    fn core<T>(&self, look: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> T {
-        self.replica.core(look).expect("only its actor takes a replica away")
+    /// Accesses the replica under its exclusive lock.
+    fn core<T>(&self, visit: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> T {
+        self.replica.core(visit).expect("only its actor takes a replica away")
     }
 
-    fn state<T>(&self, look: impl FnOnce(&mut PartitionState) -> T) -> T {
-        self.core(|core| look(core.state_mut()))
+    fn state<T>(&self, visit: impl FnOnce(&mut PartitionState) -> T) -> T {
+        self.core(|core| visit(core.state_mut()))
     }
 
-    /// Takes something in for the next turn.
+    /// Queues an input for the next turn.
     fn take(&mut self, input: Input<WaitingCaller>) {
         self.context.turns.give(&self.input_queue, input);
     }
 
-    /// Has this partition take part in the node's next round.
+    /// Schedules this partition for the node's next round.
     fn request_turn(&self) {
         self.context.turns.want(&self.input_queue);
     }
 
-    /// Forgets more of the past; further steps follow as long as they find something.
+    /// Runs a garbage collection step, and schedules another while the steps make progress.
     fn collect(&mut self) {
         self.is_collecting = false;
         let steps = if self.context.memory.is_evicting() { URGENT_COLLECT_MAX } else { COLLECT_MAX };
@@ -331,12 +330,12 @@ impl Partition {
             self.collect();
         }
         self.take(Input::Tend);
-        self.tell_gauges();
-        self.end_idle_loans();
+        self.update_gauges();
+        self.end_idle_transfers();
         self.audit();
         self.compact();
         self.start_checkpoint_if_due();
-        self.open_waiting_loans();
+        self.open_waiting_transfers();
         self.take_fetched();
         self.retry_base();
         self.forget_keyspaces();
@@ -344,7 +343,7 @@ impl Partition {
         self.report_memory();
     }
 
-    fn tell_gauges(&mut self) {
+    fn update_gauges(&mut self) {
         let (id, gauges, mut shown) = (self.id, &self.context.gauges, self.shown);
         let changed = self.core(|core| {
             let (state, group, applied) = (core.state(), core.group(), core.applied().id.index);

@@ -20,12 +20,12 @@ use trandb_runtime::fault::reach;
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::runs::StoredRun;
 
-/// Bytes of a chunk of versions: some 500 small values, which take well below a millisecond of either side. It holds one
-/// version at least, so 4 MiB values make larger ones.
+/// The size of a chunk of versions: about 500 small values, which take well under a millisecond on either side. A chunk holds at least one
+/// version, so 4 MiB values exceed it.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Transfers at once. Beyond it a receiver is refused, and asks again.
-const LOANS_MAX: usize = 2;
+/// The maximum number of concurrent transfers. Further receivers are refused, and retry.
+const TRANSFERS_MAX: usize = 2;
 
 /// How long a receiver may be silent before its transfer ends: it keeps versions and runs from being removed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
@@ -69,7 +69,7 @@ impl Transfers {
         self.open.clear();
     }
 
-    /// Whether a transfer is under way, or still keeps log entries.
+    /// Whether a transfer is in progress, or still retains log entries.
     pub(super) fn is_busy(&self) -> bool {
         !self.open.is_empty()
             || !self.waiting.is_empty()
@@ -79,21 +79,21 @@ impl Transfers {
     /// The first snapshot whose receiver needs the entries after it.
     pub(super) fn needed_from(&mut self) -> Option<u64> {
         while self.closed.pop_front_if(|(closed, _)| closed.elapsed() >= KEPT_FOR).is_some() {}
-        let open = self.open.values().map(|loan| loan.index);
+        let open = self.open.values().map(|transfer| transfer.index);
         open.chain(self.closed.iter().map(|(_, index)| *index)).min()
     }
 }
 
 impl Partition {
-    /// Answers a receiver.
-    pub(super) fn lend(&mut self, call: TransferCall, reply: TransferReply) {
+    /// Serves a receiver's request.
+    pub(super) fn serve_transfer(&mut self, call: TransferCall, reply: TransferReply) {
         match call {
             TransferCall::Open { by } if self.is_sound() => {
                 let applied = self.state(|state| state.applied());
-                self.loans.waiting.insert(by, (applied, reply));
-                self.open_waiting_loans();
+                self.transfers.waiting.insert(by, (applied, reply));
+                self.open_waiting_transfers();
             }
-            TransferCall::Open { by } => reply.send(self.open_loan(by)),
+            TransferCall::Open { by } => reply.send(self.open_transfer(by)),
             TransferCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
             TransferCall::Blocks { loan, run, from } => {
                 self.send_part(loan, run, reply, move |stored, info, bytes_max| {
@@ -106,10 +106,10 @@ impl Partition {
                 })
             }
             TransferCall::Close { loan } => {
-                if let Some(loan) = self.loans.open.remove(&loan) {
-                    self.release(&loan);
-                    self.context.snapshot_throttle.ended(loan.sending);
-                    self.loans.closed.push_back((Instant::now(), loan.index));
+                if let Some(transfer) = self.transfers.open.remove(&loan) {
+                    self.release(&transfer);
+                    self.context.snapshot_throttle.ended(transfer.sending);
+                    self.transfers.closed.push_back((Instant::now(), transfer.index));
                 }
                 reply.send(Ok(TransferAnswer::Closed));
             }
@@ -117,29 +117,30 @@ impl Partition {
     }
 
     /// Answers the receivers whose checkpoint is written. If none can be written, they get the last one.
-    pub(super) fn open_waiting_loans(&mut self) {
-        if self.loans.waiting.is_empty() {
+    pub(super) fn open_waiting_transfers(&mut self) {
+        if self.transfers.waiting.is_empty() {
             return;
         }
         let checkpointed = self.replica.checkpointed_runs().map_or(0, |last| last.header.index);
-        if self.loans.waiting.values().any(|(index, _)| *index > checkpointed) {
+        if self.transfers.waiting.values().any(|(index, _)| *index > checkpointed) {
             self.force_checkpoint();
         }
         let is_running = self.checkpoint.is_running();
-        let ready = self.loans.waiting.extract_if(.., |_, (index, _)| *index <= checkpointed || !is_running);
+        let ready =
+            self.transfers.waiting.extract_if(.., |_, (index, _)| *index <= checkpointed || !is_running);
         for (by, (_, reply)) in ready.collect::<Vec<_>>() {
-            reply.send(self.open_loan(by));
+            reply.send(self.open_transfer(by));
         }
     }
 
-    fn open_loan(&mut self, by: NodeId) -> Result<TransferAnswer, String> {
+    fn open_transfer(&mut self, by: NodeId) -> Result<TransferAnswer, String> {
         if !self.is_sound() || self.core(|core| core.is_replaying()) {
             return Err(format!("{} on {} has itself diverged", self.id, self.context.node));
         }
         // A receiver that starts again has died during its last transfer.
-        self.end_loans(|loan| loan.by == by);
-        if self.loans.open.len() >= LOANS_MAX {
-            return Err(format!("{} is already sending {LOANS_MAX} snapshots, the limit", self.id));
+        self.end_transfers(|transfer| transfer.by == by);
+        if self.transfers.open.len() >= TRANSFERS_MAX {
+            return Err(format!("{} is already sending {TRANSFERS_MAX} snapshots, the limit", self.id));
         }
         if self.state(|state| state.applied()) == 0 {
             return Err(format!("{} is empty", self.id));
@@ -149,16 +150,16 @@ impl Partition {
             Some(last) => (last.header.clone(), last.at.clone()),
             None => self.core(|core| (core.state_mut().pin_snapshot(), core.applied().clone())),
         };
-        self.loans.given += 1;
+        self.transfers.given += 1;
         let (loan, index, sending) =
-            (self.loans.given, header.index, self.context.snapshot_throttle.begin(self.id, by));
+            (self.transfers.given, header.index, self.context.snapshot_throttle.begin(self.id, by));
         let sending = if self.is_move_to(by) { sending.for_move() } else { sending };
         let opened = Box::new(Opened { loan, header, at });
         let answer = match &runs {
             Some(last) => TransferAnswer::Runs(opened, last.manifest.clone()),
             None => TransferAnswer::Opened(opened),
         };
-        self.loans.open.insert(loan, Transfer { by, index, runs, used: Instant::now(), sending });
+        self.transfers.open.insert(loan, Transfer { by, index, runs, used: Instant::now(), sending });
         Ok(answer)
     }
 
@@ -172,15 +173,15 @@ impl Partition {
             && voters.iter().all(|&voter| self.context.is_node_up(voter))
     }
 
-    fn use_loan(&mut self, loan: u64) -> Result<&Transfer, String> {
+    fn use_transfer(&mut self, loan: u64) -> Result<&Transfer, String> {
         let unknown = || format!("there is no snapshot transfer {loan} of {}", self.id);
-        let open = self.loans.open.get_mut(&loan).ok_or_else(unknown)?;
+        let open = self.transfers.open.get_mut(&loan).ok_or_else(unknown)?;
         open.used = Instant::now();
         Ok(open)
     }
 
     fn next_versions(&mut self, loan: u64, after: Option<&SnapshotCursor>) -> Result<TransferAnswer, String> {
-        let &Transfer { index, sending, runs: None, .. } = self.use_loan(loan)? else {
+        let &Transfer { index, sending, runs: None, .. } = self.use_transfer(loan)? else {
             return Err("the snapshot consists of runs".into());
         };
         let (versions, resume) = self.state(|state| state.snapshot_chunk(index, after, CHUNK_BYTES));
@@ -198,11 +199,11 @@ impl Partition {
         reply: TransferReply,
         read: impl FnOnce(&StoredRun, &RunInfo, usize) -> Result<Part, RunError> + Send + 'static,
     ) {
-        let found = self.use_loan(loan).and_then(|loan| {
+        let found = self.use_transfer(loan).and_then(|transfer| {
             let runs =
-                loan.runs.as_ref().and_then(|last| last.runs.get(run).zip(last.manifest.runs.get(run)));
+                transfer.runs.as_ref().and_then(|last| last.runs.get(run).zip(last.manifest.runs.get(run)));
             let (stored, info) = runs.ok_or_else(|| format!("the snapshot has no run {run}"))?;
-            Ok((stored.clone(), *info, loan.sending))
+            Ok((stored.clone(), *info, transfer.sending))
         });
         let (stored, info, sending) = match found {
             Ok(found) => found,
@@ -235,18 +236,18 @@ impl Partition {
     }
 
     /// Ends transfers whose receivers are gone.
-    pub(super) fn end_idle_loans(&mut self) {
-        self.end_loans(|loan| loan.used.elapsed() >= IDLE_MAX);
+    pub(super) fn end_idle_transfers(&mut self) {
+        self.end_transfers(|transfer| transfer.used.elapsed() >= IDLE_MAX);
     }
 
-    fn end_loans(&mut self, which: impl Fn(&Transfer) -> bool) {
-        let ended: Vec<_> = self.loans.open.extract_if(.., |_, loan| which(loan)).collect();
-        ended.iter().for_each(|(_, loan)| self.release(loan));
+    fn end_transfers(&mut self, which: impl Fn(&Transfer) -> bool) {
+        let ended: Vec<_> = self.transfers.open.extract_if(.., |_, transfer| which(transfer)).collect();
+        ended.iter().for_each(|(_, transfer)| self.release(transfer));
     }
 
-    fn release(&self, loan: &Transfer) {
-        if loan.runs.is_none() {
-            self.state(|state| state.unpin_snapshot(loan.index));
+    fn release(&self, transfer: &Transfer) {
+        if transfer.runs.is_none() {
+            self.state(|state| state.unpin_snapshot(transfer.index));
         }
     }
 }

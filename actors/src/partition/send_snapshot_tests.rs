@@ -1,4 +1,4 @@
-//! A replica that lends its state, on a node of its own.
+//! Tests of a replica that sends snapshots, on a single node.
 
 use crate::database::RequestContext;
 use crate::mailboxes::PartitionMessage;
@@ -57,7 +57,7 @@ async fn digest(actor: &ActorRef<PartitionMessage>) -> DigestReply {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
+async fn snapshot_is_complete_and_transfers_are_limited() {
     let (node, actor) = started().await;
     let (dead, _) = open(&actor, 2).await.unwrap();
     let (first, _) = open(&actor, 2).await.unwrap();
@@ -93,7 +93,7 @@ async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_replica_lends_nothing() {
+async fn damaged_replica_sends_no_snapshot() {
     let (node, actor) = started().await;
     let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, b"k7");
     node.database().flip_byte(key, false).await.unwrap();
@@ -106,7 +106,7 @@ async fn a_damaged_replica_lends_nothing() {
     assert!(refused.contains("has itself diverged"), "{refused}");
     let alarms = node.database().health().details.join(", ");
     assert!(alarms.contains("its data is not what was written"), "{alarms}");
-    // What is wrong is not made durable, either.
+    // Nor is the corrupt state made durable.
     let context = node.database().context().clone();
     let refused = super::checkpoint_now(&context, P1, Duration::from_millis(500)).await.unwrap_err();
     assert!(refused.contains("was not written"), "{refused}");

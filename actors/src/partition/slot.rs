@@ -1,12 +1,11 @@
-//! Which of a partition's checkpoints in the engine is the valid one.
+//! Tracks which of a partition's checkpoints in the engine is the valid one.
 //!
-//! A received snapshot replaces a partition's state wholly. It is written beside the old one, under the next
-//! generation, and one small durable write makes it the valid one; so a crash at any point leaves either the
-//! old state or the new, never a mixture.
+//! A received snapshot replaces a partition's entire state. It is written beside the old one, under the next generation, and one small
+//! durable write makes it valid. So a crash at any point leaves either the old state or the new, never a mixture.
 //!
-//! In the engine a generation is a partition of its own, with the generation in the high bits of its number;
-//! generation zero of a partition is where the number of the valid generation is kept. Partition numbers above 16 bits leave room only for
-//! the generation's parity, which tells the valid one from the next.
+//! The engine stores each generation as a separate partition, with the generation in the high bits of its number. Generation zero holds the
+//! number of the valid generation. Partition numbers above 16 bits leave space only for the generation's parity, which distinguishes the
+//! valid generation from the next.
 
 use bytes::Bytes;
 use std::io;
@@ -18,19 +17,19 @@ use trandb_cluster::system::PARTITION_NUMBER_MAX;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::{Engine, EngineError};
 
-/// Bits of a number in the engine that name the partition.
+/// The bits of an engine partition number that identify the partition.
 const PARTITION_BITS: u32 = 16;
 
 /// The same for partitions whose numbers need more. Their numbers in the engine have [`WIDE`] set.
 const WIDE_PARTITION_BITS: u32 = 29;
 const WIDE: u32 = 1 << 31;
 
-/// The last generation before 1 follows again. It leaves [`WIDE`] clear, and is even.
+/// The last generation before wrapping around to 1. It leaves [`WIDE`] clear, and is even.
 const GENERATION_MAX: u16 = 0x7ffe;
 
 const _: () = assert!(PARTITION_NUMBER_MAX < 1 << WIDE_PARTITION_BITS);
 
-/// Where generation `generation` of a partition lies in the engine.
+/// The engine's partition number for a generation of a partition.
 pub(super) fn slot(partition: PartitionId, generation: u16) -> PartitionId {
     if partition.0 < 1 << PARTITION_BITS {
         return PartitionId(partition.0 | u32::from(generation) << PARTITION_BITS);
@@ -61,7 +60,7 @@ pub(super) fn next_generation(generation: u16) -> u16 {
     if generation < GENERATION_MAX { generation + 1 } else { 1 }
 }
 
-/// Makes `generation` the valid one and forgets the one before it.
+/// Makes `generation` the valid one and deletes the previous one.
 pub(crate) fn make_valid(
     engine: &dyn Engine,
     partition: PartitionId,
@@ -72,7 +71,7 @@ pub(crate) fn make_valid(
     engine.drop_partition(slot(partition, old))
 }
 
-/// Forgets everything about a partition.
+/// Deletes all generations of a partition.
 pub(crate) fn forget(engine: &dyn Engine, partition: PartitionId) -> Result<(), EngineError> {
     let generation = valid_generation(engine, partition)?;
     engine.drop_partition(slot(partition, generation))?;
@@ -80,13 +79,13 @@ pub(crate) fn forget(engine: &dyn Engine, partition: PartitionId) -> Result<(), 
     engine.drop_partition(slot(partition, 0))
 }
 
-/// The valid checkpoint's meta.
+/// The valid generation and its checkpoint's metadata.
 ///
 /// # Errors
 /// When the engine fails.
 pub(super) fn valid_meta(engine: &dyn Engine, partition: PartitionId) -> io::Result<(u16, Option<Bytes>)> {
     let generation = valid_generation(engine, partition).map_err(io::Error::other)?;
-    // What a crash left of a replacement that never became valid.
+    // A crash may have left a partial replacement that never became valid.
     engine.drop_partition(slot(partition, next_generation(generation))).map_err(io::Error::other)?;
     let meta = engine.meta(slot(partition, generation)).map_err(io::Error::other)?;
     Ok((generation, meta))
@@ -123,7 +122,7 @@ pub(crate) fn listed_runs(engine: &dyn Engine) -> io::Result<Vec<RunInfo>> {
     Ok(runs)
 }
 
-/// A checkpoint's meta that reaches to `index`.
+/// The metadata of a checkpoint up to `index`.
 #[cfg(test)]
 pub(crate) fn checkpoint_meta(index: u64) -> Vec<u8> {
     let at = MembershipAt { id: LogId { term: 1, index }, ..MembershipAt::default() };

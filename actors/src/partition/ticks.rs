@@ -10,7 +10,7 @@ use tokio::task::AbortHandle;
 use trandb_cluster::raft::Idleness;
 use trandb_runtime::alarm_clock::AlarmClock;
 
-/// Between two ticks of a partition that does not rest.
+/// The interval between the ticks of a partition that is not resting.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The mean time between two ticks of a resting partition, for each replica on the node.
@@ -108,7 +108,7 @@ impl Partition {
 
     /// How long the next tick can wait.
     fn tick_within(&self) -> Duration {
-        let is_busy = self.loans.is_busy() || self.fetching.is_some() || self.needs_repair();
+        let is_busy = self.transfers.is_busy() || self.fetching.is_some() || self.needs_repair();
         if is_busy || self.context.is_under_pressure() {
             return Duration::ZERO;
         }

@@ -1,4 +1,4 @@
-//! What a partition does for a request, as part of the request's trace, wherever that began.
+//! Tracing spans for a partition's work on a request. They join the request's trace, on whichever node that began.
 
 use tracing::Span;
 use tracing::field::display;
@@ -7,8 +7,8 @@ use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::telemetry::span_with_parent;
 
-/// The span of one call, which ends when it is dropped: with the answer. None for a call that is no part of a
-/// sampled trace, which costs one look.
+/// The span of one call, which ends when it is dropped with the response. A call outside a sampled trace gets none, at the cost of one
+/// check.
 pub(crate) fn step(
     name: &'static str,
     trace: Option<&TraceContext>,

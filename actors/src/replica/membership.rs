@@ -1,4 +1,4 @@
-//! What is asked of a group that this node leads: other members, another leader, and entries of the system log.
+//! Membership changes and leadership transfers of the groups that this node leads.
 
 use crate::context::NodeContext;
 use crate::mailboxes::{LocalPartition, PartitionMessage, SystemMessage};
@@ -15,40 +15,40 @@ use trandb_cluster::{Epoch, NodeId, PartitionId};
 /// How long a new member may take to catch up before a membership change is given up (and tried again).
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);
 
-/// How long one change of the members may take until it is applied.
+/// How long one membership change may take to be applied.
 const CHANGE_MAX: Duration = Duration::from_secs(10);
 
-/// How long it may take to hand leadership over.
+/// The timeout of a leadership transfer.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 
 /// Entries that a new member may be behind when it becomes a voter, and a voter when it becomes the leader.
 const CATCH_UP_ENTRIES: u64 = 256;
 
-/// How a group that this node leads stands.
-struct Standing {
+/// The replication status of a group that this node leads.
+struct GroupProgress {
     membership: Membership,
     last: u64,
     matched: BTreeMap<NodeId, u64>,
 }
 
 impl NodeContext {
-    /// Looks at the Raft of a group with a replica here.
-    pub(crate) fn with_group<T>(&self, id: PartitionId, look: impl FnOnce(&Group) -> T) -> Option<T> {
+    /// Reads the Raft state of a group with a replica on this node.
+    pub(crate) fn with_group<T>(&self, id: PartitionId, visit: impl FnOnce(&Group) -> T) -> Option<T> {
         if id.is_system() {
-            return self.system_group.core(|group| look(group));
+            return self.system_group.core(|group| visit(group));
         }
-        self.replica(id)?.core(|core| look(core.group()))
+        self.replica(id)?.core(|core| visit(core.group()))
     }
 
-    fn standing(&self, id: PartitionId) -> Result<Standing, String> {
-        let look = |group: &Group| {
-            group.leads().then(|| Standing {
+    fn progress(&self, id: PartitionId) -> Result<GroupProgress, String> {
+        let visit = |group: &Group| {
+            group.leads().then(|| GroupProgress {
                 membership: group.membership().clone(),
                 last: group.last().index,
                 matched: group.matched(),
             })
         };
-        self.with_group(id, look).flatten().ok_or_else(|| format!("this node does not lead {id}"))
+        self.with_group(id, visit).flatten().ok_or_else(|| format!("this node does not lead {id}"))
     }
 
     pub(crate) fn is_node_up(&self, node: NodeId) -> bool {
@@ -91,18 +91,18 @@ async fn change(context: &NodeContext, id: PartitionId, members: Members) -> Res
     .await
 }
 
-/// Has another voter lead a group that this node leads.
+/// Transfers the leadership of a group from this node to another voter.
 pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId) -> Result<(), String> {
-    let standing = context.standing(id)?;
+    let progress = context.progress(id)?;
     if context.steps_aside(to, id) {
         return Err(format!("{to} is unfit to lead"));
     }
     if !id.is_system() && is_wrong(context, id, to, HAND_OVER_MAX).await {
         return Err(format!("the replica on {to} has diverged and is being rebuilt"));
     }
-    let behind = standing.last.saturating_sub(standing.matched.get(&to).copied().unwrap_or(0));
+    let behind = progress.last.saturating_sub(progress.matched.get(&to).copied().unwrap_or(0));
     if behind > CATCH_UP_ENTRIES {
-        // The partition would stand still until it has them.
+        // The partition would stall until the new leader has caught up.
         return Err(format!("{to} is {behind} entries behind"));
     }
     tracing::debug!(partition = %id, %to, "leadership transfer begins");
@@ -116,7 +116,7 @@ pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId
     .await
 }
 
-/// Makes the members of a group that this node leads these, as the map of that epoch wants. New ones catch up before they vote.
+/// Changes the membership of a group that this node leads, as the map of that epoch requires. New members catch up before they vote.
 pub(crate) async fn reconfigure(
     context: &NodeContext,
     id: PartitionId,
@@ -124,7 +124,7 @@ pub(crate) async fn reconfigure(
     voters: BTreeSet<NodeId>,
     learners: BTreeSet<NodeId>,
 ) -> Result<(), String> {
-    let now = context.standing(id)?.membership.members();
+    let now = context.progress(id)?.membership.members();
     let is_new = |node: &NodeId| !now.contains(*node);
     if voters.iter().chain(&learners).any(is_new) {
         let mut members = now.clone();
@@ -135,12 +135,12 @@ pub(crate) async fn reconfigure(
     let wanted = Members { voters: voters.clone(), learners: learners.clone() };
     let me = context.node;
     if !voters.contains(&me) {
-        let voting = context.standing(id)?.membership.voters;
-        let heirs: Vec<NodeId> = voting.intersection(&voters).copied().collect();
-        if !heirs.is_empty() {
-            return Err(hand_over_to_any(context, id, &heirs).await);
+        let voting = context.progress(id)?.membership.voters;
+        let successors: Vec<NodeId> = voting.intersection(&voters).copied().collect();
+        if !successors.is_empty() {
+            return Err(hand_over_to_any(context, id, &successors).await);
         }
-        // First somebody has to be able to take over.
+        // A successor must become a voter first.
         let mut members = wanted;
         members.voters.insert(me);
         members.learners.remove(&me);
@@ -149,13 +149,13 @@ pub(crate) async fn reconfigure(
     }
     change(context, id, wanted).await?;
     tracing::info!(partition = %id, ?voters, ?learners, "membership changed");
-    // Others wait for their turn until this is answered: a new replica is sent all that there is.
+    // The reply waits for the learners, so that other changes do not start while a new replica receives its full copy.
     if id.is_system() { Ok(()) } else { wait_for_new(context, id, map, &learners).await }
 }
 
-async fn hand_over_to_any(context: &NodeContext, id: PartitionId, heirs: &[NodeId]) -> String {
+async fn hand_over_to_any(context: &NodeContext, id: PartitionId, successors: &[NodeId]) -> String {
     let mut why = String::new();
-    for &heir in heirs {
+    for &heir in successors {
         match hand_over(context, id, heir).await {
             Ok(()) => return format!("{heir} is now the leader: retry there"),
             Err(refusal) => why = refusal,
@@ -164,8 +164,8 @@ async fn hand_over_to_any(context: &NodeContext, id: PartitionId, heirs: &[NodeI
     why
 }
 
-/// Waits until the `wanted` members that do not vote are hardly behind, and have all that there is now. With less, the log of one
-/// that stops as soon as it votes may lack what it finds its peers by, while these cannot commit anything without it.
+/// Waits until the `wanted` non-voters have the entire current log and are at most slightly behind. Otherwise a node that stops right after
+/// becoming a voter may lack the entries with its peers' addresses, while those peers cannot commit without it.
 async fn wait_for_new(
     context: &NodeContext,
     id: PartitionId,
@@ -173,13 +173,13 @@ async fn wait_for_new(
     wanted: &BTreeSet<NodeId>,
 ) -> Result<(), String> {
     let deadline = Instant::now() + CATCH_UP_MAX;
-    let there = context.standing(id)?.last;
+    let there = context.progress(id)?.last;
     loop {
-        let standing = context.standing(id)?;
-        let new: BTreeSet<NodeId> = wanted.difference(&standing.membership.voters).copied().collect();
+        let progress = context.progress(id)?;
+        let new: BTreeSet<NodeId> = wanted.difference(&progress.membership.voters).copied().collect();
         let is_behind = |node: &&NodeId| {
-            let matched = standing.matched.get(node).copied().unwrap_or(0);
-            matched < there || matched + CATCH_UP_ENTRIES < standing.last
+            let matched = progress.matched.get(node).copied().unwrap_or(0);
+            matched < there || matched + CATCH_UP_ENTRIES < progress.last
         };
         let Some(&node) = new.iter().find(is_behind) else { return Ok(()) };
         if Instant::now() > deadline {

@@ -1,7 +1,7 @@
 //! The replicas of this node: one supervisor, and an actor for each group with a replica here.
 //!
-//! An actor that dies is started again and goes on from its checkpoint and log. Five deaths of one within a minute are no accident:
-//! the supervisor dies, too, and with it the node.
+//! An actor that dies is restarted and recovers from its checkpoint and log. If one dies five times within a minute, the supervisor fails,
+//! and with it the node.
 
 mod membership;
 mod system;
@@ -31,20 +31,20 @@ use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::raft::Journal;
 use trandb_runtime::wal::RecoveredGroup;
 
-/// How often placement is compared with what runs here.
+/// How often the placement is compared with the running replicas.
 const RECONCILE: Duration = Duration::from_millis(250);
 
-/// The list of a node's replicas is copied for each update, so it grows by at least one part in so many while replicas start.
+/// The list of a node's replicas is copied for each update, so while replicas start it is published only after growing by 1/N.
 const PUBLISHED_PARTS: usize = 16;
 
-/// What the supervisor is sent.
+/// The supervisor's messages.
 #[derive(Debug)]
 pub(crate) enum ReplicasMessage {
-    /// Compare placement with what runs here.
+    /// Compares the placement with the running replicas.
     Reconcile,
     /// A peer's link broke or went silent.
     PeerLost(NodeId),
-    /// A peer's link is there.
+    /// A peer's link is up.
     PeerFound(NodeId),
 }
 
@@ -53,19 +53,19 @@ impl ractor::Message for ReplicasMessage {}
 /// The supervisor. See the module.
 pub(crate) struct ReplicasActor;
 
-/// What the supervisor is started with.
+/// The supervisor's arguments.
 pub(crate) struct ReplicasArguments {
     /// The node.
     pub context: Arc<NodeContext>,
     /// The system group's state.
     pub system: Arc<SystemMachine>,
-    /// The members to begin the system group with, where this node founds the cluster.
+    /// The system group's initial members, if this node founds the cluster.
     pub founders: Option<Vec<NodeId>>,
-    /// What the write-ahead log held at start.
+    /// The groups recovered from the write-ahead log at startup.
     pub recovered: BTreeMap<PartitionId, RecoveredGroup>,
 }
 
-/// What the supervisor owns.
+/// The supervisor's state.
 pub(crate) struct Replicas {
     context: Arc<NodeContext>,
     me: ActorRef<ReplicasMessage>,
@@ -126,10 +126,10 @@ impl Actor for ReplicasActor {
                 }
             }
             ReplicasMessage::PeerLost(node) => {
-                replicas.tell(|| Input::PeerLost(node), || SystemMessage::PeerLost(node));
+                replicas.notify_all(|| Input::PeerLost(node), || SystemMessage::PeerLost(node));
             }
             ReplicasMessage::PeerFound(node) => {
-                replicas.tell(|| Input::PeerFound(node), || SystemMessage::PeerFound(node));
+                replicas.notify_all(|| Input::PeerFound(node), || SystemMessage::PeerFound(node));
             }
         }
         Ok(())
@@ -161,14 +161,14 @@ impl Actor for ReplicasActor {
     }
 }
 
-/// Hands a message of another node's replica to the one here.
+/// Delivers a message from another node's replica to the local one.
 pub(crate) fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: NodeId, message: &Bytes) {
     let Some(context) = context.upgrade() else { return };
     let Ok(message) = decode_sharing::<GroupMessage>(message) else {
         tracing::debug!(partition = %group, peer = %from, "cannot decode a replica's message (different versions?)");
         return;
     };
-    // An actor that is being started is told again.
+    // A message to an actor that is starting is dropped, and Raft resends it.
     if group.is_system() {
         if let Some(actor) = context.system_group.actor() {
             let _ = actor.cast(SystemMessage::Peer(from, message));
@@ -179,7 +179,7 @@ pub(crate) fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: Nod
 }
 
 impl Replicas {
-    fn tell(
+    fn notify_all(
         &self,
         partition: impl Fn() -> Input<crate::mailboxes::WaitingCaller>,
         system: impl Fn() -> SystemMessage,
@@ -187,13 +187,13 @@ impl Replicas {
         if let Some(actor) = self.context.system_group.actor() {
             let _ = actor.cast(system());
         }
-        // One that died is being restarted and will find no leader by itself.
+        // A replica that has died is being restarted, and will detect a missing leader itself.
         for input_queue in self.running.values().filter_map(|(replica, _)| replica.input_queue()) {
             self.context.turns.give(&input_queue, partition());
         }
     }
 
-    /// Tells sleeping replicas when memory or disk space becomes short. They keep less history then.
+    /// Wakes sleeping replicas when memory or disk space becomes short, so that they keep less history.
     fn announce_pressure(&mut self) {
         let was_under_pressure =
             std::mem::replace(&mut self.is_under_pressure, self.context.is_under_pressure());
@@ -235,9 +235,8 @@ impl Replicas {
         Ok(())
     }
 
-    /// Starts what the map wants here and does not run, and what the log holds: a replica that was on its way to another node
-    /// when this one ended may be the one that all others lack. Ends what runs and is not a member any more, or was dropped with its
-    /// keyspace.
+    /// Starts the replicas that the map assigns to this node, and those found in the log: a replica that was being moved away when this
+    /// node stopped may hold data that all others lack. Removes the replicas that are no longer members, or whose keyspace was dropped.
     async fn reconcile(&mut self) -> Result<(), ActorProcessingErr> {
         let state = self.context.system();
         let me = self.context.node;
@@ -277,8 +276,8 @@ impl Replicas {
         Ok(())
     }
 
-    /// Whether the group's leader, elsewhere, says that it goes on without this node. What it said before it let the node in
-    /// does not count: a voter that forgets what it acknowledged would take back what was committed.
+    /// Whether the group's remote leader reports a membership without this node. Reports from before this node was added do not count: a
+    /// voter that forgets what it acknowledged could lose committed entries.
     fn has_left(&self, id: PartitionId) -> bool {
         let routes = self.context.routes.borrow();
         let Some(lead) = routes.leads.get(&id) else { return false };
@@ -287,26 +286,26 @@ impl Replicas {
             && !lead.voters.is_empty()
             && !lead.voters.contains(&me)
             && !lead.learners.contains(&me);
-        // As far as this replica's own log goes, it may have been let in later than that.
+        // This replica's own log may show that it was added after that report.
         let is_member = |replica: &ReplicaState| {
             replica.core(|core| core.group().membership().contains(me).then(|| core.group().applied().index))
         };
-        let let_in_at = self.running.get(&id).and_then(|(replica, _)| is_member(replica).flatten());
-        without && let_in_at <= Some(lead.applied)
+        let member_at = self.running.get(&id).and_then(|(replica, _)| is_member(replica).flatten());
+        without && member_at <= Some(lead.applied)
     }
 
-    /// The members to begin a partition's group with, where nothing has become of it yet and this node is one of them.
-    /// A target that shares runs is not founded empty: its founders start from its base.
+    /// The initial members of a partition's group, if this node is one of them. They apply only if the group has no state yet. A target
+    /// that shares runs is not founded empty: its founders start from its base.
     fn founders_of(&self, id: PartitionId) -> Option<Vec<NodeId>> {
         let state = self.context.system();
         let info = state.partitions.get(&id).filter(|_| state.layout.sharing_into(id).is_none())?;
         info.founders.contains(&self.context.node).then(|| info.founders.clone())
     }
 
-    /// Says that a child is started again.
+    /// Logs and counts the restart of a child.
     ///
     /// # Errors
-    /// When it was too often.
+    /// When the child has died too often.
     fn count_restart(
         &mut self,
         id: PartitionId,
@@ -330,14 +329,14 @@ impl Replicas {
         let (actor, _task) = Actor::spawn_linked(None, PartitionActor, arguments, self.me.get_cell()).await?;
         let (context, of_group) = (Arc::downgrade(&self.context), replica.clone());
         self.context.hub.register_with(&id.to_string(), actor.get_cell(), move |message| {
-            // An actor that has just ended drops the message, and its sender is told so.
+            // If the actor has just stopped, the message is dropped and its sender gets an error.
             context.upgrade().map(|context| crate::partition::deliver(&context, id, &of_group, message));
         });
         self.running.insert(id, (replica, actor.get_cell()));
         Ok(())
     }
 
-    /// Stops a replica that its group has let go, and forgets its data.
+    /// Stops a replica that has left its group, and deletes its data.
     async fn end(&mut self, id: PartitionId) -> Result<(), ActorProcessingErr> {
         let Some((replica, actor)) = self.running.remove(&id) else { return Ok(()) };
         self.publish();

@@ -24,7 +24,7 @@ pub(crate) fn system_checkpoint_index(engine: &dyn engine::Engine) -> io::Result
     Ok(Some(checkpoint(engine)?.at.id.index).filter(|&index| index > 0))
 }
 
-/// What is to be expected of a log with these entries, of which some are commands; none without entries.
+/// The state that results if this log is committed on top of the checkpoint. None if there is neither an entry nor a checkpoint.
 ///
 /// # Errors
 /// When the engine fails, or something cannot be decoded.
@@ -54,7 +54,7 @@ fn undecodable(error: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{}: {error}", PartitionId::SYSTEM))
 }
 
-/// A checkpoint of the system group that reaches to `index`.
+/// A checkpoint of the system group up to `index`.
 #[cfg(test)]
 pub(crate) fn system_checkpoint_meta(index: u64) -> Vec<u8> {
     let at = MembershipAt { id: LogId { term: 1, index }, ..MembershipAt::default() };
@@ -67,14 +67,14 @@ pub(crate) struct SystemMachine {
     published: Published<SystemState>,
     expected: Arc<ArcSwapOption<ExpectedSystem>>,
     applied: Mutex<Applied>,
-    /// The last two checkpoints, newest last. The log may go up to the first.
+    /// The last two checkpoints, newest last. The log may be truncated up to the older one.
     durable: Mutex<[Option<MembershipAt>; 2]>,
     /// Held during a checkpoint, so that an older state never overwrites a newer one.
     writing: tokio::sync::Mutex<()>,
 }
 
 impl SystemMachine {
-    /// Loads the checkpoint, if there is one, and publishes its state. What is `expected` is so until it shows what became of it.
+    /// Loads the checkpoint, if there is one, and publishes its state. `expected` is cleared once the outcome of its entries is known.
     ///
     /// # Errors
     /// When the engine fails or the checkpoint cannot be decoded.
@@ -116,7 +116,7 @@ impl SystemMachine {
         applied - durable[1].as_ref().map_or(0, |at| at.id.index)
     }
 
-    /// The last log entry that the previous checkpoint holds: the log may go up to it.
+    /// The last log entry in the previous checkpoint. The log may be truncated up to it.
     pub(crate) fn purgeable(&self) -> Option<u64> {
         let durable = self.durable.lock().expect("no holder of the lock panics");
         durable[0].as_ref().map(|at| at.id.index)
@@ -161,7 +161,7 @@ impl SystemMachine {
         self.durable.lock().expect("no holder of the lock panics")[1].clone()
     }
 
-    /// A replica of the group begins behind that entry.
+    /// Records that the group's replica starts after that entry.
     pub(super) fn begin(&self, at: &MembershipAt) {
         let mut applied = self.applied_now();
         let checkpointed = self.checkpointed().unwrap_or_default();
@@ -170,7 +170,7 @@ impl SystemMachine {
         }
     }
 
-    /// Applies entries in order, unless they were applied before an actor of the group died; answers what each command did.
+    /// Applies entries in order, skipping those applied before the group's actor restarted. Returns each command's result.
     pub(super) fn apply(&self, entries: Vec<Committed>) -> io::Result<Vec<(LogId, Option<SystemApplied>)>> {
         let mut applied = self.applied_now();
         let mut results = Vec::with_capacity(entries.len());
@@ -209,7 +209,7 @@ impl SystemMachine {
         Box::new(move || Bytes::clone(&encoded))
     }
 
-    /// Takes another replica's state and makes it durable; answers how far it reaches.
+    /// Installs another replica's state and makes it durable. Returns its last log entry.
     pub(super) async fn install(&self, encoded: &Bytes) -> io::Result<MembershipAt> {
         let received = Applied::from_snapshot(encoded).map_err(io::Error::other)?;
         let at = received.at.clone();
@@ -226,9 +226,9 @@ impl SystemMachine {
     }
 }
 
-/// Writes the system group's checkpoint when it is due and tells its Raft. Runs until the node stops.
+/// Writes the system group's checkpoint when it is due, and triggers log truncation. Runs until the node stops.
 ///
-/// A changed map is written soon: a restarted node finds its peers by it before it has heard from any of them.
+/// A changed map is written promptly, because a restarted node needs it to find its peers.
 pub(crate) async fn checkpoint_loop(context: Arc<NodeContext>, machine: Arc<SystemMachine>) {
     /// Entries after which the state is written: some minutes of timestamp windows.
     const ENTRIES: u64 = 128;
@@ -256,7 +256,7 @@ pub(crate) async fn checkpoint_loop(context: Arc<NodeContext>, machine: Arc<Syst
         }
         written = epoch;
         if let Some(actor) = context.system_group.actor() {
-            // One that has died is started again and told by the next checkpoint.
+            // An actor that has died is restarted, and is notified by the next checkpoint.
             let _ = actor.cast(SystemMessage::Purge);
         }
     }
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_log_is_expected_to_come_true_until_it_shows_what_became_of_it() {
+    async fn expected_state_is_cleared_once_its_outcome_is_known() {
         let engine = Arc::new(MemoryEngine::new());
         let nodes = [(
             NodeId(1),
@@ -293,7 +293,7 @@ mod tests {
         let found = Bytes::from(wire::encode(&found));
         let log = [(log_id(1, 1), None), (log_id(2, 2), Some(found)), (log_id(2, 3), None)];
         let blank = |id| vec![Committed { id, body: Body::Blank }];
-        // Its last entry is applied, or one of a later term, whose leader had no more of it than that.
+        // The expectation ends when its last entry is applied, or an entry of a later term whose leader lacked the rest of the log.
         for (early, last) in [(log_id(2, 2), log_id(2, 3)), (log_id(1, 1), log_id(3, 2))] {
             let expected =
                 expected_system(&*engine, log.to_vec()).expect("can be read").expect("is something");
@@ -303,13 +303,13 @@ mod tests {
             let worker = engine::Worker::inline(engine.clone());
             let machine =
                 SystemMachine::load(worker, published.clone(), expected.clone()).await.expect("loads");
-            let mut told = published.subscribe();
+            let mut changes = published.subscribe();
             machine.apply(blank(early)).expect("is applied");
-            assert!(expected.load().is_some() && !told.has_changed().expect("is there"));
+            assert!(expected.load().is_some() && !changes.has_changed().expect("is there"));
             machine.apply(blank(last)).expect("is applied");
             assert!(expected.load().is_none());
-            assert!(told.has_changed().expect("is there"), "peers are looked for somewhere else now");
-            told.mark_unchanged();
+            assert!(changes.has_changed().expect("is there"), "the source of peer addresses has changed");
+            changes.mark_unchanged();
         }
         let nothing = expected_system(&*engine, Vec::new()).expect("can be read");
         assert!(nothing.is_none());

@@ -1,6 +1,6 @@
 //! The actor of the system group's replica on this node: the shell around its Raft and its state.
 //!
-//! The state is small, so it travels whole with Raft's own message where a replica lacks entries.
+//! The state is small, so a replica that lacks entries receives all of it inside Raft's snapshot message.
 
 use super::system::SystemMachine;
 use crate::context::NodeContext;
@@ -20,13 +20,13 @@ use trandb_runtime::fault::pace;
 use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::Journal;
 
-/// How long the next leader may take.
+/// How long the next leader may take to assume leadership.
 const HAND_OVER_MAX: Duration = Duration::from_millis(800);
 
 /// How long a large message may take.
 const LARGE_MAX: Duration = Duration::from_secs(10);
 
-/// How often the group is looked at when nothing happens.
+/// The interval between ticks while the group is idle.
 const TICK: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
@@ -49,7 +49,7 @@ pub(super) struct System {
     changing: Option<(LogId, RpcReplyPort<Result<(), String>>)>,
     alarm_clock: AlarmClock,
     seen: Lead,
-    stood_in: u64,
+    campaign_term: u64,
     is_restoring: bool,
     /// The log index of the newest map, if its commit was announced before all reachable replicas had the entry.
     partly_announced: Option<u64>,
@@ -72,7 +72,7 @@ impl Actor for SystemActor {
         let (group, at) =
             begin_group(&context, PartitionId::SYSTEM, &journal, machine.checkpointed(), founders).await?;
         machine.begin(&at);
-        let stood_in = group.term();
+        let campaign_term = group.term();
         context.system_group.set(Some(group), Some(me.clone()));
         me.send_interval(TICK, || SystemMessage::Tick);
         Ok(System {
@@ -85,7 +85,7 @@ impl Actor for SystemActor {
             changing: None,
             alarm_clock: AlarmClock::default(),
             seen: Lead::default(),
-            stood_in,
+            campaign_term,
             is_restoring: false,
             partly_announced: None,
         })
@@ -114,8 +114,8 @@ impl Actor for SystemActor {
 }
 
 impl System {
-    fn group<T>(&self, look: impl FnOnce(&mut Group) -> T) -> T {
-        self.context.system_group.core(look).expect("only its actor takes the group away")
+    fn group<T>(&self, visit: impl FnOnce(&mut Group) -> T) -> T {
+        self.context.system_group.core(visit).expect("only its actor takes the group away")
     }
 
     fn take(&mut self, message: SystemMessage) {
@@ -131,7 +131,7 @@ impl System {
                 };
                 match proposed {
                     Ok(id) => self.proposals.push_back((id, reply)),
-                    // Whoever asked has stopped waiting.
+                    // The send fails if the proposer has stopped waiting.
                     Err(why) => drop(reply.send(Err(why))),
                 }
             }
@@ -149,7 +149,7 @@ impl System {
                 });
             }
             SystemMessage::PeerFound(node) => self.group(|group| group.peer_found(now, node)),
-            SystemMessage::HandOver(to, reply) => self.begin_to_hand_over(to, now, reply),
+            SystemMessage::HandOver(to, reply) => self.begin_hand_over(to, now, reply),
             SystemMessage::ChangeMembers(members, reply) => {
                 match self.group(|group| group.change_members(&members).map(|id| (id, group.applied()))) {
                     Ok((id, applied)) if id == applied => drop(reply.send(Ok(()))),
@@ -164,7 +164,7 @@ impl System {
             }
             SystemMessage::Purge => self.purge(),
             SystemMessage::Due(at) => drop(self.alarm_clock.rings(at)),
-            SystemMessage::Tick => self.tell_gauges(),
+            SystemMessage::Tick => self.update_gauges(),
         }
     }
 
@@ -181,23 +181,23 @@ impl System {
                 group.finish(now)
             })?;
             let more = output.more;
-            self.carry_out(output)?;
+            self.execute_effects(output)?;
             if !more {
                 break;
             }
         }
-        self.go_on_handing_over();
+        self.continue_hand_over();
         self.abandon_proposals();
-        self.notice();
+        self.report_leader();
         self.wake();
         Ok(())
     }
 
-    fn carry_out(&mut self, output: Output) -> Result<(), ActorProcessingErr> {
+    fn execute_effects(&mut self, output: Output) -> Result<(), ActorProcessingErr> {
         if let Some(number) = output.number {
             let (context, me, promises) = (self.context.clone(), self.me.clone(), output.promises);
             self.journal.write(output.records, move |written| {
-                // A log that has failed ends the node.
+                // A failed log stops the node.
                 if written.is_ok() {
                     for (to, promise) in promises {
                         context.post(to, PartitionId::SYSTEM, &promise);
@@ -270,13 +270,13 @@ impl System {
         });
     }
 
-    /// Has the group offer the state as it is now to replicas that are far behind.
+    /// Sets the current state as the snapshot for replicas that are far behind.
     fn offer_state(&self) {
         let encode = self.machine.encoder();
         self.group(|group| group.set_small_state(encode));
     }
 
-    /// Takes the leader's state, once it is durable here.
+    /// Installs the leader's snapshot, which takes effect once it is durable.
     fn restore(&mut self, offer: &SnapshotOffer) {
         if self.is_restoring || !self.group(|group| group.needs(&offer.at)) {
             return;
@@ -286,7 +286,7 @@ impl System {
         tokio::spawn(async move {
             match machine.install(&state).await {
                 Ok(at) => drop(me.cast(SystemMessage::Restored(at))),
-                // The actor begins anew from what is durable, and the next offer tries again.
+                // The actor restarts from the durable state, and the next offer retries.
                 Err(error) => {
                     tracing::error!(%error, "could not install the system group's snapshot");
                     me.stop(Some(error.to_string()));
@@ -295,7 +295,7 @@ impl System {
         });
     }
 
-    fn begin_to_hand_over(&mut self, to: NodeId, now: Duration, reply: RpcReplyPort<Result<(), String>>) {
+    fn begin_hand_over(&mut self, to: NodeId, now: Duration, reply: RpcReplyPort<Result<(), String>>) {
         let can = self.group(|group| group.leads() && group.voters().contains(&to));
         if !can || self.hand_over.is_some() {
             let _ =
@@ -308,7 +308,7 @@ impl System {
         self.hand_over = Some((now + HAND_OVER_MAX + self.context.hub.round_trip() * 2, reply));
     }
 
-    fn go_on_handing_over(&mut self) {
+    fn continue_hand_over(&mut self) {
         let now = self.context.now();
         // The successor may still need this node's vote.
         let (leads, is_over) =
@@ -334,7 +334,7 @@ impl System {
         }
     }
 
-    /// Lets entries go that are in two checkpoints.
+    /// Truncates the log entries that two checkpoints include.
     fn purge(&self) {
         let Some(purgeable) = self.machine.purgeable() else { return };
         let purged = self.group(|group| {
@@ -356,7 +356,7 @@ impl System {
         }
     }
 
-    fn notice(&mut self) {
+    fn report_leader(&mut self) {
         let (lead, vote) = self.group(|group| {
             let members = group.settled_members();
             let lead = Lead {
@@ -368,8 +368,8 @@ impl System {
             };
             (lead, group.vote())
         });
-        if vote == Some(self.context.node) && lead.term > self.stood_in {
-            self.stood_in = lead.term;
+        if vote == Some(self.context.node) && lead.term > self.campaign_term {
+            self.campaign_term = lead.term;
             self.context.gauges.election(PartitionId::SYSTEM);
         }
         if lead != self.seen {
@@ -381,7 +381,7 @@ impl System {
         }
     }
 
-    fn tell_gauges(&self) {
+    fn update_gauges(&self) {
         let (term, leads, applied, last) =
             self.group(|group| (group.term(), group.leads(), group.applied().index, group.last().index));
         let leads = leads && !self.context.is_cut_off(PartitionId::SYSTEM);

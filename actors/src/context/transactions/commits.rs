@@ -1,4 +1,4 @@
-//! What a node knows for SQL's schema changes: its running commits, their catalog leases, and when its copy of the catalog expires.
+//! A node's state for SQL's schema changes: its running commits, their catalog leases, and the expiry of its catalog cache.
 
 use super::Transactions;
 use crate::context::NodeContext;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_backend::CatalogLease;
 use trandb_cluster::{Timestamp, TxnId};
 
-/// How long an announced schema change makes a node check the version on every use, if the node hears no more of it.
+/// How long an announced schema change makes a node check the version on every use, unless another announcement follows.
 const ANNOUNCED_MS_MAX: u64 = 10_000;
 
 /// See the [module](self).

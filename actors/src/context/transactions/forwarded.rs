@@ -53,7 +53,7 @@ impl Forwarding {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A place for another node's work, unless this node is busy.
+    /// A permit to run another node's work, unless this node is busy.
     pub(crate) fn admit(&self) -> Option<OwnedSemaphorePermit> {
         self.served.clone().try_acquire_owned().ok()
     }

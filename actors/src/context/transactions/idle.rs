@@ -1,38 +1,37 @@
-//! Open transactions of which nothing is heard: how long they may stay so.
+//! Timeouts for idle transactions.
 //!
-//! A client that lives may think for as long as its transaction's idle timeout. One whose connection ended has
-//! probably died, and the keys that it has locked are waited for: unless it asks for more within [`LEFT`], from whatever
-//! connection and node, the transaction is aborted. Over HTTP, where each request may come on a connection of its own, only
-//! the idle timeout tells.
+//! A connected client may pause for up to its transaction's idle timeout. A disconnected client has probably died, and others may be
+//! waiting for its locks. Its transaction is aborted unless another request arrives within [`DISCONNECT_GRACE`], on any connection and
+//! node. Over HTTP, where each request may use its own connection, only the idle timeout applies.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How often idle transactions are looked for.
+/// The interval between checks for idle transactions.
 pub(crate) const IDLE_TICK: Duration = Duration::from_millis(500);
 
 /// How long a transaction outlives its client's connection. With [`IDLE_TICK`], that is under two seconds.
-const LEFT: Duration = Duration::from_millis(1250);
+const DISCONNECT_GRACE: Duration = Duration::from_millis(1250);
 
-/// Since when nothing was heard of an open transaction, in milliseconds since the node started.
+/// The last activity of an open transaction, in milliseconds since the node started.
 #[derive(Debug)]
 pub(crate) struct Idle {
     timeout: Duration,
     used_ms: AtomicU64,
-    /// One more than when its client went; zero while it is there.
-    left_ms: AtomicU64,
+    /// The time of the client's disconnect plus one; zero while it is connected.
+    disconnected_ms: AtomicU64,
     has_ended: AtomicBool,
     /// Notified when the client aborts the transaction, so that a running operation need not finish first.
     pub(crate) aborted: Notify,
 }
 
-/// Why it has been long enough.
+/// The timeout that has expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Over {
-    /// Nothing was asked for so long.
+    /// No request arrived for this long.
     Idle(Duration),
-    /// Nor since its client's connection ended.
+    /// No request arrived for this long after the client disconnected.
     Left(Duration),
 }
 
@@ -41,19 +40,19 @@ impl Idle {
         Self {
             timeout,
             used_ms: AtomicU64::new(now_ms),
-            left_ms: AtomicU64::new(0),
+            disconnected_ms: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
             aborted: Notify::new(),
         }
     }
 
-    /// Something is asked of it: there is a client.
+    /// Records a request, which shows that a client is connected.
     pub(crate) fn asked(&self, now_ms: u64) {
-        self.left_ms.store(0, Ordering::Relaxed);
+        self.disconnected_ms.store(0, Ordering::Relaxed);
         self.used_ms.store(now_ms, Ordering::Relaxed);
     }
 
-    /// What was asked is done. Its client may have gone meanwhile.
+    /// Records the end of a request. The client may have disconnected in the meantime.
     pub(crate) fn answered(&self, now_ms: u64) {
         self.used_ms.store(now_ms, Ordering::Relaxed);
     }
@@ -68,15 +67,15 @@ impl Idle {
     }
 
     pub(crate) fn leave(&self, now_ms: u64) {
-        self.left_ms.store(now_ms + 1, Ordering::Relaxed);
+        self.disconnected_ms.store(now_ms + 1, Ordering::Relaxed);
     }
 
     pub(crate) fn over(&self, now_ms: u64) -> Option<Over> {
         let for_long =
             |since_ms: u64, limit: Duration| u128::from(now_ms.saturating_sub(since_ms)) >= limit.as_millis();
-        let left_ms = self.left_ms.load(Ordering::Relaxed);
-        if left_ms > 0 && for_long(left_ms - 1, LEFT) {
-            return Some(Over::Left(LEFT));
+        let disconnected_ms = self.disconnected_ms.load(Ordering::Relaxed);
+        if disconnected_ms > 0 && for_long(disconnected_ms - 1, DISCONNECT_GRACE) {
+            return Some(Over::Left(DISCONNECT_GRACE));
         }
         for_long(self.used_ms.load(Ordering::Relaxed), self.timeout).then_some(Over::Idle(self.timeout))
     }
@@ -87,18 +86,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_that_left_has_less_time_than_one_that_thinks() {
+    fn disconnected_client_times_out_before_idle_client() {
         let idle = Idle::new(Duration::from_secs(30), 0);
-        let left = LEFT.as_millis() as u64;
+        let left = DISCONNECT_GRACE.as_millis() as u64;
         assert_eq!(idle.over(29_999), None);
         assert_eq!(idle.over(30_000), Some(Over::Idle(Duration::from_secs(30))));
         idle.leave(0);
         assert_eq!(idle.over(left - 1), None);
-        assert_eq!(idle.over(left), Some(Over::Left(LEFT)));
+        assert_eq!(idle.over(left), Some(Over::Left(DISCONNECT_GRACE)));
         idle.asked(left);
         assert_eq!(idle.over(left + 29_999), None, "it came back");
         idle.leave(left);
         idle.answered(2 * left);
-        assert_eq!(idle.over(2 * left), Some(Over::Left(LEFT)), "an answer that nobody takes is no client");
+        assert_eq!(idle.over(2 * left), Some(Over::Left(DISCONNECT_GRACE)), "it is still disconnected");
     }
 }

@@ -1,4 +1,4 @@
-//! What the transactions of a node hold and wait for.
+//! The locks that a node's transactions hold and wait for, and deadlock detection.
 
 use super::Transactions;
 use crate::context::NodeContext;
@@ -13,19 +13,19 @@ use trandb_cluster::txn::{
 };
 use trandb_cluster::{NodeId, PartitionId, TxnId};
 
-/// How long a probe may take: one that is lost costs its cycle the deadline of some member.
+/// The timeout of a probe. If one is lost, its deadlock lasts until a member of the cycle reaches its deadline.
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 
 /// How long a new leader waits for a node's locks. A slower node loses them.
 pub(crate) const GATHER_MAX: Duration = Duration::from_secs(2);
 
-/// What the transactions of a node hold and wait for.
+/// The locks that a node's transactions hold and wait for.
 #[derive(Debug, Default)]
 pub(crate) struct Locking {
     pub(crate) waits: Waits,
-    /// The requests that may be waiting, each with the channel that tells it to give way.
+    /// The requests that may be waiting, each with the channel that notifies it if it becomes a deadlock victim.
     victims: BTreeMap<TxnId, (Arc<LockRequest>, oneshot::Sender<String>)>,
-    /// Where they hold locks or wait for them.
+    /// The partitions in which the transactions hold locks or wait for them.
     pub(crate) held: HeldLocks,
 }
 
@@ -51,11 +51,11 @@ impl Transactions {
         locking.waits.clear(txn);
     }
 
-    /// Takes what another node says; answers what is to be said next.
-    fn learn(&self, call: DeadlockCall) -> Probed {
+    /// Handles a deadlock detection message, and returns the next step.
+    fn handle_deadlock_call(&self, call: DeadlockCall) -> Probed {
         let mut locking = self.locking();
         match call {
-            // One that waits no more has its lock, or has given up.
+            // A transaction that no longer waits has acquired its lock or given up.
             DeadlockCall::Waits { txn, .. } if !locking.victims.contains_key(&txn) => {
                 Probed::Forward(Vec::new())
             }
@@ -67,7 +67,7 @@ impl Transactions {
                     && let Some((_, sender)) = locking.victims.remove(&waiter)
                 {
                     metrics::counter!("trandb_txn_deadlocks_total").increment(1);
-                    // Whoever waited may have its lock just now.
+                    // The waiter may have just acquired its lock.
                     let _ = sender.send(describe_cycle(&cycle));
                 }
                 Probed::Forward(Vec::new())
@@ -87,7 +87,7 @@ pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
         });
         return;
     }
-    match context.transactions.learn(call) {
+    match context.transactions.handle_deadlock_call(call) {
         Probed::Forward(probes) => {
             probes.into_iter().for_each(|probe| find_deadlocks(context, DeadlockCall::Probe(probe)))
         }

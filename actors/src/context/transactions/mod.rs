@@ -1,4 +1,4 @@
-//! The transactions that began on this node: those that are open, and the last that have ended.
+//! The transactions that began on this node: the open ones, and the most recently ended.
 
 mod commits;
 mod exits;
@@ -25,7 +25,7 @@ use trandb_cluster::access::UserId;
 use trandb_cluster::txn::{Names, TxnOutcome};
 use trandb_cluster::{Error, Timestamp, TxnId};
 
-/// Ended transactions that a node remembers, about 100 bytes each; the oldest go first.
+/// Ended transactions that a node remembers, about 100 bytes each. The oldest are evicted first.
 const ENDED_MAX: usize = 65_536;
 
 /// Idle coordinators that a node keeps for its next transactions. Further ones stop.
@@ -62,13 +62,13 @@ impl Handle {
         is_dead(&self.actor)
     }
 
-    /// Whether somebody may ask anything of it.
+    /// Whether this user may use the transaction.
     pub(crate) fn is_of(&self, user: Option<UserId>) -> bool {
         self.owner.is_none() || self.owner == user
     }
 }
 
-/// The transactions of this node: those that are open, and the last that have ended.
+/// The transactions of this node: the open ones, and the most recently ended.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
     state: Mutex<State>,
@@ -90,14 +90,14 @@ struct State {
     spare: Vec<CoordinatorRef>,
     /// Begun, and not in `open` yet.
     beginning: usize,
-    /// Named batches that run. Their requests are bounded where they come in.
+    /// Running batches that have an ID. Their number is limited when the requests are admitted.
     batches: BTreeSet<TxnId>,
     ended: BTreeMap<TxnId, TxnOutcome>,
     /// In the order in which they ended.
     order: VecDeque<TxnId>,
-    /// The youngest of those that had to make room.
+    /// The latest begin timestamp of the transactions evicted from `ended`.
     forgotten: Timestamp,
-    /// Some point in time since which this list has been kept.
+    /// A timestamp since which this list has been kept.
     since: Option<Timestamp>,
     open_gauge: Option<Gauge>,
     /// The uptime of the last search for idle transactions.
@@ -113,7 +113,7 @@ impl State {
 /// What a node knows of one of its transactions.
 pub(crate) enum Known {
     Open(Handle),
-    /// It is a batch that runs.
+    /// A running batch.
     Batch,
     Ended(TxnOutcome),
     Nothing,
@@ -124,7 +124,7 @@ impl Transactions {
         self.state.lock().expect("no holder of the lock panics")
     }
 
-    /// Names for those that read nothing.
+    /// The block of IDs for transactions that read nothing.
     pub(crate) fn names(&self) -> MutexGuard<'_, Names> {
         self.names.lock().expect("no holder of the lock panics")
     }
@@ -140,18 +140,18 @@ impl Transactions {
         state.ended.get(&txn).map_or(Known::Nothing, |outcome| Known::Ended(outcome.clone()))
     }
 
-    /// Whether a transaction is open here or has ended lately.
+    /// Whether a transaction is open here or has ended recently.
     pub(crate) fn is_known(&self, txn: TxnId) -> bool {
         !matches!(self.find(txn), Known::Nothing)
     }
 
-    /// The coordinator that became idle last, if one lives.
+    /// The live coordinator that became idle most recently, if any.
     pub(crate) fn take_spare(&self) -> Option<CoordinatorRef> {
         let mut state = self.lock();
         std::iter::from_fn(|| state.spare.pop()).find(|spare| !is_dead(&spare.actor))
     }
 
-    /// A coordinator has ended its transaction.
+    /// Returns a coordinator to the pool after its transaction has ended.
     pub(crate) fn put_spare(&self, coordinator: CoordinatorRef) {
         let mut state = self.lock();
         match state.spare.len() {
@@ -160,7 +160,7 @@ impl Transactions {
         }
     }
 
-    /// Puts a named batch on the list of what runs; unless it has ended, then answers how.
+    /// Registers a batch with an ID as running. If it has already ended, returns its outcome instead.
     pub(crate) fn enter(&self, txn: TxnId) -> Result<Option<TxnOutcome>, Error> {
         let mut state = self.lock();
         if state.open.contains_key(&txn) {
@@ -175,8 +175,8 @@ impl Transactions {
         Ok(None)
     }
 
-    /// Whether a named batch that is on no list may have run here all the same, before the node was restarted or so
-    /// many others ended; it is `now` now.
+    /// Whether an unknown batch may nevertheless have run here, before a restart or before its outcome was evicted. `now` is the current
+    /// timestamp.
     pub(crate) fn may_have_run(&self, txn: TxnId, now: Timestamp) -> bool {
         let mut state = self.lock();
         let since = *state.since.get_or_insert(now);
@@ -188,12 +188,12 @@ impl Transactions {
         self.lock().since.get_or_insert(at);
     }
 
-    /// Takes it off.
+    /// Unregisters a running batch.
     pub(crate) fn leave(&self, txn: TxnId) {
         self.lock().batches.remove(&txn);
     }
 
-    /// Makes room for one more.
+    /// Reserves a slot for a new transaction.
     pub(crate) fn reserve(&self, max: usize) -> Result<(), Error> {
         let mut state = self.lock();
         if state.open.len() + state.beginning >= max {
@@ -203,7 +203,7 @@ impl Transactions {
         Ok(())
     }
 
-    /// The room that was made is used, or not.
+    /// Fills the reserved slot with a transaction, or releases it.
     pub(crate) fn begun(&self, txn: Option<(TxnId, Handle)>) {
         let mut state = self.lock();
         state.beginning -= 1;
@@ -249,7 +249,7 @@ impl Transactions {
         idle.map(|(txn, handle)| (*txn, handle.clone())).collect()
     }
 
-    /// The clients of these are gone, unless more is heard of them.
+    /// Records that the client of these transactions has disconnected. A later request cancels that.
     pub(crate) fn leave_alone(&self, txns: &[TxnId], user: Option<UserId>, now_ms: u64) {
         let state = self.lock();
         for handle in txns.iter().filter_map(|txn| state.open.get(txn)).filter(|handle| handle.is_of(user)) {

@@ -1,15 +1,14 @@
-//! The points in time that open transactions read at. Partitions keep history for them beyond `storage.history_ms`
+//! The read timestamps of open transactions. Partitions keep history for them beyond `storage.history_ms`
 //! ([`trandb_cluster::partition::gc_floor`]).
 //!
-//! Each node knows its own transactions and tells the others, with its heartbeats, the oldest point that one of them reads at.
-//! Partition leaders keep their GC floor at or below the oldest that they know of. This is the lease of a transaction: it can read and commit
-//! at any age while its node is heard.
+//! Each node reports the oldest read timestamp of its transactions in its heartbeats. Partition leaders keep their GC floor at or below the
+//! oldest that they know of. This acts as a transaction's lease: it can read and commit at any age while its node's heartbeats arrive.
 //!
 //! # Caveats
-//! Nobody waits until all leaders have heard of a snapshot, so correctness does not rest on it: a read below the GC floor is
-//! refused as a conflict, which ends the transaction, and a commit checks against the floor again. A snapshot is lost
-//! - when a partition's leader hears nothing of the transaction's node for [`LEASE`], and it is older than `storage.history_ms`;
-//! - when memory is used up at a node that the partition waits for, or when its history fills a disk.
+//! A transaction does not wait until all leaders know its snapshot, so correctness does not depend on that: a read below the GC floor
+//! fails with a conflict, which ends the transaction, and a commit checks against the floor again. A snapshot is lost
+//! - when a partition's leader gets no heartbeat from the transaction's node for [`LEASE`], and it is older than `storage.history_ms`;
+//! - when a node that the partition waits for is out of memory, or when its history fills a disk.
 
 use super::Transactions;
 use crate::context::NodeContext;
@@ -24,14 +23,14 @@ const LEASE: Duration = Duration::from_secs(30);
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    /// How many readers each one has.
+    /// The number of readers of each local snapshot.
     here: BTreeMap<Timestamp, usize>,
-    /// The oldest of each other node that was heard, and when its lease was last renewed.
+    /// The oldest snapshot that each other node has reported, and when its lease was last renewed.
     elsewhere: BTreeMap<NodeId, (Option<Timestamp>, Duration)>,
-    /// The oldest of those whose leases are valid. None until they were first reviewed.
+    /// The oldest snapshot with a valid lease. None until the first review.
     leased: Option<Timestamp>,
-    /// What other nodes were told last.
-    told: Option<Timestamp>,
+    /// The value last reported to other nodes.
+    reported: Option<Timestamp>,
 }
 
 impl Snapshots {
@@ -67,21 +66,21 @@ impl Transactions {
         self.snapshots.lock().expect("no holder of the lock panics")
     }
 
-    /// What other nodes are to be told: the oldest point in time that a transaction of this node reads at.
+    /// The oldest read timestamp of this node's transactions. Records it as reported to other nodes.
     pub(crate) fn oldest_snapshot_here(&self) -> Option<Timestamp> {
         let mut snapshots = self.snapshots();
-        snapshots.told = snapshots.oldest_here();
-        snapshots.told
+        snapshots.reported = snapshots.oldest_here();
+        snapshots.reported
     }
 
-    /// Whether other nodes were told something else.
+    /// Whether the oldest snapshot has changed since it was last reported.
     pub(crate) fn has_snapshot_news(&self) -> bool {
         let snapshots = self.snapshots();
-        snapshots.told != snapshots.oldest_here()
+        snapshots.reported != snapshots.oldest_here()
     }
 
-    /// Records what other nodes have said.
-    pub(crate) fn hear_snapshots(&self, heard: BTreeMap<NodeId, Option<Timestamp>>, now: Duration) {
+    /// Records the snapshots that other nodes have reported.
+    pub(crate) fn record_peer_snapshots(&self, heard: BTreeMap<NodeId, Option<Timestamp>>, now: Duration) {
         let mut snapshots = self.snapshots();
         for (node, oldest) in heard {
             snapshots.elsewhere.entry(node).or_insert((oldest, now)).0 = oldest;
@@ -113,7 +112,7 @@ impl NodeContext {
         snapshots.leased = state.cluster_id.map(|_| leased);
     }
 
-    /// The oldest point in time that an open transaction reads at, as far as this node knows.
+    /// The oldest read timestamp of any open transaction, as far as this node knows.
     pub(crate) fn oldest_snapshot(&self) -> Option<Timestamp> {
         let snapshots = self.transactions.snapshots();
         let oldest = snapshots

@@ -1,4 +1,4 @@
-//! Tells the failures that need an operator from those that pass, and names the way out.
+//! Distinguishes failures that need an operator from transient ones, and names the remedy.
 
 use crate::context::FROM_PRIMARY;
 use trandb_cluster::jobs::STOPPED;
@@ -16,7 +16,7 @@ pub(super) fn needs_new_client(error: &Error) -> bool {
     error.code == ErrorCode::Unauthenticated || is_other_cluster(error)
 }
 
-/// The progress message of a standby that is stopped by this error. None if the error can pass by itself.
+/// The progress message of a standby that is stopped by this error. None if the error is transient.
 pub(super) fn stop_message(error: &Error) -> Option<String> {
     let Error { code, message, .. } = error;
     let way_out = match (message.starts_with(FROM_PRIMARY), code) {
@@ -40,7 +40,7 @@ pub(super) fn stop_message(error: &Error) -> Option<String> {
     Some(format!("{STOPPED}{message}; {way_out}"))
 }
 
-/// The same for a resync, which is repeated only after errors that are known to pass.
+/// The same for a resync, which is retried only after errors that are known to be transient.
 pub(super) fn resync_stop_message(error: &Error) -> Option<String> {
     let passes = error.is_retryable() || matches!(error.code, ErrorCode::Unknown | ErrorCode::Conflict);
     match stop_message(error) {
