@@ -15,19 +15,19 @@ pub struct IndexedMap<K, V> {
 }
 
 impl<K: Ord + Clone, V: Ord + Copy> IndexedMap<K, V> {
-    /// The keys that have a value, in order.
+    /// The keys that map to `value`, in order.
     pub fn keys_of(&self, value: V) -> impl Iterator<Item = &K> {
         let from = self.by_value.seek(move |(known, _)| *known < value);
         from.take_while(move |(known, _)| *known == value).map(|(_, key)| key)
     }
 
-    /// The last key that has a value.
+    /// The last key that maps to `value`.
     pub fn key_of(&self, value: V) -> Option<&K> {
         let (known, key) = self.by_value.last_where(|(known, _)| *known <= value)?;
         (*known == value).then_some(key)
     }
 
-    /// Whether some key has a value.
+    /// Whether any key maps to `value`.
     pub fn contains_value(&self, value: V) -> bool {
         self.key_of(value).is_some()
     }

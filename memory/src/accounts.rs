@@ -1,11 +1,11 @@
 //! The tree of memory accounts: node, user, session, and the [`Charge`] of each statement, cursor or other holder.
 //!
-//! No owner has a fixed share. Each may take a fraction of what the others have left, so the largest one reaches its limit first, and a
-//! newcomer always finds room. A user's own limit applies besides.
+//! No owner has a fixed share. Each may use a fraction of the memory that the others leave free, so the largest one reaches its limit
+//! first, and a new one always gets some memory. A user's own limit applies in addition.
 //!
 //! | limit | a user's fraction of the node | a session's fraction of its user | beyond it |
 //! |---|---|---|---|
-//! | [`Account::spill_bytes`] | 15/16 of the smaller pool | 1/2 | whatever can go to disk does |
+//! | [`Account::spill_bytes`] | 15/16 of the smaller pool | 1/2 | holders that can spill to disk do so |
 //! | [`Charge::resize`] | 15/16 of the pool | 15/16 | the holder fails |
 //!
 //! Checks and charges are not atomic together, so concurrent holders can exceed a limit by one step each.
@@ -17,19 +17,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 const UNLIMITED: usize = usize::MAX / 64;
 
-/// A statement or transaction of this size is never refused for what other sessions hold.
+/// A statement or transaction up to this size is never rejected because of other sessions' memory use.
 const SMALL_WORK_BYTES: usize = 1 << 20;
 
-/// Nor is a session of this size. It never spills, either.
+/// The same for a session, which also never spills up to this size.
 const SMALL_SESSION_BYTES: usize = 256 << 10;
 
-/// A statement of this size runs even if its user is at the limit, so that it can free something.
+/// A statement up to this size runs even if its user is at the limit, so that it can free memory.
 const TINY_STATEMENT_BYTES: usize = 64 << 10;
 
 /// Statements and transactions are counted in these steps, so that short ones touch no shared counter.
 const STEP_BYTES: usize = 16 << 10;
 
-/// What holds the memory.
+/// The kind of object that holds memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A running statement: its sorts, hash tables and results in transit.
@@ -83,7 +83,7 @@ struct Session {
 /// The root of the tree.
 pub struct Accounts {
     pool: Arc<Pool>,
-    /// The account of each user for work outside of SQL sessions. It leads to the user.
+    /// Each user's account for work outside of SQL sessions. It also holds the reference to the `User`.
     users: Mutex<BTreeMap<u64, Account>>,
     anonymous: Account,
 }
@@ -103,7 +103,7 @@ pub struct Charge {
 /// The limit that a charge would exceed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Exhausted {
-    /// That of the user with this name, in bytes.
+    /// The limit of the named user, in bytes.
     User(String, usize),
     /// The session's share of the node, in bytes.
     Share(usize),
@@ -123,7 +123,7 @@ pub struct Owner {
 }
 
 impl Default for Accounts {
-    /// Without any limit.
+    /// Creates accounts without limits.
     fn default() -> Self {
         let (bytes_max, spill_bytes) = (AtomicUsize::new(UNLIMITED), AtomicUsize::new(UNLIMITED));
         let pool = Arc::new(Pool { bytes: AtomicUsize::new(0), bytes_max, spill_bytes });
@@ -132,18 +132,18 @@ impl Default for Accounts {
 }
 
 impl Accounts {
-    /// Sets what all clients together may hold, and the smaller pool beyond which they spill.
+    /// Sets the limit for all clients together, and the smaller pool beyond which they spill.
     pub fn set_pool(&self, bytes_max: usize, spill_bytes: usize) {
         self.pool.bytes_max.store(bytes_max.min(UNLIMITED), Relaxed);
         self.pool.spill_bytes.store(spill_bytes.min(UNLIMITED), Relaxed);
     }
 
-    /// What all clients hold.
+    /// The memory use of all clients.
     pub fn bytes(&self) -> usize {
         self.pool.bytes.load(Relaxed)
     }
 
-    /// The account of a user for work outside of SQL sessions. `describe` returns the name and the limit of a user that is new here.
+    /// A user's account for work outside of SQL sessions. `describe` returns the name and limit of a user that has no account yet.
     pub fn of_user(
         &self,
         id: Option<u64>,
@@ -192,7 +192,7 @@ impl User {
 }
 
 impl Default for Account {
-    /// One that belongs to no node, and has no limit.
+    /// Creates an unlimited account that belongs to no node.
     fn default() -> Self {
         Accounts::default().anonymous
     }
@@ -233,13 +233,13 @@ impl Account {
         Charge { account: self.clone(), kind, counted: 0 }
     }
 
-    /// What the session holds.
+    /// The session's memory use.
     pub fn bytes(&self) -> usize {
         self.0.bytes.load(Relaxed)
     }
 
-    /// What the other sessions leave of a pool, and of the user's limit.
-    fn left(&self, pool: &AtomicUsize) -> (usize, usize) {
+    /// The bytes of a pool, and of the user's limit, that the other sessions leave available.
+    fn available(&self, pool: &AtomicUsize) -> (usize, usize) {
         let user = &self.0.user;
         let of_user = user.bytes.load(Relaxed);
         let (of_other_users, of_siblings) =
@@ -248,9 +248,9 @@ impl Account {
         (user_share.saturating_sub(of_siblings), user.bytes_max.load(Relaxed).saturating_sub(of_siblings))
     }
 
-    /// The size of the session from which its holders should spill.
+    /// The session size at which its holders should spill.
     pub fn spill_bytes(&self) -> usize {
-        let (of_pool, of_limit) = self.left(&self.0.user.pool.spill_bytes);
+        let (of_pool, of_limit) = self.available(&self.0.user.pool.spill_bytes);
         (of_pool.min(of_limit) / 2).max(SMALL_SESSION_BYTES)
     }
 }
@@ -261,7 +261,7 @@ impl Charge {
         &self.account
     }
 
-    /// The size from which this holder should spill, beside the others of its session.
+    /// The size at which this holder should spill, given the other holders of its session.
     pub fn spill_bytes(&self) -> usize {
         let others = self.account.bytes().saturating_sub(self.counted);
         self.account.spill_bytes().saturating_sub(others).max(SMALL_SESSION_BYTES)
@@ -277,7 +277,7 @@ impl Charge {
         if is_exact { bytes } else { bytes / STEP_BYTES * STEP_BYTES }
     }
 
-    /// Records the holder's size, whatever the limits.
+    /// Records the holder's size without checking the limits.
     #[inline]
     pub fn set(&mut self, bytes: usize) {
         let bytes = self.rounded(bytes);
@@ -305,7 +305,7 @@ impl Charge {
     fn check_growth(&self, bytes: usize) -> Result<(), Exhausted> {
         let user = &self.account.0.user;
         let total = self.account.bytes().saturating_sub(self.counted).saturating_add(bytes);
-        let (of_pool, of_limit) = self.account.left(&user.pool.bytes_max);
+        let (of_pool, of_limit) = self.account.available(&user.pool.bytes_max);
         if total > of_limit && (self.kind != Kind::Statement || bytes > TINY_STATEMENT_BYTES) {
             return Err(Exhausted::User(lock(&user.name).clone(), user.bytes_max.load(Relaxed)));
         }
@@ -314,10 +314,10 @@ impl Charge {
         if total > share && !is_small { Err(Exhausted::Share(share)) } else { Ok(()) }
     }
 
-    /// Records the holder's size, if it may have it.
+    /// Records the holder's size if the limits allow it.
     ///
     /// # Errors
-    /// The limit that it would exceed. The charge then stays as it was.
+    /// The limit that it would exceed. The charge is then unchanged.
     #[inline]
     pub fn resize(&mut self, bytes: usize) -> Result<(), Exhausted> {
         self.check(bytes).map(|()| self.set(bytes))
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_with_many_sessions_leaves_room_for_others() {
+    fn a_user_with_many_sessions_leaves_memory_for_others() {
         let accounts = Accounts::default();
         accounts.set_pool(256 * MIB, 128 * MIB);
         let greedy = user(&accounts, 1, None);

@@ -1,7 +1,8 @@
-//! A node's memory, as pure bookkeeping.
+//! Memory accounting for a node. This crate only computes: the caller supplies the measurements and acts on the results.
 //!
-//! [`Budget`] turns measurements of the process into decisions: how much to evict, how much to admit, and how much clients may hold.
-//! [`Accounts`] divides that last amount among users, their sessions, and what each session holds.
+//! [`Budget`] turns measurements of the process into decisions: how much to evict, how much to admit, and how much clients may use.
+//! [`Accounts`] divides the clients' amount among users, their sessions, and each session's [`Charge`]s. Read `limit.rs` first, then
+//! `accounts.rs`.
 
 mod accounts;
 mod limit;

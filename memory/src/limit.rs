@@ -1,38 +1,39 @@
-//! Memory as a budget: what a node holds is measured again and again, and near the limit no more is put.
+//! The memory budget: a node measures its memory use periodically, and rejects puts near the limit.
 //!
-//! Two bounds, since what a program asked for and what the system has given it differ: *allocated* bytes stay below seven
-//! eighths of the limit, and *resident* ones, with what the allocator keeps back and everything that it does not know of,
-//! below the limit itself; a reserve of 48 MiB ([`RESERVE_BYTES`]) is kept from both. Between two readings values are admitted for a quarter of what is left: each is in the log's
-//! buffers, in the state and on its way to the disk at the same time. So what is admitted shrinks as the bound comes near;
-//! when next to nothing is left, the node is *full*, until it is well below the bound again.
+//! There are two bounds, because the memory that a program has requested differs from the memory that the system has given it. *Allocated*
+//! bytes stay below seven eighths of the limit. *Resident* bytes, which include the allocator's free pages and all memory that it does not
+//! manage, stay below the limit itself. Both bounds leave a reserve of 48 MiB ([`RESERVE_BYTES`]). Between two readings, values are
+//! admitted up to a quarter of the remaining memory, because each is in the log's buffers, in the state and in a disk write at the same
+//! time. The allowance therefore shrinks near the bound. When almost no memory remains, the node is *full* until its use is well below the
+//! bound again.
 //!
 //! ```text
-//!          admitted: a quarter of what is left, per reading            full
+//!          admitted: a quarter of the remainder, per reading           full
 //! ├──────────────────────────────────────────────────────┼───────────────┤ bound
-//!                                                     95 %  full no more   above 255/256
+//!                                                     95 %  puts resume    above 255/256
 //! ```
 //!
 //! Before that, memory works as a cache. In percent of the bound: below 60 evicted keys are loaded again, above 75 unused keys are evicted, and
 //! from 85 on writers slow down. The first two levels fall while resident memory is high. They move gradually, because the allocator takes seconds to
 //! return the pages of evicted keys.
 
-/// What is kept free of values, or a quarter of the limit if that is less: checkpoints and requests under way need it for a
-/// moment, whether there is much memory or little.
+/// Memory that values may not use, capped at a quarter of the limit. Checkpoints and requests in flight need it briefly, regardless of the
+/// node's size.
 pub const RESERVE_BYTES: u64 = 48 << 20;
 
-/// What a process uses, in bytes.
+/// The memory use of a process, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
-    /// What was asked of the allocator and not given back; none where it does not count.
+    /// Bytes allocated and not yet freed. `None` if the allocator keeps no statistics.
     pub allocated: Option<u64>,
-    /// What the system has given to the process.
+    /// The resident set size.
     pub resident: u64,
 }
 
-/// What a budget comes to with a reading.
+/// The budget's decision for one reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reading {
-    /// No value is put any more.
+    /// Puts are rejected.
     pub full: bool,
     /// Bytes of values that may be put until the next reading; zero when full.
     pub allowance: u64,
@@ -41,7 +42,7 @@ pub struct Reading {
 /// The cache's reaction to a reading.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CacheAdvice {
-    /// There is room for evicted keys.
+    /// There is enough free memory to reload evicted keys.
     pub has_spare: bool,
     /// Bytes to evict.
     pub excess: u64,
@@ -49,14 +50,14 @@ pub struct CacheAdvice {
     pub pressure: f64,
 }
 
-/// Bytes per second that a partition may write under so much pressure, from 0 to 1. None without any.
+/// Bytes per second that a partition may write under `pressure`, which ranges from 0 to 1. `None` if there is no pressure.
 pub fn write_rate(pressure: f64) -> Option<u64> {
     const FASTEST: f64 = (256 << 20) as f64;
     const SLOWEST: u64 = 256 << 10;
     (pressure > 0.0).then(|| ((FASTEST * (1.0 - pressure).powi(3)) as u64).max(SLOWEST))
 }
 
-/// A pure state machine; the caller brings the readings and counts what it admits.
+/// A pure state machine. The caller supplies the readings and counts the bytes that it admits.
 #[derive(Debug, Clone)]
 pub struct Budget {
     limit: u64,
@@ -68,7 +69,7 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// With so many bytes.
+    /// Creates a budget of `limit` bytes.
     pub fn new(limit: u64) -> Self {
         Self { limit, full: false, target: u64::MAX, overhead: None }
     }
@@ -78,7 +79,7 @@ impl Budget {
         self.limit
     }
 
-    /// The resident bytes from which freed pages should go back to the system at once, because writers would soon slow down.
+    /// The resident size at which freed pages should be returned to the system immediately, because writers would soon be throttled.
     pub fn release_bytes(&self) -> u64 {
         self.limit - (self.reserve() + self.limit / 16).max(self.limit / 8)
     }
@@ -117,8 +118,8 @@ impl Budget {
         }
     }
 
-    /// What clients may hold, and the smaller pool beyond which they spill. The rest of the room below the bound is kept for commits.
-    /// `movable` is the part of the usage that clients hold now, or that can be evicted.
+    /// Returns the limit for all clients, and the smaller pool beyond which they spill. The remaining memory below the bound is reserved
+    /// for commits. `movable` is the part of the usage that clients currently hold or that can be evicted.
     pub fn client_pools(&mut self, usage: Usage, movable: u64) -> (u64, u64) {
         let [(_, allocated_max), (_, resident_max)] = self.bounds(usage);
         let allocated = usage.allocated.unwrap_or(usage.resident);
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_get_less_than_the_room_that_data_and_the_program_leave() {
+    fn client_pool_excludes_data_and_program_overhead() {
         const MIB: u64 = 1 << 20;
         let pools = |allocated, resident, movable| {
             let (pool, spill) =
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quarter_of_what_is_left_of_the_nearer_bound_is_admitted() {
+    fn allowance_is_a_quarter_of_the_headroom_to_the_nearer_bound() {
         let mut budget = Budget::new(LIMIT);
         assert_eq!(budget.read(of(0, 0)), Reading { full: false, allowance: LIMIT / 8 * 7 / 4 });
         assert_eq!(budget.read(of(LIMIT / 2, LIMIT / 2)).allowance, LIMIT / 8 * 3 / 4);
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_full_at_either_bound_and_stays_so_until_well_below() {
+    fn full_state_has_hysteresis_at_both_bounds() {
         for usage in
             [|part| of(LIMIT / 8 * 7 / 100 * part, 0), |part| of(0, (LIMIT - RESERVE_BYTES) / 100 * part)]
         {
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_admitted_never_passes_the_bound_and_ends_in_full() {
+    fn admitted_bytes_reach_full_without_exceeding_the_bound() {
         let mut budget = Budget::new(LIMIT);
         let mut used = 0;
         let readings = (1..).find(|_| {
