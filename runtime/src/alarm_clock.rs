@@ -1,5 +1,5 @@
-//! When an actor is to be woken. Only the earliest time counts: a timer that was set for a later one before says nothing when it runs
-//! out, or each would set another, and there would be more of them all the time.
+//! Tracks an actor's next wake-up time. Only the earliest time is valid, and a timer that was set for a later one is ignored when it fires.
+//! Otherwise each stale timer would set another, and their number would grow without bound.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ pub struct AlarmClock {
 }
 
 impl AlarmClock {
-    /// Has the actor woken at that time. Whether a timer is to be set for it.
+    /// Requests a wake-up at `at`. Returns whether the caller must set a timer for it.
     pub fn set(&mut self, at: Duration) -> bool {
         let is_earlier = at != Duration::MAX && self.at.is_none_or(|before| at < before);
         if is_earlier {
@@ -19,7 +19,7 @@ impl AlarmClock {
         is_earlier
     }
 
-    /// The timer for that time has run out. Whether it is the one that counts.
+    /// Reports that the timer for `at` has fired. Returns whether it is the current one.
     pub fn rings(&mut self, at: Duration) -> bool {
         self.at.take_if(|expected| *expected == at).is_some()
     }
@@ -30,11 +30,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timers_do_not_add_up() {
+    fn stale_timers_do_not_accumulate() {
         let mut clock = AlarmClock::default();
         let mut timers = std::collections::BinaryHeap::new();
         for now in 0..10_000_u64 {
-            // Something is due soon again and again, and a heartbeat behind it.
+            // A short deadline recurs, with a heartbeat deadline after it.
             for due in [now / 250 * 250 + 250, now / 10 * 10 + 10] {
                 if clock.set(Duration::from_millis(due)) {
                     timers.push(std::cmp::Reverse(due));

@@ -1,6 +1,6 @@
-//! The audit log: who changed what about the cluster, and who was refused, as lines of JSON in a file.
+//! The audit log: changes to the cluster and rejected requests, with their users, as JSON lines in a file.
 //!
-//! A file that is full is renamed: `audit.log.1` is the last one before, and the oldest goes. Lines have neither values nor secrets.
+//! A full file is rotated: `audit.log.1` is the most recent old file, and the oldest is deleted. Lines contain no values or secrets.
 
 use crate::config::AuditConfig;
 use serde::Serialize;
@@ -10,25 +10,25 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// Files that are kept beside the one that is written.
-const KEPT: u32 = 9;
+/// The number of rotated files that are kept in addition to the current one.
+const ROTATED_FILES_MAX: u32 = 9;
 
-/// Something that somebody did or wanted to do.
+/// An action that a user performed or attempted.
 #[derive(Debug, Serialize)]
 pub struct Event<'a> {
     /// Milliseconds of Unix time.
     pub time_ms: u64,
-    /// The node that was asked.
+    /// The node that received the request.
     pub node: String,
-    /// From where, if not from the node itself.
+    /// The client's address, unless the node itself acted.
     pub from: Option<String>,
-    /// By whom; none: nobody had signed in.
+    /// `None` if the client was not authenticated.
     pub user: Option<&'a str>,
-    /// What.
+    /// The name of the action.
     pub action: &'a str,
-    /// With what.
+    /// The object of the action.
     pub on: Option<&'a str>,
-    /// `done`, or why not.
+    /// `done`, or the reason for the failure.
     pub result: &'a str,
 }
 
@@ -46,7 +46,7 @@ fn append(path: &Path) -> io::Result<(File, u64)> {
 }
 
 impl AuditLog {
-    /// As configured; none if nobody wants it.
+    /// Opens the configured audit log. Returns `None` if it is disabled.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -58,7 +58,7 @@ impl AuditLog {
         Ok(Some(Self { path: config.file.clone(), bytes_max: config.bytes_max, file }))
     }
 
-    /// Writes a line. If that fails, the node's own log says so, and the next one is tried.
+    /// Appends an event. A failure is reported in the node's log, and the next event reopens the file.
     pub fn note(&self, event: &Event<'_>) {
         let mut line = serde_json::to_vec(event).expect("plain data always encodes");
         line.push(b'\n');
@@ -92,7 +92,7 @@ impl AuditLog {
             name.push(format!(".{number}"));
             PathBuf::from(name)
         };
-        for number in (1..KEPT).rev() {
+        for number in (1..ROTATED_FILES_MAX).rev() {
             match fs::rename(numbered(number), numbered(number + 1)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_files_are_renamed_and_the_oldest_goes() {
+    fn rotates_full_files_and_deletes_the_oldest() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("audit.log");
         let log = AuditLog::open(&AuditConfig { file: file.clone(), bytes_max: 300 })
@@ -130,7 +130,7 @@ mod tests {
         assert!(last.contains(r#""time_ms":39,"node":"n1","from":null,"user":"ada""#), "{last}");
         assert!(last.len() <= 300);
         let files = fs::read_dir(folder.path()).expect("a folder").count();
-        assert_eq!(files, 1 + KEPT as usize);
+        assert_eq!(files, 1 + ROTATED_FILES_MAX as usize);
         assert_eq!(lines(folder.path().join("audit.log.1")), lines(folder.path().join("audit.log.9")));
     }
 }

@@ -23,7 +23,7 @@ pub fn format_time(timestamp: Timestamp) -> String {
 /// Parses a timestamp's number, or an RFC 3339 time, which stands for the start of its millisecond.
 ///
 /// # Errors
-/// A sentence that shows the expected form.
+/// A message that shows the expected format.
 pub fn parse_time(text: &str) -> Result<Timestamp, String> {
     let from_time = || {
         let millis = DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis();
@@ -37,7 +37,7 @@ pub fn parse_time(text: &str) -> Result<Timestamp, String> {
 /// The next run of a schedule whose previous run started at `previous`.
 ///
 /// # Errors
-/// A sentence that says why the schedule never runs.
+/// A message that explains why the schedule never runs.
 pub fn next_run(recurrence: &Recurrence, previous: Timestamp) -> Result<Timestamp, String> {
     match recurrence {
         Recurrence::Every(ms) if *ms < INTERVAL_MS_MIN => Err("the interval must be at least 1s".to_owned()),

@@ -1,15 +1,15 @@
-//! Encryption of what lies on disk: log entries and checkpoints.
+//! Encryption at rest, for log entries and checkpoints.
 //!
 //! ```text
-//! storage.key ──▶ opens the data keys in KEYS ──▶ a sealing key, by a random salt ──▶ seals
+//! storage.key ──▶ unwraps the data keys in KEYS ──▶ a sealing key, derived with a random salt ──▶ encrypts records
 //! ```
 //!
-//! What is sealed names its data key and salt, so all that was ever written can be read. A new salt is taken at each start, and before
-//! a sealing key reaches the usage limits of AES-GCM. The n-th record under a sealing key has the nonce n, so no nonce is used twice with one
-//! key. Whoever has the disk but not `storage.key` learns how much there is, which partition it belongs to, and when it was written.
+//! Each sealed record names its data key and salt, so all data ever written stays readable. A new salt is chosen at each start, and before
+//! a sealing key reaches the usage limits of AES-GCM. The n-th record under a sealing key has the nonce n, so no nonce is used twice with
+//! one key. An attacker with the disk but without `storage.key` learns the amount of data, its partition, and when it was written.
 //!
-//! When `storage.key` changes, `storage.old_key` opens the data keys once more. They are wrapped anew, and what is written from then on gets
-//! another one. Each data key has one algorithm, so a change of `storage.cipher` adds a data key too.
+//! When `storage.key` changes, `storage.old_key` unwraps the data keys one last time. They are wrapped with the new key, and later writes
+//! use a new data key. Each data key has one algorithm, so a change of `storage.cipher` adds a data key too.
 //!
 //! A wrapped key of format 1 is 32 bytes for AES-256-GCM. Format 2 appends the format's number and the algorithm's. It needs cluster version 5.
 
@@ -23,16 +23,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
 
-/// Has the data keys, in the data directory.
+/// The file in the data directory that holds the data keys.
 const FILE: &str = "KEYS";
 
-/// Shortest `storage.key`: `openssl rand -hex 32` makes a good one.
+/// The minimum length of `storage.key`. `openssl rand -hex 32` generates a suitable key.
 pub const KEY_CHARACTERS_MIN: usize = 32;
 
 type Key = [u8; 32];
 type Salt = [u8; 16];
 
-/// Data key, salt and nonce in front of what is sealed.
+/// The size of a sealed record's header: the data key's number, the salt and the nonce.
 const HEAD_BYTES: usize = 1 + 16 + 8;
 
 /// Records under one sealing key. RFC 8446, section 5.5, allows AES-GCM 2^24.5 records of 16 KiB.
@@ -88,24 +88,24 @@ impl DataKey {
 /// Why a directory cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum CipherError {
-    /// It is encrypted, and nobody says how.
+    /// The directory is encrypted, but no key is configured.
     #[error("{} is encrypted: storage.key_file must name the file with its key", .0.display())]
     KeyMissing(PathBuf),
-    /// The key is another one.
+    /// The directory is encrypted with a different key.
     #[error("{} is encrypted with another key than storage.key", .0.display())]
     KeyWrong(PathBuf),
-    /// There is plain data.
+    /// The directory contains unencrypted data.
     #[error(
         "{} was created without encryption and would still hold plaintext data: start with an empty directory, which is rebuilt from the other nodes",
         .0.display()
     )]
     Plain(PathBuf),
-    /// What holds the data keys cannot be read, written or understood.
+    /// The file with the data keys cannot be read, written or parsed.
     #[error("{}: {error}", path.display())]
     Io {
         /// Its path.
         path: PathBuf,
-        /// What is wrong.
+        /// The cause.
         error: io::Error,
     },
 }
@@ -118,14 +118,14 @@ struct Wrapped {
 
 /// See the [module](self).
 pub struct Cipher {
-    /// By number, counted from zero.
+    /// Indexed by key number, from zero.
     keys: Vec<DataKey>,
     sealing: Mutex<Sealing>,
-    /// The sealing keys that something was read with, by data key and salt.
+    /// A cache of the sealing keys used for decryption, by data key and salt.
     opening: Mutex<BTreeMap<(usize, Salt), Arc<LessSafeKey>>>,
 }
 
-/// The current sealing key, and how much it was used.
+/// The current sealing key and its usage counters.
 struct Sealing {
     salt: Salt,
     key: Arc<LessSafeKey>,
@@ -149,7 +149,7 @@ fn nonce(number: u64) -> Nonce {
     Nonce::assume_unique_for_key(nonce)
 }
 
-/// Seals with a key that is used for this alone, since it has a random part.
+/// Encrypts a data key with a single-use key, which is derived from the master key and a random salt.
 fn wrap(master: &Key, data: &DataKey, random: &Random) -> Vec<u8> {
     let mut salt: Salt = [0; 16];
     random.fill(&mut salt);
@@ -170,10 +170,10 @@ fn unwrap(master: &Key, wrapped: &[u8]) -> Option<DataKey> {
 }
 
 impl Cipher {
-    /// That of a data directory; none if it is not encrypted. `is_new` says that there is no data in it.
+    /// Opens the cipher of a data directory, or returns `None` if it is not encrypted. `is_new` means that the directory has no data.
     ///
     /// # Errors
-    /// [`CipherError`] for a key that does not fit the directory.
+    /// [`CipherError`] if the key does not match the directory.
     pub fn of(
         directory: &Path,
         key: &str,
@@ -225,7 +225,7 @@ impl Cipher {
         Self { keys, sealing, opening: Mutex::default() }
     }
 
-    /// The key, its salt and an unused nonce for a record of so many bytes.
+    /// Returns the key, its salt and an unused nonce for a record of size `bytes`.
     fn next_nonce(&self, bytes: u64) -> (Arc<LessSafeKey>, Salt, u64) {
         let mut sealing = self.sealing.lock().unwrap_or_else(PoisonError::into_inner);
         if sealing.records >= RECORDS_PER_KEY_MAX || sealing.bytes + bytes > BYTES_PER_KEY_MAX {
@@ -238,13 +238,13 @@ impl Cipher {
         (sealing.key.clone(), sealing.salt, sealing.records - 1)
     }
 
-    /// With a key that is kept nowhere.
+    /// Creates a cipher with a random key that is never stored.
     pub(crate) fn temporary(random: &Random) -> Self {
         Self::new(vec![DataKey::random(Algorithm::default(), random)], random)
     }
 
-    /// Encrypts; `about` is not part of it, but has to be the same when it is opened. `head` stands plainly in front.
-    pub fn seal(&self, head: &[u8], about: &[u8], plain: &[u8]) -> Vec<u8> {
+    /// Encrypts `plain`, and prepends `head` unencrypted. The associated data `aad` is not stored, and must be the same for decryption.
+    pub fn seal(&self, head: &[u8], aad: &[u8], plain: &[u8]) -> Vec<u8> {
         let (sealing, salt, number) = self.next_nonce(plain.len() as u64);
         // Only the low byte of the data key's number is stored.
         let key = (self.keys.len() - 1) as u8;
@@ -255,30 +255,30 @@ impl Cipher {
         sealed.extend_from_slice(&number.to_be_bytes());
         let from = sealed.len();
         sealed.extend_from_slice(plain);
-        let tag = sealing.seal_in_place_separate_tag(nonce(number), Aad::from(about), &mut sealed[from..]);
-        sealed.extend_from_slice(tag.expect("nothing is that long").as_ref());
+        let tag = sealing.seal_in_place_separate_tag(nonce(number), Aad::from(aad), &mut sealed[from..]);
+        sealed.extend_from_slice(tag.expect("records are below the cipher's size limit").as_ref());
         sealed
     }
 
-    /// Decrypts what [`Self::seal`] made, without the head.
+    /// Decrypts the output of [`Self::seal`], without its `head`.
     ///
     /// # Errors
-    /// What is wrong with it.
-    pub fn open(&self, about: &[u8], sealed: &[u8]) -> Result<Vec<u8>, String> {
+    /// A message if the data fails authentication.
+    pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, String> {
         let damaged = || "encrypted data is corrupt or misplaced".to_owned();
         let (head, rest) = sealed.split_first_chunk::<HEAD_BYTES>().ok_or_else(damaged)?;
         let number = head[0];
         let salt: Salt = head[1..17].try_into().expect("16 bytes");
         let count = u64::from_be_bytes(head[17..].try_into().expect("8 bytes"));
 
-        // From the 257th data key on, several share a low byte. The authentication tag tells which one it is.
+        // From the 257th data key on, several share a low byte. The authentication tag identifies the right one.
         for (number, data) in self.keys.iter().enumerate().skip(number.into()).step_by(256).rev() {
             let mut opening = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
             let key = opening.entry((number, salt)).or_insert_with(|| sealing_key(data, &salt)).clone();
             drop(opening);
             let mut plain = rest.to_vec();
             if let Ok(length) =
-                key.open_in_place(nonce(count), Aad::from(about), &mut plain).map(|plain| plain.len())
+                key.open_in_place(nonce(count), Aad::from(aad), &mut plain).map(|plain| plain.len())
             {
                 plain.truncate(length);
                 return Ok(plain);
@@ -287,9 +287,9 @@ impl Cipher {
         Err(damaged())
     }
 
-    /// A name for something, always the same, that tells nothing about it.
+    /// Returns a deterministic pseudonym for `of` that reveals nothing about it.
     pub fn name(&self, of: &[u8]) -> [u8; 16] {
-        // Of the first data key, which stays.
+        // Uses the first data key, which key rotation never removes.
         let name = mac(&self.keys[0].key, &[b"name", of]);
         name[..16].try_into().expect("there are 32")
     }
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sealed_is_read_after_every_change_of_keys() {
+    fn sealed_data_stays_readable_after_key_rotation() {
         let folder = tempfile::tempdir().expect("a folder");
         let first = open(folder.path(), KEY, "", true).expect("new").expect("encrypted");
         let sealed = first.seal(b"", b"here", b"a secret");
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn the_algorithm_changes_once_the_upgrade_is_finalized() {
+    fn changing_the_algorithm_adds_a_data_key() {
         use Algorithm::{Aes256Gcm, ChaCha20Poly1305};
         let (folder, random) = (tempfile::tempdir().expect("a folder"), Random::seeded(7));
         let directory = crate::datadir::DataDir::open(folder.path(), || 1).expect("is created");
@@ -379,11 +379,11 @@ mod tests {
     #[test]
     fn a_directory_is_refused_without_its_key() {
         let folder = tempfile::tempdir().expect("a folder");
-        let words = |result: Result<Option<Arc<Cipher>>, String>| result.err().expect("refused");
+        let message = |result: Result<Option<Arc<Cipher>>, String>| result.err().expect("refused");
         assert!(open(folder.path(), "", "", true).expect("plain").is_none());
-        assert!(words(open(folder.path(), KEY, "", false)).contains("created without encryption"));
+        assert!(message(open(folder.path(), KEY, "", false)).contains("created without encryption"));
         open(folder.path(), KEY, "", true).expect("new");
-        assert!(words(open(folder.path(), "", "", false)).contains("storage.key_file must name"));
-        assert!(words(open(folder.path(), OTHER, "", false)).contains("another key"));
+        assert!(message(open(folder.path(), "", "", false)).contains("storage.key_file must name"));
+        assert!(message(open(folder.path(), OTHER, "", false)).contains("another key"));
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-/// Tells the time of day.
+/// A source of wall-clock time.
 pub trait Clock: Send + Sync + 'static {
-    /// Milliseconds since the Unix epoch. May jump, both ways; whoever needs order asks the timestamp oracle.
+    /// Milliseconds since the Unix epoch. It may jump in either direction, so use the timestamp oracle for ordering.
     fn now_ms(&self) -> u64;
 
-    /// The same in microseconds, as precisely as the clock has it.
+    /// The same in microseconds, at the clock's resolution.
     fn now_micros(&self) -> u64 {
         self.now_ms() * 1000
     }
@@ -18,7 +18,7 @@ pub trait Clock: Send + Sync + 'static {
         None
     }
 
-    /// Processor time so far. None if the platform does not tell it.
+    /// The CPU time used so far. `None` if the platform does not report it.
     fn cpu_times(&self) -> Option<CpuTimes> {
         None
     }

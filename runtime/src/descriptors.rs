@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Descriptors kept for everything but clients: listeners, peer links and handshakes, log segments, the engine, the runtime.
+/// Descriptors reserved for all uses except clients: listeners, peer links and handshakes, log segments, the engine and the runtime.
 pub const RESERVED: u64 = 512;
 
 static BUDGET: AtomicUsize = AtomicUsize::new(usize::MAX);
@@ -17,7 +17,7 @@ pub fn set_limit(open_files_max: u64) -> usize {
     connections_max()
 }
 
-/// Connections of all listeners together. The rest of the budget is for telling further clients that they are refused.
+/// The connection limit of all listeners together. The rest of the budget is for sending errors to rejected clients.
 pub fn connections_max() -> usize {
     let budget = BUDGET.load(Ordering::Relaxed);
     budget - (budget / 8).min(64)
@@ -28,12 +28,12 @@ pub fn connections_max() -> usize {
 pub struct Descriptor(());
 
 impl Descriptor {
-    /// One for a connection that is to be served.
+    /// Reserves a descriptor for a connection that will be served.
     pub fn for_connection() -> Option<Self> {
         Self::below(connections_max())
     }
 
-    /// One for a connection that is to be refused.
+    /// Reserves a descriptor for a connection that will be rejected.
     pub fn for_refusal() -> Option<Self> {
         Self::below(BUDGET.load(Ordering::Relaxed))
     }

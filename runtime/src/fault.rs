@@ -1,16 +1,16 @@
-//! Faults that tests cause on purpose. Release builds have none of it.
+//! Fault injection for tests. It is compiled out of release builds.
 //!
-//! Code passes *points*, which have names. A test chooses what [`Happens`] at a point, on one node or in the whole process:
+//! The code contains named injection *points*. A test chooses what [`Happens`] at a point, on one node or in the whole process:
 //!
-//! | where | the code says | what can happen |
+//! | point | hook | possible fault |
 //! |---|---|---|
-//! | before each message of an actor | [`pace`] | it takes longer, or the actor panics |
-//! | at a step of a commit | [`dies`] | the coordinator is gone |
-//! | at a step of a node | [`reach`] | the process ends, or stands still |
-//! | at a step of a switchover | [`linger`] | it takes longer, once |
-//! | where something is decided | [`is_planted`] | it is decided wrongly |
+//! | before each message of an actor | [`pace`] | a delay, or a panic of the actor |
+//! | at a step of a commit | [`dies`] | the coordinator stops |
+//! | at a step of a node | [`reach`] | the process aborts, or the thread blocks |
+//! | at a step of a switchover | [`linger`] | a single delay |
+//! | at a decision | [`is_planted`] | a planted bug makes the wrong decision |
 //!
-//! Choices are global: a simulation, or a node that is tested from outside, is the only thing in its process.
+//! The chosen faults are global, because a simulation, or a node that is tested externally, has its process to itself.
 
 pub use trandb_cluster::fault::{PLANTED, Planted, is_planted, plant_named};
 
@@ -20,15 +20,15 @@ use trandb_cluster::NodeId;
 /// Points before the messages of actors.
 pub const ACTORS: &[&str] = &["partition", "group", "oracle", "router", "coordinators"];
 
-/// Points at steps of a commit over several partitions: when one of them has prepared, when all have, when it is decided, and when one
-/// of the others knows.
+/// Points in a multi-partition commit: after one partition has prepared, after all have, after the decision, and after one of the other
+/// partitions has learned the decision.
 pub const DEATHS: &[&str] = &["preparing", "prepared", "decided", "telling"];
 
 /// The point at which [`Happens::Death`] makes other nodes believe that a running node has exited.
 pub const FALSE_EXIT: &str = "false-exit";
 
-/// Points at steps of a node: as a coordinator, as a partition's leader that takes a step up or has applied it, and as the oracle's
-/// leader that is asked for timestamps, has given them out and not answered, and is about to reserve more or has done so. At
+/// Points at steps of a node: as a coordinator; as a partition's leader that has accepted or applied a commit step; and as the oracle's
+/// leader that has received a timestamp request, has issued timestamps but not responded, or is before or after reserving more. At
 /// `snapshot-going` it has sent a part of a snapshot and is about to send the next. The others are the stages of a split or merge.
 pub const STEPS: &[&str] = &[
     "one-prepared",
@@ -74,25 +74,25 @@ pub const SWITCHOVER_STEPS: &[&str] = &[
     "switchover-final",
 ];
 
-/// What a test can choose for a point.
+/// A fault that a test can inject at a point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Happens {
-    /// Each message takes so much longer.
+    /// Each message is delayed by this duration.
     Slow(Duration),
     /// The actor panics on its next message.
     Panic,
-    /// Coordinators end there.
+    /// Coordinators stop at the point.
     Death,
-    /// The process ends there, without a farewell.
+    /// The process aborts at the point, without a graceful shutdown.
     End,
-    /// Whoever comes there next stands still for so long.
+    /// The next thread that reaches the point blocks for this duration.
     Hold(Duration),
 }
 
-/// What those say that panic because it was asked for.
+/// The message of an injected panic.
 pub const ASKED_TO: &str = "asked to, by a test";
 
-/// Says of a message whether it waits, and for how long.
+/// Returns the delay for the next actor message, if any.
 pub type Stumbles = Box<dyn Fn() -> Option<Duration> + Send>;
 
 #[cfg(debug_assertions)]
@@ -101,12 +101,12 @@ mod chosen {
     use std::sync::{Mutex, MutexGuard, PoisonError};
     use trandb_cluster::NodeId;
 
-    /// On which node, none for the whole process; at which point; and what.
+    /// The node (`None` for the whole process), the point, and the fault.
     pub(super) type Choice = (Option<NodeId>, &'static str, Happens);
 
     static CHOICES: Mutex<Vec<Choice>> = Mutex::new(Vec::new());
 
-    /// Asked before each message of the actors of all nodes.
+    /// Called before each message of every actor, on all nodes.
     static STUMBLES: Mutex<Option<Stumbles>> = Mutex::new(None);
 
     pub(super) fn choices() -> MutexGuard<'static, Vec<Choice>> {
@@ -117,7 +117,7 @@ mod chosen {
         STUMBLES.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the first choice that fits.
+    /// Removes the first matching choice, and returns its fault.
     pub(super) fn take(fits: impl Fn(&Choice) -> bool) -> Option<Happens> {
         let mut choices = choices();
         let place = choices.iter().position(fits)?;
@@ -125,31 +125,31 @@ mod chosen {
     }
 }
 
-/// Chooses what happens at a point from now on; beside what was chosen before.
+/// Injects a fault at a point from now on, in addition to those chosen earlier.
 pub fn choose(node: Option<NodeId>, point: &'static str, happens: Happens) {
     #[cfg(debug_assertions)]
     chosen::choices().push((node, point, happens));
     let _ = (node, point, happens);
 }
 
-/// Takes a choice back.
+/// Removes an injected fault.
 pub fn take_back(node: Option<NodeId>, point: &'static str, happens: Happens) {
     #[cfg(debug_assertions)]
     chosen::take(|choice| *choice == (node, point, happens));
     let _ = (node, point, happens);
 }
 
-/// Asks this before each message of each actor, of all nodes, how long it waits, if at all; or nobody any more.
+/// Installs the callback that determines the delay before each actor message, on all nodes. `None` removes it.
 pub fn let_stumble(asked: Option<Stumbles>) {
     #[cfg(debug_assertions)]
     let asked = std::mem::replace(&mut *chosen::stumbles(), asked);
     drop(asked);
 }
 
-/// Waits for as long as this actor is slow, or stumbles over this message.
+/// Waits for the delay that was injected for this actor, or for this message.
 ///
 /// # Panics
-/// If that was chosen.
+/// If a panic was injected.
 #[allow(clippy::unused_async, reason = "it waits in debug builds")]
 pub async fn pace(node: NodeId, actor: &str) {
     #[cfg(debug_assertions)]
@@ -169,7 +169,7 @@ pub async fn pace(node: NodeId, actor: &str) {
     let _ = (node, actor);
 }
 
-/// Waits if this step was chosen to be slow, and takes that choice back.
+/// Waits if a delay was injected at this step, and removes that fault.
 #[allow(clippy::unused_async, reason = "it waits in debug builds")]
 pub async fn linger(step: &str) {
     #[cfg(debug_assertions)]
@@ -179,7 +179,7 @@ pub async fn linger(step: &str) {
     let _ = step;
 }
 
-/// Whether something is still to happen at this point.
+/// Whether a fault is still pending at this point.
 pub fn is_chosen(point: &str) -> bool {
     #[cfg(debug_assertions)]
     return chosen::choices().iter().any(|choice| choice.1 == point);
@@ -204,7 +204,7 @@ pub fn dies(node: NodeId, step: &str) -> bool {
     }
 }
 
-/// Comes to a step, and no further if the process is to end there.
+/// Marks a step. Aborts the process or blocks the thread if such a fault was injected there.
 pub fn reach(step: &str) {
     #[cfg(debug_assertions)]
     {
@@ -220,13 +220,13 @@ pub fn reach(step: &str) {
 }
 
 #[cfg(debug_assertions)]
-#[allow(clippy::disallowed_methods, reason = "not in a simulation: only a process that is one node is held")]
+#[allow(clippy::disallowed_methods, reason = "only real node processes block, never a simulation")]
 fn hold(time: Duration) {
-    // The thread's other tasks go on elsewhere: the node is well otherwise.
+    // The thread's other tasks move to another thread, so the rest of the node keeps working.
     tokio::task::block_in_place(|| std::thread::sleep(time));
 }
 
-/// Nobody is held any more.
+/// Removes all pending [`Happens::Hold`] faults.
 pub fn hold_nobody() {
     #[cfg(debug_assertions)]
     chosen::choices().retain(|choice| !matches!(choice.2, Happens::Hold(_)));

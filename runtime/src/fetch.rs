@@ -1,4 +1,4 @@
-//! Gets small documents by HTTP, from other services that a node relies on.
+//! Fetches small documents over HTTP from external services that a node depends on.
 
 use crate::net::{BoxedStream, Net, RealNet};
 use http::Uri;
@@ -11,19 +11,18 @@ use std::time::Duration;
 use tokio::time::timeout;
 use trandb_tls::ClientTls;
 
-/// Longest answer.
+/// The maximum size of a response body.
 pub(crate) const BYTES_MAX: usize = 1 << 20;
 
-/// How long an answer may take, from the first packet to the last.
+/// The timeout of a whole request, from the first packet to the last.
 const WAIT: Duration = Duration::from_secs(5);
 
-/// Gets the document at an address.
+/// Fetches the document at a URL.
 ///
-/// Others could read and change what comes without TLS, so such an address must be on this machine. It is not looked for elsewhere if the
-/// server says that it has moved.
+/// A URL without TLS must be on this machine, because plain traffic could be read and modified. Redirects are not followed.
 ///
 /// # Errors
-/// A sentence with the address and the reason.
+/// A message with the URL and the cause.
 pub(crate) async fn fetch(address: &str) -> Result<Vec<u8>, String> {
     let fetched = timeout(WAIT, get(address)).await;
     let fetched = fetched.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs())));
@@ -72,7 +71,7 @@ async fn get(address: &str) -> Result<Vec<u8>, String> {
     tokio::pin!(exchange);
     tokio::select! {
         result = &mut exchange => result,
-        // It ends when the server closes; then the answer is there, or there is none.
+        // The connection ends when the server closes it. The response is then complete, or has failed.
         _ = connection => exchange.await,
     }
 }

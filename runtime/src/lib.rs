@@ -1,4 +1,13 @@
-//! The outside world behind small doors, and the toolkit that actors are built with.
+//! Interfaces to the network, disk, clock and randomness, and the infrastructure that a node's actors are built on.
+//!
+//! Other crates access the outside world only through [`net::Net`], [`disk`], [`clock::Clock`] and [`random::Random`], so that the
+//! simulation can replace them. Read [`net`] first: it is short, and shows the pattern.
+//!
+//! - Storage: [`datadir`], [`wal`], checkpoints in an [`engine`], [`runs`], [`scratch`] files, [`cipher`] and [`backup`].
+//! - Communication: [`rpc`] between actors, [`peer`] links, [`raft`] and [`tls`].
+//! - Security: [`password`], [`jwt`] and [`audit`].
+//! - Operations: [`config`], [`telemetry`], [`monitoring`] and [`process_control`].
+//! - Threads and testing: [`pool`] for blocking I/O, [`workers`] for long computations, and [`fault`] for fault injection.
 
 pub mod alarm_clock;
 pub mod audit;

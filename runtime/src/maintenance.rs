@@ -141,7 +141,7 @@ fn parse_zone(text: &str) -> Option<u64> {
     ZONES.iter().find(|(_, name)| name.eq_ignore_ascii_case(text)).map(|(code, _)| *code)
 }
 
-/// The error says what is expected.
+/// The error describes the expected format.
 fn parse_window(text: &str) -> Result<u64, &'static str> {
     const FORM: &str =
         "always, or weekdays, two different times and a time zone, as in Sat,Sun 22:00-04:00 Europe/Berlin";

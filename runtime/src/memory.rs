@@ -1,17 +1,16 @@
-//! Memory: how much this machine lets the process have, and how much it takes.
+//! Measures the memory that is available to the process, and the memory that it uses.
 //!
-//! A container's memory is its control group's, not the machine's, and a group has no more than those around it. So the
-//! least counts of the machine's memory and the limits of all groups that the process is in, in either version of the
-//! kernel's interface.
+//! A container is limited by its control group, and a group by its ancestors. The available memory is therefore the minimum of the
+//! machine's memory and the limits of all groups that contain the process. Both cgroup v1 and v2 are supported.
 
 use std::path::Path;
 use std::sync::Arc;
 use sysinfo::{MemoryRefreshKind, System};
 use trandb_memory::Usage;
 
-/// Says what the process uses.
+/// Measures the memory use of the process.
 pub trait Meter: Send + Sync + 'static {
-    /// As of now; none where that is not known, and then nothing is limited.
+    /// The current use. `None` if it is unknown, in which case no limit is enforced.
     fn usage(&self) -> Option<Usage>;
 
     /// The resident bytes of the program's code, which the system can drop and read again.
@@ -62,14 +61,14 @@ pub fn meter_for(limit: Option<u64>, meter: Arc<dyn Meter>) -> Arc<dyn Meter> {
     }
 }
 
-/// The resident bytes of this process that are mapped from files. Zero where the system does not say.
+/// The resident bytes of this process that are mapped from files. Zero if the system does not report them.
 pub fn mapped_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib = status.lines().find_map(|line| line.strip_prefix("RssFile:")?.split_whitespace().next());
     kib.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10
 }
 
-/// Knows nothing: for the simulation, in whose process several nodes live, and for tests.
+/// A meter that measures nothing, for tests and for the simulation, where several nodes share one process.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct NoMeter;
 
@@ -79,7 +78,7 @@ impl Meter for NoMeter {
     }
 }
 
-/// What the system says of this process, for programs whose allocator keeps no count.
+/// A meter that queries the operating system, for programs whose allocator keeps no statistics.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct SystemMeter;
 
@@ -89,7 +88,7 @@ impl Meter for SystemMeter {
     }
 }
 
-/// Bytes of memory that this process may have by its machine and its control groups; none where neither says.
+/// The bytes of memory that the machine and the control groups allow this process. `None` if neither reports a limit.
 pub fn available() -> Option<u64> {
     let machine = System::new().ok().map(|mut system| {
         system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
@@ -109,17 +108,17 @@ fn available_by(machine: Option<u64>, read: impl Fn(&Path) -> Option<String>) ->
 /// A control group that limits memory.
 #[derive(Debug, PartialEq, Eq)]
 struct Group<'a> {
-    /// Where groups of that version are shown.
+    /// The mount point of this cgroup version.
     root: &'static str,
-    /// The files with limits. Above `memory.high` the kernel throttles the process until it is as good as stopped.
+    /// The files with limits. Above `memory.high` the kernel throttles the process almost to a standstill.
     files: &'static [&'static str],
-    /// The group's path below the root. Within a container it may be one that is not shown there: then the root is what
-    /// counts, which is the container's own group.
+    /// The group's path below the root. Inside a container this path may not exist. The limit of the root, which is the container's own
+    /// group, then applies.
     path: &'a str,
 }
 
 impl<'a> Group<'a> {
-    /// Of a line of `/proc/self/cgroup`: `0::/path` in version 2, `7:cpu,memory:/path` in version 1.
+    /// Parses a line of `/proc/self/cgroup`: `0::/path` in version 2, `7:cpu,memory:/path` in version 1.
     fn of(line: &'a str) -> Option<Self> {
         let mut fields = line.splitn(3, ':');
         let (hierarchy, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
@@ -130,8 +129,8 @@ impl<'a> Group<'a> {
         memory.then_some(Self { root: "/sys/fs/cgroup/memory", files: &["memory.limit_in_bytes"], path })
     }
 
-    /// The least limit of the group and those around it. `max`, and what version 1 says instead, limit nothing: as
-    /// much as that no machine has.
+    /// The lowest limit of the group and its ancestors. `max` is ignored. Version 1 reports a number instead that exceeds any machine's
+    /// memory, so it has no effect either.
     fn limit(&self, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
         let within = Path::new(self.path.trim_start_matches('/'));
         let groups = within.ancestors().map(|at| Path::new(self.root).join(at));
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_machine_counts_where_no_group_says_less() {
+    fn machine_memory_applies_without_a_lower_group_limit() {
         assert_eq!(available_by(None, |_| None), None);
         assert_eq!(available(&[]), Some(8 * GIB));
         let group = ("/proc/self/cgroup", "0::/a/b\n");
@@ -164,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_of_a_group_and_those_around_it_counts() {
+    fn lowest_limit_of_a_group_and_its_ancestors_applies() {
         let group = ("/proc/self/cgroup", "0::/a/b\n");
         let (own, around) = ("/sys/fs/cgroup/a/b/memory.max", "/sys/fs/cgroup/a/memory.max");
         assert_eq!(available(&[group, (own, "1073741824\n")]), Some(GIB));
@@ -172,7 +171,7 @@ mod tests {
         let high = "/sys/fs/cgroup/a/memory.high";
         assert_eq!(available(&[group, (own, "2147483648\n"), (high, "1073741824\n")]), Some(GIB));
         assert_eq!(available(&[group, (own, "1073741824\n"), (high, "max\n")]), Some(GIB));
-        // A container that sees its own group as the root, whatever it is called outside.
+        // A container sees its own group as the root, regardless of its name outside.
         assert_eq!(available(&[group, ("/sys/fs/cgroup/memory.max", "1073741824\n")]), Some(GIB));
         assert_eq!(available(&[group, (own, "1073741824\n")]), Some(GIB), "the machine says nothing");
     }
@@ -188,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn code_leaves_a_small_node_room_for_data() {
+    fn code_size_is_capped_on_a_small_node() {
         struct Idle;
         impl Meter for Idle {
             fn usage(&self) -> Option<Usage> {
@@ -205,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_some_and_this_process_uses_some_of_it() {
+    fn reports_plausible_available_and_resident_memory() {
         let available = super::available().expect("tests run on Linux");
         let resident = SystemMeter.usage().expect("tests run on Linux").resident;
         assert!(

@@ -1,5 +1,5 @@
-//! The network's door: whoever dials or listens gets a [`Net`], which is TCP in production and a simulated
-//! network in tests. What comes out of it is a plain byte stream, so TLS would wrap it here too.
+//! The network interface. Code that dials or listens takes a [`Net`], which is TCP in production and a simulated network in tests. It
+//! yields plain byte streams, which [`crate::tls`] can wrap.
 
 use crate::monitoring::traffic;
 use futures_util::future::BoxFuture;
@@ -11,11 +11,11 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// How long a closing connection waits for its client to read the last words and close. Closing a TCP
-/// socket with unread input sends a reset, which destroys what the client has not read yet.
+/// How long a closing connection waits for its client to read the final message and close. Closing a TCP socket with unread input sends a
+/// reset, which discards the data that the client has not read yet.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Input that a closing connection throws away at the most: two of the largest frames.
+/// The most input that a closing connection discards: two frames of the maximum size.
 const LINGER_BYTES_MAX: usize = 8 << 20;
 
 /// A peer that has vanished is detected a minute after its last packet, and its connection closed. That releases the
@@ -25,7 +25,7 @@ const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_interval(Duration::from_secs(10))
     .with_retries(3);
 
-/// The machine's own name, as its administrator has set it; empty if that cannot be told.
+/// The machine's host name, or an empty string if it is unavailable.
 pub fn machine_name() -> String {
     sysinfo::System::host_name().unwrap_or_default()
 }
@@ -43,27 +43,27 @@ pub trait Net: Send + Sync + 'static {
     /// Connects to `addr`, a `host:port`. Has no deadline of its own: the caller sets one.
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
 
-    /// Listens on `addr`, a `host:port`; port 0 takes any free one.
+    /// Listens on `addr`, a `host:port`. Port 0 selects a free port.
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
 }
 
-/// The user that a client's certificate names, once the client has shown it.
+/// The user that a client's certificate names. It is set once the client has presented the certificate.
 pub type CertifiedUser = Arc<OnceLock<String>>;
 
-/// A connection, where it comes from, and what its certificate will say; none without TLS.
+/// A connection, its remote address, and its certified user, which is `None` without TLS.
 pub type Accepted = (BoxedStream, SocketAddr, Option<CertifiedUser>);
 
 /// Accepts connections.
 pub trait Listener: Send + Sync + 'static {
-    /// The next connection and where it comes from. Dropping the future loses no connection.
+    /// Returns the next connection and its remote address. Dropping the future loses no connection.
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>>;
 
-    /// The same, with what is known of the client.
+    /// The same, with the client's certified user.
     fn accept_client(&self) -> BoxFuture<'_, io::Result<Accepted>> {
         Box::pin(async move { self.accept().await.map(|(stream, from)| (stream, from, None)) })
     }
 
-    /// Where it listens; the real port when 0 was asked for.
+    /// The bound address, with the actual port if 0 was requested.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
@@ -104,16 +104,16 @@ impl Listener for TcpListener {
     }
 }
 
-/// Writes the last words, if any, and closes so that the client can still read them.
-pub fn farewell<'a>(stream: &'a mut BoxedStream, last_words: &'a [u8]) -> BoxFuture<'a, ()> {
+/// Writes a final message, which may be empty, and closes the connection so that the client can still read it.
+pub fn farewell<'a>(stream: &'a mut BoxedStream, message: &'a [u8]) -> BoxFuture<'a, ()> {
     Box::pin(async move {
-        let goodbye = async {
-            stream.write_all(last_words).await?;
+        let close = async {
+            stream.write_all(message).await?;
             stream.shutdown().await?;
             let mut left = LINGER_BYTES_MAX;
-            let mut scrap = vec![0; 16 << 10];
+            let mut discarded = vec![0; 16 << 10];
             loop {
-                match stream.read(&mut scrap).await? {
+                match stream.read(&mut discarded).await? {
                     0 => return Ok::<_, io::Error>(()),
                     read => left = left.saturating_sub(read),
                 }
@@ -122,7 +122,7 @@ pub fn farewell<'a>(stream: &'a mut BoxedStream, last_words: &'a [u8]) -> BoxFut
                 }
             }
         };
-        // Whether it arrived makes no difference to us: the connection is over either way.
-        let _ = tokio::time::timeout(LINGER, goodbye).await;
+        // The result is irrelevant, because the connection ends either way.
+        let _ = tokio::time::timeout(LINGER, close).await;
     })
 }

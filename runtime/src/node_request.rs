@@ -1,4 +1,4 @@
-//! Requests that concern one node's process instead of the data. Any node passes them on, as `Extension::Node`.
+//! Requests that concern one node's process instead of the data. Any node forwards them, as `Extension::Node`.
 
 use crate::monitoring::MonitoringRequest;
 use bytes::Bytes;
@@ -124,7 +124,7 @@ pub struct LogPage {
     pub is_truncated: bool,
 }
 
-/// Orders the records of several nodes by time, and keeps the newest `limit`. The flag tells whether older matches were omitted.
+/// Orders the records of several nodes by time, and keeps the newest `limit`. The flag is set if older matches were omitted.
 pub fn merge_logs(pages: Vec<(NodeId, LogPage)>, limit: usize) -> (Vec<(NodeId, LogRecord)>, bool) {
     let is_truncated = pages.iter().any(|(_, page)| page.is_truncated);
     let mut records: Vec<_> = pages

@@ -1,6 +1,6 @@
 //! Threads for work that blocks on the disk.
 
-use crate::priority::can_wait;
+use crate::priority::lower_priority;
 use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
-/// A thread ends after so long without a job, which frees its stack and its cache in the allocator.
+/// A thread exits after being idle for this long, which frees its stack and its cache in the allocator.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -90,13 +90,13 @@ impl Pool {
     /// Runs a job and returns its result.
     ///
     /// # Errors
-    /// The job's own, or when it panicked or the pool has stopped.
+    /// The job's own error, or an error if it panicked or the pool has stopped.
     pub async fn run<T: Send + 'static>(
         &self,
         job: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let (reply, result) = oneshot::channel();
-        // The caller may have gone.
+        // The caller may have been cancelled.
         self.submit(move || drop(reply.send(job())));
         result
             .await
@@ -150,7 +150,7 @@ impl Shared {
 
     fn serve(&self, _alive: watch::Receiver<()>) {
         if self.is_background {
-            can_wait();
+            lower_priority();
         }
         let mut queue = self.queue();
         while !queue.is_stopped {

@@ -1,12 +1,12 @@
-//! Threads whose work can wait. On a busy machine a small request waits for its turn on a core several times before it is
-//! answered, each time behind whatever else wants to run: that should not be a checkpoint.
+//! Lowers the priority of background threads. On a busy machine, a small request waits for a core several times before it completes, each
+//! time behind the other runnable threads. A checkpoint should not be among them.
 
-/// The calling thread, and those that it starts from now on, get a core where others want it, too, for about a quarter of
-/// the time: enough that what they do for the node never comes to a stop, and that checkpoints follow writes which take all
-/// that there is. With a tenth of the time the log was a third longer then.
+/// Lowers the priority of the calling thread, and of the threads that it starts later, to about a quarter of a contended core. That is
+/// enough for background work to make progress, and for checkpoints to keep up with writes that saturate the node. With a tenth of a core,
+/// the log was a third longer under such a load.
 ///
-/// A system that refuses, or has no such thing for single threads, leaves them as they are.
-pub(crate) fn can_wait() {
+/// It has no effect if the system rejects the call, or has no per-thread priorities.
+pub(crate) fn lower_priority() {
     /// A thread's weight is 1024 at 0, and 335 at 5.
     #[cfg(target_os = "linux")]
     const NICE: i32 = 5;
@@ -19,19 +19,19 @@ pub(crate) fn can_wait() {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use super::can_wait;
+    use super::lower_priority;
 
-    /// What the system says of the calling thread.
+    /// The nice value of the calling thread.
     fn nice() -> i32 {
         rustix::process::getpriority_process(None).expect("the system knows this thread")
     }
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "about threads")]
-    fn a_thread_that_can_wait_takes_the_threads_that_it_starts_along_and_no_other() {
+    fn lower_priority_affects_only_the_thread_and_its_children() {
         let before = nice();
         let (own, child) = std::thread::spawn(|| {
-            can_wait();
+            lower_priority();
             (nice(), std::thread::spawn(nice).join().expect("no panic"))
         })
         .join()

@@ -1,4 +1,4 @@
-//! A value that is read by every request, and replaced now and then.
+//! A value that every request reads, and that is rarely replaced.
 
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;

@@ -1,33 +1,33 @@
-//! The door of randomness: one seedable generator that is handed to whoever needs it.
+//! The interface to randomness: one seedable generator that is passed to all code that needs it.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A source of random numbers, good enough for nonces and ids. Clones draw from the same stream, so a
-/// seeded one makes a whole process repeat itself.
+/// A source of random numbers, suitable for nonces and IDs. Clones share one stream, so a seeded generator makes a whole process
+/// deterministic.
 #[derive(Debug, Clone)]
 pub struct Random(Arc<Mutex<StdRng>>);
 
 impl Random {
     /// Seeded by the operating system.
-    #[allow(clippy::disallowed_methods, reason = "this is the door")]
+    #[allow(clippy::disallowed_methods, reason = "it implements the randomness interface")]
     pub fn from_entropy() -> Self {
         Self(Arc::new(Mutex::new(rand::make_rng())))
     }
 
-    /// Draws the same numbers for the same seed.
+    /// Creates a generator that yields the same sequence for the same seed.
     pub fn seeded(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(StdRng::seed_from_u64(seed))))
     }
 
-    /// Any number.
+    /// A uniformly distributed number.
     pub fn next_u64(&self) -> u64 {
         self.generator().next_u64()
     }
 
-    /// A number from `low` to `high`, both included; the two may stand in either order. Uneven by less
-    /// than one in 2^32 for spans below 2^32, which backoff and sampling do not feel.
+    /// A number between `low` and `high` inclusive, which may be given in either order. For spans below 2^32 the bias is less than one in
+    /// 2^32, which is negligible for backoff and sampling.
     pub fn between(&self, low: u64, high: u64) -> u64 {
         let (low, high) = (low.min(high), low.max(high));
         match (high - low).checked_add(1) {
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn between_stays_within_its_ends() {
+    fn between_stays_within_its_bounds() {
         let random = Random::seeded(1);
         let drawn: Vec<_> = (0..1000).map(|_| random.between(12, 10)).collect();
         assert!((10..=12).all(|n| drawn.contains(&n)));

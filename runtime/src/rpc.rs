@@ -1,14 +1,13 @@
-//! Calls between actors that look the same whether the other one is here or on another node.
+//! Location-transparent calls between actors, on the same node or on different nodes.
 //!
-//! A message enum that can travel is declared with [`wire_message!`](crate::wire_message): variants named
-//! there hold a request and a [`Reply`] and are encoded with MessagePack when (and only when) they leave
-//! the node; all other variants stay local and are refused at the door. Every message that travels has an
-//! answer. A one-way message is a call that answers `()`: only so can the caller's budget count what is
-//! still under way.
+//! A message enum for remote calls is declared with [`wire_message!`](crate::wire_message). The variants listed there hold a request and a
+//! [`Reply`], and are encoded with MessagePack only when they leave the node. All other variants are local, and an attempt to send one to a
+//! peer fails. Every remote message has a response. A one-way message is a call that returns `()`, because the caller's budget could not
+//! count the calls in flight otherwise.
 //!
-//! The enum does *not* declare itself serializable to ractor: actors that did would be advertised to every
-//! peer, each of which would keep a proxy of about 10 kB for it. One actor per node is advertised instead
-//! (see [`crate::peer`]), which hands messages to the actors registered with it.
+//! The enum does *not* declare itself serializable to ractor. Actors that did would be advertised to every peer, and each peer would keep a
+//! proxy of about 10 kB for each of them. Instead, each node advertises one actor (see [`crate::peer`]), which dispatches messages to the
+//! actors registered with it.
 
 use bytes::Bytes;
 use ractor::RpcReplyPort;
@@ -16,25 +15,25 @@ use std::fmt;
 use trandb_cluster::shared::decode_sharing;
 use trandb_cluster::wire::{self, Message};
 
-/// Why a call has no answer.
+/// The reason why a call failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RpcError {
-    /// No link to the node, or no such actor there. Surely not delivered.
+    /// There is no link to the node, or no such actor on it. The request was not delivered.
     #[error("not reachable")]
     Unreachable,
-    /// No answer within the deadline. May have been done.
+    /// No response arrived before the deadline. The request may have been executed.
     #[error("no answer in time")]
     Timeout,
-    /// Sent, but the link broke or the receiver dropped it without an answer. May have been done.
+    /// The request was sent, but the link broke or the receiver dropped it without responding. It may have been executed.
     #[error("sent, but no answer will come")]
     Lost,
-    /// A budget is full, here or there. Surely not delivered.
+    /// The sender's or the receiver's budget is exhausted. The request was not delivered.
     #[error("too many calls or bytes in flight")]
     Overloaded,
-    /// Above [`crate::peer::MESSAGE_BYTES_MAX`]: the request (surely not delivered) or its answer (done).
+    /// A message exceeds [`crate::peer::MESSAGE_BYTES_MAX`]: either the request (not delivered) or its response (executed).
     #[error("message too large")]
     TooLarge,
-    /// One side cannot read what the other one wrote, or the message is not one that may travel.
+    /// One side cannot decode the other's message, or the variant is local only.
     #[error("message cannot be encoded or decoded")]
     Decode,
 }
@@ -52,52 +51,52 @@ impl RpcError {
         }
     }
 
-    /// Whether the request was surely not delivered, so that sending it again cannot do it twice.
+    /// Whether the request was certainly not delivered, so that a retry cannot execute it twice.
     pub fn is_undelivered(self) -> bool {
         matches!(self, Self::Unreachable | Self::Overloaded)
     }
 }
 
-/// Where an answer goes: as it is to a caller on this node, encoded to one elsewhere. Dropped unsent, the
-/// caller sees [`RpcError::Lost`] at once, wherever it is.
+/// The destination of a response, which is encoded only for a remote caller. If this is dropped without a response, the caller immediately
+/// gets [`RpcError::Lost`], whether it is local or remote.
 #[derive(Debug)]
 pub enum Reply<T> {
     /// The caller is on this node.
     Local(RpcReplyPort<T>),
     /// The caller is on another node.
     Peer(PeerReply),
-    /// The message is about to leave this node; its answer comes back by number.
+    /// The message is about to be sent to another node. Its response is matched by the call's number.
     Leaving,
 }
 
-/// What becomes of a call from another node.
+/// The outcome of a call from another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerAnswer {
-    /// The encoded answer.
+    /// The encoded response.
     Answered(Vec<u8>),
-    /// The message could not be read.
+    /// The message could not be decoded.
     Undecodable,
-    /// Whoever had the message dropped it.
+    /// The receiver dropped the message without responding.
     Dropped,
 }
 
-/// Answers a call from another node, once.
+/// Sends the single response to a call from another node.
 pub struct PeerReply {
     send: Option<Box<dyn FnOnce(PeerAnswer) + Send + Sync>>,
 }
 
 impl PeerReply {
-    /// Calls `send` with the answer, or with the news that there is none.
+    /// `send` is called with the response, or with the reason why there is none.
     pub fn new(send: impl FnOnce(PeerAnswer) + Send + Sync + 'static) -> Self {
         Self { send: Some(Box::new(send)) }
     }
 
-    /// Sends nothing, since the caller is told otherwise.
+    /// Discards this without a response, because the caller is notified in another way.
     pub fn forget(mut self) {
         self.send = None;
     }
 
-    /// Answers.
+    /// Sends the response.
     pub fn send(mut self, answer: PeerAnswer) {
         if let Some(send) = self.send.take() {
             send(answer);
@@ -120,7 +119,7 @@ impl fmt::Debug for PeerReply {
 }
 
 impl<T: Message> Reply<T> {
-    /// Answers. A caller that has gone meanwhile is no error.
+    /// Sends the response. It is not an error if the caller no longer waits.
     pub fn send(self, value: T) {
         match self {
             Self::Local(port) => drop(port.send(value)),
@@ -131,7 +130,7 @@ impl<T: Message> Reply<T> {
 }
 
 impl<T> Reply<T> {
-    /// Whether nobody on this node waits for the answer any more.
+    /// Whether the caller is local and has stopped waiting for the response.
     pub fn is_closed(&self) -> bool {
         match self {
             Self::Local(port) => port.is_closed(),
@@ -142,17 +141,17 @@ impl<T> Reply<T> {
 
 /// A mailbox that other nodes can reach: see [`wire_message!`](crate::wire_message).
 pub trait WireMessage: ractor::Message + Sized {
-    /// The variant's name and the encoded request; none for what does not travel.
+    /// The variant's name and the encoded request. `None` for a local-only variant.
     fn into_wire(self) -> Option<(&'static str, Vec<u8>)>;
 
     /// Whether it forwards a client's request. Such a call bypasses ractor_cluster by default.
     fn is_forwarded(&self) -> bool;
 
-    /// The message in what another node sent. One that cannot be read is answered as such.
+    /// Decodes a message from another node. If that fails, it sends the error through `reply` and returns `None`.
     fn from_wire(variant: &str, request: Bytes, reply: PeerReply) -> Option<Self>;
 }
 
-/// Bytes that most message bodies have room in.
+/// The initial buffer size, which suffices for most message bodies.
 const BODY_BYTES: usize = 512;
 
 /// Encodes one message body.
@@ -161,7 +160,7 @@ pub fn encode<T: Message>(value: &T) -> Vec<u8> {
     wire::encode_sized(value, BODY_BYTES)
 }
 
-/// Decodes one message body; when it cannot, says so to the caller.
+/// Decodes one message body, and reports a failure to the remote caller.
 #[doc(hidden)]
 pub fn decode<T: Message, R>(bytes: &Bytes, reply: PeerReply) -> Option<(T, Reply<R>)> {
     match decode_sharing(bytes) {
@@ -173,8 +172,8 @@ pub fn decode<T: Message, R>(bytes: &Bytes, reply: PeerReply) -> Option<(T, Repl
     }
 }
 
-/// Lets other nodes reach a mailbox: with `wire_message! { Message { call Read(ReadRequest); } }` the variant
-/// `Message::Read(ReadRequest, Reply<…>)` can travel. The request and the answer must implement [`Message`].
+/// Makes a mailbox reachable from other nodes: with `wire_message! { Message { call Read(ReadRequest); } }`, the variant
+/// `Message::Read(ReadRequest, Reply<…>)` can be sent to a peer. The request and the response must implement [`Message`].
 /// `call Read(ReadRequest) as forwarded;` marks a client's request (see [`WireMessage::is_forwarded`]).
 #[macro_export]
 macro_rules! wire_message {
@@ -236,12 +235,12 @@ mod tests {
     wire_message! { Sample { call Double(u32); } }
 
     fn reply() -> (PeerReply, mpsc::Receiver<PeerAnswer>) {
-        let (tell, told) = mpsc::channel();
-        (PeerReply::new(move |answer| tell.send(answer).expect("is listened to")), told)
+        let (sender, receiver) = mpsc::channel();
+        (PeerReply::new(move |answer| sender.send(answer).expect("is listened to")), receiver)
     }
 
     #[test]
-    fn a_call_travels_and_a_local_variant_does_not() {
+    fn only_call_variants_are_encoded() {
         let (variant, request) = Sample::Double(21, Reply::Leaving).into_wire().expect("may travel");
         let (port, answer) = reply();
         let Some(Sample::Double(request, reply)) = Sample::from_wire(variant, request.into(), port) else {
@@ -254,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_or_is_dropped_is_answered_as_such() {
+    fn undecodable_and_dropped_calls_are_reported() {
         for (variant, request) in [("Double", vec![0xc1]), ("Treble", vec![7])] {
             let (reply, answer) = reply();
             assert!(Sample::from_wire(variant, request.into(), reply).is_none());

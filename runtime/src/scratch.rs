@@ -1,6 +1,6 @@
-//! Files for what does not fit into memory and need not outlive whoever made it: rows that a statement sorts, for one.
+//! Temporary files for data that does not fit in memory and need not outlive its owner, such as the rows that a statement sorts.
 //!
-//! A file has no name, so nothing is left of it when its node dies. What is in it is encrypted with a key that nobody keeps.
+//! A file is unlinked when it is created, so a crash leaves nothing behind. Its contents are encrypted with a key that is never stored.
 //!
 //! The files share a disk with the log, whose syncs wait while the kernel writes back or discards hundreds of megabytes at once. So
 //! large files are synced and truncated in small steps, which take at most half of the disk's time.
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 /// The threads that read and write all files.
 const THREADS_MAX: usize = 4;
 
-/// At most one part in so many of a small disk is kept free.
+/// The space that is kept free is at most the disk's size divided by this, which matters on a small disk.
 const FREE_PART: u64 = 20;
 
 /// The files that may be open at once.
@@ -35,25 +35,25 @@ const CACHED_BYTES_MAX: u64 = 16 << 20;
 const SYNC_STEP: u64 = 1 << 20;
 const TRUNCATE_STEP: u64 = 8 << 20;
 
-/// The longest pause after a step. A disk that has stalled needs no longer one.
+/// The longest pause after a step, so that a stalled disk does not cause an equally long pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Why something was not kept, or is not there.
+/// The reason why a write or read failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ScratchError {
-    /// All files together are as large as they may be.
+    /// The total size of all files has reached its limit.
     #[error("temporary files have reached their limit of {0} bytes")]
     Full(u64),
-    /// The disk needs its room for other things.
+    /// The write would use disk space that must stay free.
     #[error("less than {0} bytes would be free on disk")]
     NoRoom(u64),
-    /// As many files are open as may be.
+    /// The number of open files has reached its limit.
     #[error("the node has {FILES_MAX} temporary files, which is the limit")]
     TooMany,
-    /// The user would leave too little for the others.
+    /// The user's files would leave too little for other users.
     #[error("the user's temporary files have reached their share of the node")]
     Share,
-    /// The disk says no.
+    /// An I/O error.
     #[error("{0}")]
     Io(#[from] io::Error),
 }
@@ -62,9 +62,9 @@ pub enum ScratchError {
 pub struct Scratch {
     directory: PathBuf,
     bytes_max: u64,
-    /// What stays free on the disk, for the log.
+    /// The disk space that is kept free for the log.
     free_min: u64,
-    /// By user. None stands for everybody while the cluster has no users.
+    /// By user. `None` covers all clients while the cluster has no users.
     usage: Mutex<BTreeMap<Option<u64>, Usage>>,
     random: Random,
     threads: Pool,
@@ -79,7 +79,7 @@ struct Usage {
     files: u64,
 }
 
-/// Whether a user may hold so much when that leaves so much unused. As with memory, a sixteenth of their sum is kept for other users.
+/// Whether a user may hold `own` if that leaves `unused`. As with memory, a sixteenth of their sum is reserved for other users.
 fn is_within_share(own: u64, unused: u64) -> bool {
     own / 15 <= unused
 }
@@ -90,7 +90,7 @@ impl std::fmt::Debug for Scratch {
     }
 }
 
-/// Where something stands in a file.
+/// The position and length of a record in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
     from: u64,
@@ -109,7 +109,7 @@ pub struct ScratchFile {
 }
 
 impl Scratch {
-    /// Files in that directory, with so many bytes together at the most, and so many that stay free on the disk.
+    /// Creates files in `directory`, with a total size of at most `bytes_max`, and keeps `free_min` bytes of the disk free.
     pub fn new(directory: PathBuf, bytes_max: u64, free_min: u64, random: Random) -> Arc<Self> {
         let threads = Pool::threads("trandb-scratch", THREADS_MAX, true);
         let [writeback, reclaim] =
@@ -129,16 +129,16 @@ impl Scratch {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The bytes of the disk that may still be used after these.
-    fn room_after(&self, bytes: u64) -> Result<u64, ScratchError> {
+    /// The disk space that remains usable after `bytes` more are written.
+    fn usable_after(&self, bytes: u64) -> Result<u64, ScratchError> {
         let Some(space) = space(&self.directory).filter(|space| space.total > 0) else { return Ok(u64::MAX) };
         let free_min = self.free_min.min(space.total / FREE_PART);
         space.free.checked_sub(free_min + bytes).ok_or(ScratchError::NoRoom(free_min))
     }
 
-    /// Counts what is about to be written, and returns the size of all files.
+    /// Reserves the usage of a write, and returns the total size of all files.
     fn take(&self, user: Option<u64>, more: Usage) -> Result<u64, ScratchError> {
-        let room = self.room_after(more.bytes)?;
+        let usable = self.usable_after(more.bytes)?;
         let mut usage = self.usage();
         let (bytes, files) = usage.values().fold((0, 0), |sum, one| (sum.0 + one.bytes, sum.1 + one.files));
         let files_left = FILES_MAX.checked_sub(files + more.files).ok_or(ScratchError::TooMany)?;
@@ -146,7 +146,7 @@ impl Scratch {
 
         let own = usage.get(&user).copied().unwrap_or_default();
         let own = Usage { bytes: own.bytes + more.bytes, files: own.files + more.files };
-        let is_fair = is_within_share(own.bytes, bytes_left.min(room))
+        let is_fair = is_within_share(own.bytes, bytes_left.min(usable))
             && (more.files == 0 || is_within_share(own.files, files_left));
         if user.is_some() && !is_fair {
             return Err(ScratchError::Share);
@@ -165,7 +165,7 @@ impl Scratch {
 }
 
 impl ScratchFile {
-    /// Writes bytes behind those before.
+    /// Appends a record, and returns its position.
     ///
     /// # Errors
     /// See [`ScratchError`].
@@ -188,12 +188,12 @@ impl ScratchFile {
         }
         let (reply, outcome) = oneshot::channel();
         (self.synced, self.syncing) = (self.used, Some(outcome));
-        // If nobody receives a failure, a read of the lost bytes fails to authenticate them.
+        // If no caller receives a sync error, a later read of the lost bytes fails authentication.
         self.scratch.writeback.submit(move || paced(|| drop(reply.send(file.sync_data()))));
         Ok(())
     }
 
-    /// Reads what was written at once.
+    /// Reads the record that one write has stored.
     ///
     /// # Errors
     /// See [`ScratchError`].
@@ -230,7 +230,7 @@ impl Drop for ScratchFile {
     }
 }
 
-/// Uses the disk, and then leaves it to others for as long.
+/// Runs a disk operation, and then sleeps for as long as it took, to leave the disk to other work.
 #[allow(clippy::disallowed_methods, reason = "runs on a thread of its own, and never in the simulation")]
 fn paced<T>(step: impl FnOnce() -> T) -> T {
     let begun = Instant::now();
@@ -277,7 +277,7 @@ impl Sealed {
     }
 }
 
-/// Makes a file and takes its name away.
+/// Creates a file and unlinks it.
 fn open(directory: &Path, random: &Random) -> io::Result<File> {
     let path = directory.join(format!("scratch-{:016x}", random.next_u64()));
     let file = File::options().read(true).write(true).create_new(true).open(&path)?;

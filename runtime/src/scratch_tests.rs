@@ -1,7 +1,7 @@
 use super::*;
 
 #[tokio::test]
-async fn what_is_written_comes_back_and_is_found_nowhere() {
+async fn records_round_trip_through_an_unlinked_file() {
     let home = tempfile::tempdir().unwrap();
     let scratch = Scratch::new(home.path().to_owned(), 1000, 0, Random::seeded(1));
     let mut file = scratch.file(None);
@@ -15,7 +15,7 @@ async fn what_is_written_comes_back_and_is_found_nowhere() {
     assert!(matches!(other.write(vec![0; 96]).await, Err(ScratchError::Full(905))));
     drop(file);
     other.write(vec![0; 96]).await.unwrap();
-    // The other one's room is free again, and nothing else was counted.
+    // The dropped file's space was released, and the failed write was not counted.
     assert_eq!(scratch.usage()[&None], Usage { bytes: 96, files: 1 });
 }
 

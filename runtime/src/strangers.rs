@@ -1,7 +1,7 @@
-//! Clients at the wrong door: they are told in their own protocol where theirs is spoken, and not left with bytes that they cannot read.
+//! Handles clients that connect to the wrong listener. They get an error in their own protocol that names the correct address.
 //!
-//! [`recognise`] tells a protocol by the first bytes of a connection, [`turn_away`] answers. TLS has no room for a text before it has
-//! begun; its clients get plain HTTP, which many of them know as the sign of a server without TLS.
+//! [`recognise`] detects the protocol from the first bytes of a connection, and [`turn_away`] sends the error. TLS cannot carry a text
+//! before its handshake, so TLS clients get plain HTTP, which many of them recognize as a server without TLS.
 
 use crate::net::{BoxedStream, farewell};
 use futures_util::future::BoxFuture;
@@ -10,36 +10,36 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use trandb_cluster::Error;
 use trandb_cluster::wire::{ServerFrame, encode};
 
-/// Longest first line that is waited for; what is longer is no protocol that we know.
+/// The maximum length of the first line. A longer line belongs to no known protocol.
 const LINE_BYTES_MAX: usize = 4096;
 
-/// How long a stranger may take to say enough.
-const LISTEN_MAX: Duration = Duration::from_secs(5);
+/// How long a client may take to send enough bytes to identify its protocol.
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Questions of a PostgreSQL client before it says who it is: whether there is GSSAPI, and TLS.
-const POSTGRES_QUESTIONS_MAX: usize = 4;
+/// The most encryption requests (GSSAPI and TLS) that a PostgreSQL client may send before its startup message.
+const ENCRYPTION_REQUESTS_MAX: usize = 4;
 
-/// What a client may speak.
+/// A protocol that a client may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     /// HTTP/1.
     Http,
-    /// HTTP/2 without TLS, which gRPC speaks.
+    /// HTTP/2 without TLS, as gRPC uses it.
     Http2,
-    /// TLS, with whatever beneath.
+    /// TLS, with any protocol inside.
     Tls,
     /// The Redis protocol.
     Redis,
-    /// Lines of text, which Redis takes as well: somebody at a terminal.
+    /// Lines of text, which Redis also accepts. This is typically a person at a terminal.
     Text,
     /// PostgreSQL.
     Postgres,
-    /// The client libraries' own.
+    /// The native protocol of TranDB's client libraries.
     Native,
 }
 
 impl Protocol {
-    /// As people call it.
+    /// The protocol's name in messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Http => "HTTP",
@@ -53,23 +53,23 @@ impl Protocol {
     }
 }
 
-/// What the first bytes of a connection say.
+/// The result of protocol detection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Opening {
-    /// Which protocol it is.
+    /// The protocol was identified.
     Of(Protocol),
-    /// A line of text that has not ended.
+    /// An incomplete line of text.
     Unfinished,
-    /// Nothing that we know, or not enough of it.
+    /// An unknown protocol, or too few bytes.
     Unknown,
 }
 
-/// Tells a protocol by how a client begins.
+/// Detects the protocol from the first bytes of a connection.
 pub fn recognise(bytes: &[u8]) -> Opening {
     match *bytes {
         [0x16, 0x03, ..] => Opening::Of(Protocol::Tls),
         [b'*', b'0'..=b'9', ..] => Opening::Of(Protocol::Redis),
-        // A length, and then: a request for TLS, for GSSAPI, or to cancel; or version 3 of the protocol.
+        // A length, followed by a TLS, GSSAPI or cancel request, or by protocol version 3.
         [0, 0, _, _, 0x04, 0xd2, 0x16, 0x2e..=0x30, ..] | [0, 0, _, _, 0, 3, 0, _, ..] => {
             Opening::Of(Protocol::Postgres)
         }
@@ -97,7 +97,7 @@ fn text(bytes: &[u8]) -> Opening {
     })
 }
 
-/// The doors of a node.
+/// The listeners of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListenerKind {
     /// The native protocol.
@@ -112,23 +112,23 @@ pub enum ListenerKind {
     Peer,
 }
 
-/// Where clients find what they are looking for, as `host:port`.
+/// The addresses of a node's client listeners, as `host:port`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Places {
     /// The native protocol.
     pub native: String,
     /// HTTP.
     pub http: String,
-    /// SQL over the PostgreSQL protocol; empty: nowhere.
+    /// SQL over the PostgreSQL protocol; empty if it is off.
     pub postgres: String,
     /// gRPC; empty if it is off.
     pub grpc: String,
-    /// All speak TLS.
+    /// Whether all listeners use TLS.
     pub is_encrypted: bool,
 }
 
 impl Places {
-    /// What a client is told that speaks `protocol` at the door `here`.
+    /// The error message for a client that uses `protocol` on the listener `here`.
     pub fn directions(&self, here: ListenerKind, protocol: Protocol) -> String {
         let here = match here {
             ListenerKind::Native => "this port speaks TranDB's native protocol",
@@ -160,8 +160,8 @@ impl Places {
     }
 }
 
-/// Answers a client that came to the wrong door, in its own protocol, and closes the connection. `first` is what it has said so far; more is
-/// read where that does not tell what it speaks. What that was, if it was anything.
+/// Sends an error in its own protocol to a client on the wrong listener, and closes the connection. `first` holds the bytes received so
+/// far, and more are read if they do not identify the protocol. Returns the protocol, if one was detected.
 pub fn turn_away<'a>(
     stream: &'a mut BoxedStream,
     first: &'a [u8],
@@ -171,7 +171,7 @@ pub fn turn_away<'a>(
     Box::pin(turn_away_by(stream, first, move |protocol| places.directions(here, protocol)))
 }
 
-/// The same with this text, whatever the client speaks.
+/// The same with a fixed message, regardless of the client's protocol.
 pub fn turn_away_with<'a>(
     stream: &'a mut BoxedStream,
     first: &'a [u8],
@@ -185,57 +185,57 @@ async fn turn_away_by(
     first: &[u8],
     text: impl FnOnce(Protocol) -> String,
 ) -> Option<Protocol> {
-    let mut said = first.to_vec();
-    let heard = tokio::time::timeout(LISTEN_MAX, async {
-        let protocol = listen(stream, &mut said).await?;
+    let mut input = first.to_vec();
+    let result = tokio::time::timeout(DETECTION_TIMEOUT, async {
+        let protocol = detect(stream, &mut input).await?;
         if protocol == Protocol::Postgres {
-            answer_questions(stream, said).await?;
+            decline_encryption(stream, input).await?;
         }
         Some(protocol)
     });
-    let protocol = heard.await.ok().flatten()?;
-    farewell(stream, &answer(protocol, &text(protocol))).await;
+    let protocol = result.await.ok().flatten()?;
+    farewell(stream, &encode_error(protocol, &text(protocol))).await;
     Some(protocol)
 }
 
-/// Reads until it is clear what is spoken.
-async fn listen(stream: &mut BoxedStream, said: &mut Vec<u8>) -> Option<Protocol> {
+/// Reads until the protocol is identified.
+async fn detect(stream: &mut BoxedStream, input: &mut Vec<u8>) -> Option<Protocol> {
     loop {
-        match recognise(said) {
+        match recognise(input) {
             Opening::Of(protocol) => return Some(protocol),
-            Opening::Unknown if said.len() >= 8 => return None,
+            Opening::Unknown if input.len() >= 8 => return None,
             Opening::Unfinished | Opening::Unknown => {}
         }
-        if stream.read_buf(said).await.ok()? == 0 {
+        if stream.read_buf(input).await.ok()? == 0 {
             return None;
         }
     }
 }
 
-/// Says no to TLS and GSSAPI, until the client says who it is: only then does it listen to a text.
-async fn answer_questions(stream: &mut BoxedStream, mut said: Vec<u8>) -> Option<()> {
-    for _ in 0..POSTGRES_QUESTIONS_MAX {
-        while said.len() < 8 {
-            if stream.read_buf(&mut said).await.ok()? == 0 {
+/// Declines TLS and GSSAPI until the client sends its startup message. Only then does it accept an error message.
+async fn decline_encryption(stream: &mut BoxedStream, mut input: Vec<u8>) -> Option<()> {
+    for _ in 0..ENCRYPTION_REQUESTS_MAX {
+        while input.len() < 8 {
+            if stream.read_buf(&mut input).await.ok()? == 0 {
                 return None;
             }
         }
-        match said[4..8] {
+        match input[4..8] {
             [0x04, 0xd2, 0x16, 0x2f | 0x30] => {
                 stream.write_all(b"N").await.ok()?;
                 stream.flush().await.ok()?;
-                said.drain(..8);
+                input.drain(..8);
             }
             [0, 3, 0, _] => return Some(()),
-            // It wants to cancel something, and waits for no answer.
+            // A cancel request expects no response.
             _ => return None,
         }
     }
     None
 }
 
-/// A text, as errors are written in a protocol.
-fn answer(protocol: Protocol, text: &str) -> Vec<u8> {
+/// Encodes `text` as an error of `protocol`.
+fn encode_error(protocol: Protocol, text: &str) -> Vec<u8> {
     match protocol {
         Protocol::Http | Protocol::Tls => format!(
             "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: {}\r\n\r\n{text}\n",
@@ -243,7 +243,7 @@ fn answer(protocol: Protocol, text: &str) -> Vec<u8> {
         )
         .into_bytes(),
         Protocol::Http2 => {
-            // Settings without any, which have to come first; then GOAWAY with the code HTTP_1_1_REQUIRED.
+            // An empty SETTINGS frame, which must come first, and then GOAWAY with the code HTTP_1_1_REQUIRED.
             let mut frames = vec![0, 0, 0, 4, 0, 0, 0, 0, 0];
             frames.extend(&(text.len() as u32 + 8).to_be_bytes()[1..]);
             frames.extend([7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xd]);
@@ -274,7 +274,7 @@ mod tests {
     const STARTUP: &[u8] = b"\0\0\0\x15\0\x03\0\0user\0trandb\0\0";
 
     #[test]
-    fn protocols_are_told_by_their_first_bytes() {
+    fn detects_protocols_by_their_first_bytes() {
         let hello = encode(&wire::Hello { protocol: wire::PROTOCOL, client: "test".into() });
         let hello = [&(hello.len() as u32).to_be_bytes()[..], &hello].concat();
         for (bytes, expected) in [
@@ -296,8 +296,8 @@ mod tests {
         }
     }
 
-    /// What a client hears that says these one after another, each once it has heard something.
-    async fn told(says: &[&[u8]]) -> Vec<u8> {
+    /// Sends each message after the response to the previous one, and returns all bytes received.
+    async fn exchange(messages: &[&[u8]]) -> Vec<u8> {
         let (mut ours, theirs) = duplex(4096);
         let places = Places {
             native: "h:7400".into(),
@@ -309,46 +309,46 @@ mod tests {
         let task = tokio::spawn(async move {
             turn_away(&mut (Box::new(theirs) as BoxedStream), b"", ListenerKind::Native, &places).await
         });
-        let mut heard = Vec::new();
-        for said in says {
-            ours.write_all(said).await.expect("is read");
-            ours.read_buf(&mut heard).await.expect("an answer");
+        let mut received = Vec::new();
+        for input in messages {
+            ours.write_all(input).await.expect("is read");
+            ours.read_buf(&mut received).await.expect("an answer");
         }
         ours.shutdown().await.expect("is open");
-        ours.read_to_end(&mut heard).await.expect("is closed");
+        ours.read_to_end(&mut received).await.expect("is closed");
         task.await.expect("no panic").expect("is known");
-        heard
+        received
     }
 
     #[tokio::test]
-    async fn each_is_told_in_its_own_protocol() {
-        let http = told(&[b"GET / HTTP/1.1\r\n"]).await;
+    async fn error_uses_the_protocol_of_the_client() {
+        let http = exchange(&[b"GET / HTTP/1.1\r\n"]).await;
         assert!(
             http.starts_with(b"HTTP/1.1 400 ") && http.ends_with(b"HTTP is at http://h:7402/\n"),
             "{}",
             http.escape_ascii()
         );
-        let redis = told(&[b"*1\r\n$4\r\nPING\r\n"]).await;
+        let redis = exchange(&[b"*1\r\n$4\r\nPING\r\n"]).await;
         assert!(
             redis.starts_with(b"-ERR this port speaks ") && redis.ends_with(b"to h:7400\r\n"),
             "{}",
             redis.escape_ascii()
         );
 
-        let postgres = told(&[SSL_REQUEST, STARTUP]).await;
+        let postgres = exchange(&[SSL_REQUEST, STARTUP]).await;
         assert_eq!(postgres[..2], *b"NE");
         let length = u32::from_be_bytes(postgres[2..6].try_into().expect("four bytes"));
         assert_eq!(length as usize, postgres.len() - 2);
         assert!(postgres.ends_with(b"is at h:7405\0\0"), "{}", postgres.escape_ascii());
 
-        let http2 = told(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"]).await;
+        let http2 = exchange(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"]).await;
         let (settings, goaway) = http2.split_at(9);
         assert_eq!(settings, [0, 0, 0, 4, 0, 0, 0, 0, 0]);
         assert_eq!((goaway[2] as usize, goaway[3], goaway[16]), (goaway.len() - 9, 7, 0xd));
         assert!(goaway.ends_with(b"http://h:7402/"), "{}", goaway.escape_ascii());
 
         let hello = encode(&wire::Hello { protocol: wire::PROTOCOL, client: "test".into() });
-        let native = told(&[&[&(hello.len() as u32).to_be_bytes()[..], &hello].concat()]).await;
+        let native = exchange(&[&[&(hello.len() as u32).to_be_bytes()[..], &hello].concat()]).await;
         let frame: ServerFrame = wire::decode(&native[4..]).expect("a frame");
         assert!(
             matches!(&frame, ServerFrame::Refused(error) if error.message.ends_with("is at h:7400")),

@@ -1,6 +1,6 @@
 //! A network whose streams are encrypted: wraps any other [`Net`].
 //!
-//! Who speaks no TLS is told so in his own protocol, as far as we know it.
+//! A client that does not use TLS gets an error in its own protocol, if that can be detected.
 
 use crate::config::{ClientCertificates, TlsConfig};
 use crate::net::{Accepted, BoxedStream, CertifiedUser, Listener, Net};
@@ -21,7 +21,7 @@ pub use trandb_tls::TlsError;
 /// The networks of a node.
 #[derive(Clone)]
 pub struct Nets {
-    /// Where clients come in.
+    /// For client listeners.
     pub clients: Arc<dyn Net>,
     /// The same with ALPN, which gRPC clients require.
     pub http2: Arc<dyn Net>,
@@ -30,7 +30,7 @@ pub struct Nets {
 }
 
 impl Nets {
-    /// `net`, encrypted if that is configured.
+    /// Wraps `net` in TLS if that is configured.
     ///
     /// # Errors
     /// [`TlsError`] for certificates that cannot be used.
@@ -56,16 +56,16 @@ impl Nets {
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
 
-/// What is read to see whether it is one.
+/// The buffer size for the first read, which shows whether the client starts a handshake.
 const FIRST_BYTES: usize = 1024;
 
-/// Questions about encryption that a client may have before it begins.
-const QUESTIONS_MAX: usize = 2;
+/// The most encryption requests that a PostgreSQL client may send before the handshake.
+const ENCRYPTION_REQUESTS_MAX: usize = 2;
 
-/// How often a listener without new connections looks for new certificates, so that the metric of their expiry follows a renewal.
+/// How often an idle listener checks for new certificates, so that the expiry metric reflects a renewal.
 const RENEW: Duration = Duration::from_secs(10);
 
-/// What others are told.
+/// The error message for clients that do not use TLS.
 const NO_TLS: &str = "this port speaks TLS: use https://, or trandb --tls-dir";
 
 /// A node's certificates, and those of its connected clients.
@@ -172,8 +172,8 @@ async fn open(
 ) -> io::Result<Box<dyn Io>> {
     let mut first = Vec::with_capacity(FIRST_BYTES);
     stream.read_buf(&mut first).await?;
-    // A client of PostgreSQL asks before it begins, for GSSAPI perhaps as well.
-    for _ in 0..QUESTIONS_MAX {
+    // A PostgreSQL client requests TLS before the handshake, and may request GSSAPI first.
+    for _ in 0..ENCRYPTION_REQUESTS_MAX {
         let answer = match &first[..] {
             [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f] => b"S",
             [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x30] => b"N",
@@ -208,12 +208,12 @@ async fn open(
     }
 }
 
-/// Returns a stream that yields `first`, which was read from it, once more.
+/// Returns a stream that replays `first`, which was already read from `stream`, and then continues with `stream`.
 pub fn replayed(first: Vec<u8>, stream: BoxedStream) -> BoxedStream {
     Box::new(Replayed { first, at: 0, stream, _counted: None })
 }
 
-/// A stream from which something was read that is to be read once more.
+/// A stream that replays bytes that were already read from it.
 struct Replayed {
     first: Vec<u8>,
     at: usize,

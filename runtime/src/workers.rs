@@ -158,8 +158,8 @@ fn off_the_workers<T>(permit: Option<SemaphorePermit<'static>>, poll: impl FnOnc
 
 /// Hands the other tasks of this worker to another thread. The caller keeps this thread to itself until it next yields.
 ///
-/// One busy worker can stop a whole node, because the idle workers do not look at sockets and timers until they are woken. A heavy poll is
-/// on no worker, and gives up its permit instead.
+/// One busy worker can stall a whole node, because the idle workers do not poll sockets and timers until they are woken. A heavy poll is on
+/// no worker, and releases its permit instead.
 #[allow(clippy::disallowed_methods, reason = "it does nothing on the simulation's single thread")]
 pub fn step_aside() {
     let is_heavy_poll = HEAVY_POLL.with_borrow_mut(|poll| poll.as_mut().map(Option::take).is_some());
@@ -175,7 +175,7 @@ pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send +
     if !has_threads() {
         return work();
     }
-    // The permit moves to the thread, which goes on if the caller is cancelled.
+    // The permit moves to the thread, which continues if the caller is cancelled.
     let permit = THREADS.acquire().await;
     let task = tokio::task::spawn_blocking(move || {
         let _permit = permit;

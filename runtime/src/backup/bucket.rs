@@ -146,7 +146,7 @@ fn transport(environment: &Environment) -> Transport {
     Transport::new(ProxySettings::new(environment))
 }
 
-/// The module `retries` repeats whole operations instead.
+/// The module `retries` retries whole operations instead.
 fn no_retries() -> RetryConfig {
     RetryConfig { max_retries: 0, ..RetryConfig::default() }
 }

@@ -1,4 +1,4 @@
-//! Finds the backups that a moment needs.
+//! Finds the backups needed to restore a point in time.
 
 use super::listing::Listed;
 use super::repository::Checked;
@@ -14,7 +14,7 @@ use trandb_cluster::{Error, Timestamp};
 /// Manifests that are read concurrently.
 pub const MANIFESTS_AT_ONCE: usize = 16;
 
-/// The readable backups on both sides of a moment.
+/// The readable backups on both sides of a point in time.
 pub(super) struct Neighbors {
     /// The last one that ends before it.
     pub(super) before: Option<Manifest>,
@@ -101,7 +101,7 @@ impl Repository {
         self.manifest(number).await
     }
 
-    /// The chain that restores a moment, and the moment's timestamp.
+    /// The chain that restores `point`, and the timestamp of that point.
     ///
     /// # Errors
     /// No backup covers it, or as [`Self::manifest`].

@@ -11,11 +11,11 @@ use std::time::Duration;
 use trandb_cluster::Error;
 use trandb_cluster::jobs::Destination;
 
-/// How long a job repeats an operation before it fails.
-const JOB_PATIENCE: Duration = Duration::from_secs(15 * 60);
+/// How long a job retries an operation before it fails.
+const JOB_RETRY_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
-/// The same while a client waits for the answer.
-const REQUEST_PATIENCE: Duration = Duration::from_secs(3);
+/// The same for a request, whose client waits for the response.
+const REQUEST_RETRY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The client of one destination.
 pub struct StoreClient {
@@ -28,16 +28,16 @@ pub struct StoreClient {
 impl StoreClient {
     /// A client that outlasts an outage of a quarter of an hour.
     pub fn for_job(random: &Random) -> Self {
-        Self::new(JOB_PATIENCE, random)
+        Self::new(JOB_RETRY_TIMEOUT, random)
     }
 
     /// A client that fails within seconds.
     pub fn for_request(random: &Random) -> Self {
-        Self::new(REQUEST_PATIENCE, random)
+        Self::new(REQUEST_RETRY_TIMEOUT, random)
     }
 
-    fn new(patience: Duration, random: &Random) -> Self {
-        let retries = Arc::new(Retries::new(patience, random.clone()));
+    fn new(retry_timeout: Duration, random: &Random) -> Self {
+        let retries = Arc::new(Retries::new(retry_timeout, random.clone()));
         Self { retries, random: random.clone(), bucket: Mutex::default() }
     }
 
@@ -68,19 +68,19 @@ impl StoreClient {
         bucket.get_or_insert_with(|| (destination.clone(), opened)).1.clone()
     }
 
-    /// Forgets connections, credentials and failures, so that the next backup starts afresh.
+    /// Discards connections, credentials and failures, so that the next backup starts from a clean state.
     pub fn reset(&self) {
         *self.bucket() = None;
         self.retries.outage().is_exhausted = false;
     }
 
-    /// The last error, while an operation is being repeated.
+    /// The last error, while an operation is being retried.
     pub fn failure(&self) -> Option<String> {
         let outage = self.retries.outage();
         outage.last.as_ref().filter(|_| outage.waiting > 0).map(|last| last.message.clone())
     }
 
-    /// Whether the last operation was given up while the server said that it is temporarily unavailable.
+    /// Whether the last operation was abandoned while the server reported that it was temporarily unavailable.
     pub fn is_busy(&self) -> bool {
         let outage = self.retries.outage();
         outage.is_exhausted && outage.last.as_ref().is_some_and(|last| last.is_busy)

@@ -4,11 +4,11 @@
 //! |---|---|
 //! | `store`, `bucket`, `credentials` | open a directory or a bucket |
 //! | `transport`, `connector`, `proxy` | the HTTP client of buckets |
-//! | `client`, `retries` | repeat operations after transient failures |
+//! | `client`, `retries` | retry operations after transient failures |
 //! | `envelope` | compression, encryption and the checksum of one file |
 //! | `repository`, `listing` | read, write and list manifests and data files |
 //! | `extent` | the markers, the owner, and the commit of a backup |
-//! | `chains` | finds the backups for a moment |
+//! | `chains` | finds the backups for a point in time |
 //! | `base`, `verify` | check a chain by its listing, and by its contents |
 //! | `prune` | deletes expired chains |
 

@@ -41,7 +41,7 @@ struct Expired {
 }
 
 impl Repository {
-    /// Deletes the chains that no moment from `keep_from` on needs. See the module.
+    /// Deletes the chains that are not needed to restore any time from `keep_from` on. See the module.
     ///
     /// # Errors
     /// A marker is damaged, the key is wrong, or the store fails.
@@ -153,7 +153,7 @@ impl Repository {
         matches!(self.read(&data_name(file), None, |_| Ok(())).await, Ok(Ok(())))
     }
 
-    /// The manifests go last, because they identify the data files if the run is interrupted.
+    /// The manifests are deleted last, because they identify the data files if the run is interrupted.
     async fn delete_expired(&self, expired: &Expired, mut oldest: Option<u64>) -> Result<(), Error> {
         // From this write on the older backups do not exist, whether their files do or not. On a full disk it must wait for the deletes.
         if let Some(number) = oldest {

@@ -306,7 +306,7 @@ impl Repository {
         self.read(&listed.name, expected, |contents| wire::decode::<Vec<Record>>(contents).map(drop)).await
     }
 
-    /// Creates an empty file by which other nodes can tell that they see the same directory. Returns its name.
+    /// Creates an empty file with which other nodes can verify that they see the same directory. Returns its name.
     ///
     /// # Errors
     /// It cannot be written.

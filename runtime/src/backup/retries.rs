@@ -1,4 +1,4 @@
-//! Repeats the operations of an object store after transient failures.
+//! Retries the operations of an object store after transient failures.
 //!
 //! The library's own retries are off. They reuse a request's signature and token, which expire during a long outage.
 //! Every operation can be repeated: a conditional write whose reply was lost finds its own file, which the caller recognizes.
@@ -20,30 +20,30 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The first pause before a repetition. Each one doubles, up to [`PAUSE_MS_MAX`].
+/// The pause before the first retry. It doubles with each retry, up to [`PAUSE_MS_MAX`].
 const PAUSE_MS_MIN: u64 = 100;
 const PAUSE_MS_MAX: u64 = 5000;
 
 /// The recent failures of one store.
 #[derive(Default)]
 pub(super) struct Outage {
-    /// The operations that have failed and are being repeated.
+    /// The operations that have failed and are being retried.
     pub(super) waiting: usize,
     pub(super) last: Option<Transient>,
-    /// An operation was given up. Until one succeeds, the others do not wait as long again.
+    /// An operation has exhausted its retries. Until one succeeds, the others do not wait as long again.
     pub(super) is_exhausted: bool,
 }
 
 /// The retry policy of one store.
 pub(super) struct Retries {
-    patience: Duration,
+    timeout: Duration,
     random: Random,
     outage: Mutex<Outage>,
 }
 
 impl Retries {
-    pub(super) fn new(patience: Duration, random: Random) -> Self {
-        Self { patience, random, outage: Mutex::default() }
+    pub(super) fn new(timeout: Duration, random: Random) -> Self {
+        Self { timeout, random, outage: Mutex::default() }
     }
 
     pub(super) fn outage(&self) -> MutexGuard<'_, Outage> {
@@ -64,7 +64,7 @@ impl Retries {
     }
 }
 
-/// The repetitions of one operation.
+/// The retry state of one operation.
 struct Backoff<'a> {
     retries: &'a Retries,
     first_failure: Option<Instant>,
@@ -76,7 +76,7 @@ impl<'a> Backoff<'a> {
         Self { retries, first_failure: None, pause_ms: PAUSE_MS_MIN }
     }
 
-    /// Waits until the next try, or returns the error if there is none.
+    /// Waits until the next attempt, or returns the error if there is none.
     async fn pause(&mut self, error: object_store::Error) -> Result<()> {
         let Some(cause) = Transient::cause_of(&error) else {
             self.retries.outage().is_exhausted = false;
@@ -96,7 +96,7 @@ impl<'a> Backoff<'a> {
         outage.waiting += usize::from(self.first_failure.is_none());
         outage.last = Some(cause);
         outage.is_exhausted |=
-            self.first_failure.get_or_insert_with(Instant::now).elapsed() >= self.retries.patience;
+            self.first_failure.get_or_insert_with(Instant::now).elapsed() >= self.retries.timeout;
         !outage.is_exhausted
     }
 }
@@ -132,7 +132,7 @@ impl Mount {
     }
 }
 
-/// A store whose operations are repeated.
+/// A store whose operations are retried.
 #[derive(Clone)]
 pub(super) struct Retrying {
     pub(super) inner: Arc<dyn ObjectStore>,

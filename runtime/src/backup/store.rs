@@ -8,13 +8,13 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use trandb_cluster::jobs::Destination;
 
-/// Bytes of a destination's URL.
+/// The maximum length of a destination's URL.
 const URL_BYTES_MAX: usize = 2048;
 
-/// Returns the one spelling of a destination by which holds and metrics know it.
+/// Returns the canonical form of a destination's URL, which identifies it in holds and metrics.
 ///
 /// # Errors
-/// A sentence that says what is wrong with it.
+/// A description of the problem.
 pub fn normalize_url(url: &str) -> Result<String, String> {
     if url.len() > URL_BYTES_MAX || url.contains(char::is_control) {
         return Err("the destination is too long or contains control characters".to_owned());

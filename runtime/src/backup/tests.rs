@@ -30,7 +30,7 @@ proptest! {
     }
 
     #[test]
-    fn a_normalized_url_stays_as_it_is(url in "(s3://|file://|/)?[a-c/.?&=@]{0,12}(region=a)?") {
+    fn url_normalization_is_idempotent(url in "(s3://|file://|/)?[a-c/.?&=@]{0,12}(region=a)?") {
         if let Ok(normal) = normalize_url(&url) {
             prop_assert_eq!(normalize_url(&normal), Ok(normal));
         }

@@ -1,4 +1,4 @@
-//! The HTTP client for object stores. It reuses connections, reads whole responses, and marks the failures that may pass.
+//! The HTTP client for object stores. It reuses connections, reads whole responses, and marks transient failures.
 
 use super::connector::Connector;
 use super::envelope::FILE_BYTES_MAX;
@@ -51,7 +51,7 @@ const TRANSIENT_CODES: [&str; 7] = [
 pub(super) struct Transient {
     /// It names the host but not the URL, which may contain a token.
     pub(super) message: String,
-    /// The server has said that it is temporarily unavailable, so its address is right.
+    /// The server reported that it is temporarily unavailable, so its address is correct.
     pub(super) is_busy: bool,
 }
 

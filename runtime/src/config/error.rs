@@ -1,4 +1,4 @@
-//! What can be wrong with a configuration. Each message names the key and where it was set.
+//! Configuration errors. Each message names the key and where it was set.
 
 use super::rules::Violation;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// Exit code of a program that refuses its configuration (sysexits `EX_CONFIG`).
 pub const EX_CONFIG: u8 = 78;
 
-/// A configuration that a node does not start with.
+/// The reason why a configuration is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file, or a secret's file, cannot be read.
@@ -17,43 +17,43 @@ pub enum ConfigError {
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         error: io::Error,
     },
-    /// The file is no TOML, has an unknown key, or a value that cannot be.
+    /// The file is not valid TOML, or has an unknown key or an invalid value.
     #[error("{file}:{line}: {key}{separator}{message}", separator = if key.is_empty() { "" } else { ": " })]
     File {
         /// The file.
         file: String,
-        /// Line, from 1 on.
+        /// The line number, starting at 1.
         line: usize,
-        /// The dotted key; empty when the text is no TOML.
+        /// The dotted key. Empty if the text is not valid TOML.
         key: String,
-        /// What is wrong.
+        /// A description of the problem.
         message: String,
     },
-    /// A variable or flag names no key, or its value cannot be.
+    /// A variable or flag names an unknown key, or has an invalid value.
     #[error("{origin}: {key}: {message}")]
     Setting {
         /// The variable or flag.
         origin: String,
         /// The dotted key.
         key: String,
-        /// What is wrong.
+        /// A description of the problem.
         message: String,
     },
-    /// A variable that would set nothing, though its name is almost that of a key.
+    /// A variable would have no effect, although its name closely resembles that of a key.
     #[error("{variable} has no effect: {key} is {right}, with two underscores after the section")]
     Misspelt {
         /// The variable.
         variable: String,
-        /// The dotted key that it means.
+        /// The dotted key that was probably intended.
         key: String,
-        /// The variable that sets it.
+        /// The correct name of the variable.
         right: String,
     },
-    /// A rule between values is broken.
+    /// A validation rule is violated.
     #[error(transparent)]
     Violation(#[from] Violation),
 }

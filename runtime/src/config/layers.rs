@@ -1,4 +1,4 @@
-//! Laying file, environment and flags over the defaults.
+//! Merges the file, the environment and the flags over the defaults.
 
 use super::error::ConfigError;
 use super::secret::Secret;
@@ -10,30 +10,30 @@ use std::process::{Command, Stdio};
 use toml::de::DeTable;
 use toml::{Table, Value};
 
-/// What variables of ours start with.
+/// The prefix of TranDB's environment variables.
 const PREFIX: &str = "TRANDB_";
 
-/// What separates section and key in a variable.
+/// The separator between section and key in a variable's name.
 const SEPARATOR: &str = "__";
 
-/// Distance of each door's port from the port base.
+/// The offset of each listener's port from the port base.
 const PORTS_PER_NODE: [(&str, u16); 3] = [("native", 0), ("peer", 1), ("http", 2)];
 
-/// Where a configuration comes from, weakest first.
+/// The sources of a configuration, in ascending order of precedence.
 #[derive(Debug, Default, Clone)]
 pub struct Sources {
     /// The file, if one is named.
     pub file: Option<PathBuf>,
-    /// The process's environment; variables that are not ours are skipped.
+    /// The process's environment. Variables that name no setting are skipped.
     pub environment: BTreeMap<String, String>,
-    /// First port of this node: replaces the ports, not the hosts, of all doors. Zero: free ports.
+    /// The node's first port. It replaces the ports, but not the hosts, of all listeners. Zero selects free ports.
     pub port_base: Option<u16>,
-    /// Flags, in the order in which they are to take effect.
+    /// Flags, in the order in which they are applied.
     pub flags: Vec<Setting>,
 }
 
 impl Sources {
-    /// Takes the process's own environment; variables that are not text are none of ours.
+    /// Uses the environment of this process. Variables that are not valid Unicode are skipped.
     #[must_use]
     pub fn with_process_environment(mut self) -> Self {
         let text =
@@ -43,10 +43,10 @@ impl Sources {
     }
 }
 
-/// One value from a flag or variable, still text.
+/// An unparsed value from a flag or variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// What the person wrote: `--http`, `TRANDB_HTTP__ADDR`.
+    /// The name as the user wrote it: `--http`, `TRANDB_HTTP__ADDR`.
     pub origin: String,
     /// The dotted key: `http.addr`.
     pub key: String,
@@ -60,7 +60,7 @@ impl Setting {
         Self { origin: origin.into(), key: key.into(), value: value.into() }
     }
 
-    /// A variable's value, if the variable is ours.
+    /// The setting that a variable defines, if its name has the form of a setting.
     fn from_variable(name: &str, value: &str) -> Option<Self> {
         let (section, key) = name.strip_prefix(PREFIX)?.split_once(SEPARATOR)?;
         let key = format!("{section}.{}", key.replace(SEPARATOR, ".")).to_lowercase();
@@ -72,7 +72,7 @@ impl Config {
     /// Merges all layers and checks the result.
     ///
     /// # Errors
-    /// A file that cannot be read, an unknown key, a value that cannot be, or a broken rule.
+    /// An unreadable file, an unknown key, an invalid value, or a violated rule.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
         let file = match &sources.file {
             Some(path) => {
@@ -104,13 +104,13 @@ impl Config {
         let storage = &mut config.storage;
         read_secret("storage.key", &mut storage.key, &storage.key_file)?;
         read_secret("storage.old_key", &mut storage.old_key, &storage.old_key_file)?;
-        ask_for_secret("storage.key", &mut storage.key, &storage.key_command)?;
-        ask_for_secret("storage.old_key", &mut storage.old_key, &storage.old_key_command)?;
+        run_secret_command("storage.key", &mut storage.key, &storage.key_command)?;
+        run_secret_command("storage.old_key", &mut storage.old_key, &storage.old_key_command)?;
         config.validate()?;
         Ok(config)
     }
 
-    /// Reads a file's text and checks it; `name` stands for the file in errors.
+    /// Parses and validates a file's text. `name` identifies the file in errors.
     ///
     /// # Errors
     /// As [`Config::load`].
@@ -126,7 +126,7 @@ impl Config {
     }
 }
 
-/// Reads the secret that is called `key` from its file, if it has one.
+/// Reads the secret named `key` from its file, if one is configured.
 fn read_secret(key: &'static str, secret: &mut Secret, path: &Path) -> Result<(), ConfigError> {
     if path.as_os_str().is_empty() {
         return Ok(());
@@ -155,8 +155,8 @@ fn read_secret(key: &'static str, secret: &mut Secret, path: &Path) -> Result<()
     Ok(())
 }
 
-/// Has a command print the secret that is called `key`, if there is one.
-fn ask_for_secret(key: &'static str, secret: &mut Secret, command: &str) -> Result<(), ConfigError> {
+/// Reads the secret named `key` from the output of its command, if one is configured.
+fn run_secret_command(key: &'static str, secret: &mut Secret, command: &str) -> Result<(), ConfigError> {
     if command.is_empty() {
         return Ok(());
     }
@@ -178,14 +178,14 @@ fn ask_for_secret(key: &'static str, secret: &mut Secret, command: &str) -> Resu
     }
 }
 
-/// Runs a command with the shell or, where there is none, as a program with arguments. Its errors go to the node's log.
+/// Runs a command with the shell or, if there is no shell, as a program with arguments. Its standard error goes to the node's log.
 fn run_command(command: &str) -> std::io::Result<std::process::Output> {
     let run = |command: &mut Command| command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
     match run(Command::new("sh").args(["-c", command])) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         output => return output,
     }
-    // Passed on as text, shell syntax would yield another key than it does with a shell.
+    // Shell syntax that is passed on literally would yield a different key than it does with a shell.
     let needs_shell = command.contains(|character| "|&;<>()$`\\\"'*?[#~\n".contains(character));
     let mut words = command.split_whitespace();
     match words.next().filter(|_| !needs_shell) {
@@ -198,18 +198,18 @@ fn run_command(command: &str) -> std::io::Result<std::process::Output> {
 
 /// The values set so far, above the defaults.
 struct Layers {
-    /// Every key with its default: the guide to what a text must be read as.
-    guide: Table,
+    /// Every key with its default value, whose type determines how a text value is parsed.
+    defaults: Table,
     set: Table,
-    /// What `set` comes to, kept up to date so that a value that cannot be is blamed on who set it.
+    /// The configuration that results from `set`. It is rebuilt after each setting, so that an error names the invalid value's source.
     config: Config,
 }
 
 impl Layers {
     fn new(file: Table) -> Self {
-        let guide = Table::try_from(Config::default()).expect("every section is plain data");
+        let defaults = Table::try_from(Config::default()).expect("every section is plain data");
         let config = file.clone().try_into().expect("parsed as a configuration before");
-        Self { guide, set: file, config }
+        Self { defaults, set: file, config }
     }
 
     fn set(&mut self, setting: &Setting) -> Result<(), ConfigError> {
@@ -218,17 +218,17 @@ impl Layers {
             |message: String| ConfigError::Setting { origin: origin.clone(), key: key.clone(), message };
         let (section, name) = key.split_once('.').unwrap_or((key.as_str(), ""));
         let Some(default) =
-            self.guide.get(section).and_then(Value::as_table).and_then(|section| section.get(name))
+            self.defaults.get(section).and_then(Value::as_table).and_then(|section| section.get(name))
         else {
             return Err(fail("there is no such key".into()));
         };
         let value = read_as(default, value).map_err(fail)?;
         let Value::Table(section) = self.set.entry(section).or_insert_with(|| Value::Table(Table::new()))
         else {
-            unreachable!("the guide has only tables at the top, and the file was checked against it")
+            unreachable!("every top-level value is a table, because the file was validated")
         };
         section.insert(name.to_string(), value);
-        // A secret, the file it lies in and the command that prints it are one setting: the later layer's way of giving it wins.
+        // A secret, its file and its command are one setting: the form that the later layer uses takes precedence.
         let secret = name.strip_suffix("_file").or_else(|| name.strip_suffix("_command")).unwrap_or(name);
         for other in [secret.to_owned(), format!("{secret}_file"), format!("{secret}_command")] {
             if other != name {
@@ -240,11 +240,11 @@ impl Layers {
         Ok(())
     }
 
-    /// Refuses a variable without [`SEPARATOR`] that surely means a key: `TRANDB_HTTP_ADDR`, or `TRANDB_SEEDS`, where only
-    /// one section has such a key.
+    /// Rejects a variable without [`SEPARATOR`] that unambiguously means a key: `TRANDB_HTTP_ADDR`, or `TRANDB_SEEDS` if only one section
+    /// has such a key.
     fn check_spelling(&self, variable: &str) -> Result<(), ConfigError> {
         let Some(text) = variable.strip_prefix(PREFIX).map(str::to_lowercase) else { return Ok(()) };
-        let keys = self.guide.iter().filter_map(|(section, keys)| Some((section, keys.as_table()?)));
+        let keys = self.defaults.iter().filter_map(|(section, keys)| Some((section, keys.as_table()?)));
         let keys = keys.flat_map(|(section, keys)| keys.keys().map(move |key| (section, key)));
         let (whole, by_key): (Vec<_>, Vec<_>) = keys
             .filter(|(section, key)| text == **key || text == format!("{section}_{key}"))
@@ -283,7 +283,7 @@ impl Layers {
     }
 }
 
-/// Reads a text as the kind of value that a key's default is.
+/// Parses `text` as a value of the same type as `default`.
 fn read_as(default: &Value, text: &str) -> Result<Value, String> {
     Ok(match default {
         Value::Integer(_) => match text.parse() {
@@ -302,7 +302,7 @@ fn read_as(default: &Value, text: &str) -> Result<Value, String> {
     })
 }
 
-/// Parses a file's text and checks its keys and kinds of values, not yet the rules between them.
+/// Parses a file's text, and checks its keys and value types. The validation rules are checked later.
 fn parse(text: &str, name: &str) -> Result<Table, ConfigError> {
     let fail = |error: &toml::de::Error| {
         let at = error.span().map_or(0, |span| span.start);
@@ -314,8 +314,8 @@ fn parse(text: &str, name: &str) -> Result<Table, ConfigError> {
     toml::from_str(text).map_err(|error| fail(&error))
 }
 
-/// The dotted key that a position of the text belongs to: the last one that starts at or before it, which
-/// is the innermost since a key precedes what it holds.
+/// The dotted key at a position of the text: the last key that starts at or before it. That is the innermost one, because a key precedes
+/// its value.
 fn key_at(table: &DeTable<'_>, position: usize) -> String {
     let mut path = Vec::new();
     let mut table = Some(table);

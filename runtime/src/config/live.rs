@@ -23,10 +23,10 @@ impl LiveConfig {
         self.0.load()
     }
 
-    /// Takes the reloadable settings of `wanted`. Callers must not run concurrently.
+    /// Applies the reloadable settings of `wanted`. Callers must not run concurrently.
     ///
     /// # Errors
-    /// A rule that these break together with the settings that need a restart. Nothing has changed then.
+    /// A rule that they violate in combination with the settings that need a restart. The configuration is then unchanged.
     pub(crate) fn apply(&self, wanted: &Config) -> Result<ReloadReport, Violation> {
         let current = self.0.load_full();
         let next = with_reloadable(&current, wanted);

@@ -1,19 +1,17 @@
-//! Configuration: plain data with one set of defaults, laid over each other in a fixed order.
+//! Configuration: plain data with one set of defaults, merged from layers in a fixed order.
 //!
 //! ```text
 //!   default  <  --config FILE  <  TRANDB_<SECTION>__<KEY>  <  --port-base  <  flags
 //! ```
 //!
-//! [`Config::load`] merges the layers, reads secrets that are named as files, and checks every rule. A key
-//! that does not exist and a value that cannot be are errors which name the key and where it came from: the
-//! line of the file, the variable, or the flag. `config/node.toml` lists every key with its default; a test
-//! holds the two equal.
+//! [`Config::load`] merges the layers, reads secrets from their files, and checks every rule. The error for an unknown key or an invalid
+//! value names the key and its source: the line of the file, the variable, or the flag. `config/node.toml` lists every key with its
+//! default, and a test checks that it matches the code.
 //!
 //! A [`LiveConfig`] holds the settings of a running node, some of which a reload changes.
 //!
-//! **Caveats.** Variables without a double underscore are refused if
-//! they are a key's name but for that, else skipped: the command line and container platforms use names such as
-//! `TRANDB_ADDR` and `TRANDB_PORT`.
+//! **Caveats.** A variable without a double underscore is rejected if it otherwise matches a key's name. All others are skipped, because
+//! the command line and container platforms use names such as `TRANDB_ADDR` and `TRANDB_PORT`.
 
 mod error;
 mod layers;

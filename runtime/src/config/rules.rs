@@ -1,4 +1,4 @@
-//! The rules that values must keep, each with its own error.
+//! Validation rules for the configuration, each with its own error.
 
 use super::log_level::check_log_level;
 use super::sections::{Config, LogFormat};
@@ -14,37 +14,37 @@ use trandb_cluster::limits::{
     TXN_LIFE_MS_MAX, VALUE_BYTES_MAX,
 };
 
-/// Longest time that may be set, but for history: a day. A longer wait is a slip of units.
+/// The longest duration of any setting except history retention: one day. A longer one indicates a mistake in units.
 const TIME_MS_MAX: u64 = 24 * 3_600_000;
 
-/// Longest default deadline of a request: longer ones only hold memory for clients that have given up.
+/// The longest default request deadline. A longer one only holds memory for clients that have given up.
 const REQUEST_TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// Shortest interval of a heartbeat: below it the beats themselves load an idle node.
+/// The shortest heartbeat interval. Below it, heartbeats alone put load on an idle node.
 const HEARTBEAT_MS_MIN: u64 = 10;
 
-/// Smallest log segment: the largest record and room for others beside it.
+/// The smallest log segment. It must hold the largest record and some others.
 const SEGMENT_BYTES_MIN: u64 = 4 * VALUE_BYTES_MAX as u64;
 
-/// Largest log segment: it is allocated ahead and freed as a whole.
+/// The largest log segment. A segment is preallocated, and freed as a whole.
 const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
-/// Upper bound of byte and count bounds: what no machine that this runs on has.
+/// The upper bound of size and count limits. It exceeds the capacity of any target machine.
 const BYTES_MAX: u64 = 1 << 40;
 
-/// Least memory that a node may be given: an empty one takes some 80 MiB, and a third is kept in reserve.
+/// The lowest memory limit. An empty node uses about 80 MiB, and a quarter of this limit is reserved.
 const MEMORY_BYTES_MIN: u64 = 128 << 20;
 
-/// Upper bound of connections and calls: the file descriptors and tasks that a process can have.
+/// The upper bound of connections and calls, given the file descriptors and tasks that a process can have.
 const COUNT_MAX: u64 = 1 << 20;
 
-/// Shortest token of an invitation that somebody has thought of.
+/// The minimum length of an invitation token that a user has chosen.
 const JOIN_BYTES_MIN: usize = 16;
 
-/// Most worker threads.
+/// The maximum number of worker threads.
 const THREADS_MAX: u64 = 1024;
 
-/// A broken rule.
+/// A violated validation rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     /// A number is too small or too large.
@@ -65,17 +65,17 @@ pub enum Violation {
         /// The value.
         replication: u32,
     },
-    /// A follower would stand for election between two heartbeats of a healthy leader.
+    /// A follower would start an election between two heartbeats of a healthy leader.
     #[error(
         "raft.heartbeat_ms is {heartbeat_ms}, it must be at most half of raft.election_min_ms, {election_min_ms}"
     )]
     HeartbeatNotBelowElection {
         /// The leader's interval.
         heartbeat_ms: u64,
-        /// The follower's patience.
+        /// The follower's minimum election timeout.
         election_min_ms: u64,
     },
-    /// Without a range to draw from, followers stand for election together and split the vote.
+    /// Without a range of random timeouts, followers start elections simultaneously and split the vote.
     #[error("raft.election_min_ms is {min_ms}, it must be below raft.election_max_ms, {max_ms}")]
     ElectionRangeEmpty {
         /// Lower end.
@@ -88,7 +88,7 @@ pub enum Violation {
     Invalid {
         /// The setting.
         key: &'static str,
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
     /// A checkpoint would be forced before a single segment can be freed.
@@ -109,47 +109,47 @@ pub enum Violation {
         /// Its value.
         addr: String,
     },
-    /// Too easy to guess.
+    /// The storage key is too easy to guess.
     #[error(
         "storage.key has {characters} characters, it must have at least {min}: `openssl rand -hex 32` generates one"
     )]
     KeyTooShort {
-        /// As set.
+        /// Its length.
         characters: usize,
-        /// At least.
+        /// The minimum length.
         min: usize,
     },
-    /// Not a region's name.
+    /// The region's name is invalid.
     #[error(
         "node.region: \"{0}\" is not a valid name: it must have at most 64 letters, digits, dots, hyphens and underscores, and must not be \"default\""
     )]
     RegionInvalid(String),
-    /// Not a zone's name.
+    /// The zone's name is invalid.
     #[error(
         "node.zone: \"{0}\" is not a valid name: it must have at most 64 letters, digits, dots, hyphens and underscores"
     )]
     ZoneInvalid(String),
-    /// Not a group's name.
+    /// The group's name is invalid.
     #[error(
         "node.group: \"{group}\" is not a valid name: it must have at most 64 letters, digits, dots, hyphens and underscores"
     )]
     GroupInvalid {
-        /// As set.
+        /// The configured name.
         group: String,
     },
-    /// Not a host.
+    /// The advertised host is invalid.
     #[error("node.advertise: \"{host}\" is not a host without a port")]
     AdvertiseInvalid {
         /// Its value.
         host: String,
     },
-    /// What is no host name cannot be asked for.
+    /// An entry of `http.hosts` is not a host name or pattern, so no request could match it.
     #[error("http.hosts: \"{host}\" must be a host name without a port, *.suffix, <local> or *")]
     HostInvalid {
         /// Its value.
         host: String,
     },
-    /// Others cannot reach "every address of this machine".
+    /// A listener binds the wildcard address, which other machines cannot connect to, and no host is advertised.
     #[error(
         "{key} is {addr}: node.advertise (--advertise) must be set to the host at which others reach this node"
     )]
@@ -159,7 +159,7 @@ pub enum Violation {
         /// Its value.
         addr: String,
     },
-    /// Two doors on one address.
+    /// Two listeners have the same address.
     #[error("{first} and {second} are both {addr}")]
     AddressTwice {
         /// One dotted key.
@@ -183,17 +183,17 @@ pub enum Violation {
         /// The limit.
         max: usize,
     },
-    /// An invitation has to be shown to somebody.
+    /// An invitation token is set, but there is no seed node to present it to.
     #[error("node.join is set, but node.seeds (--seeds) names no node of the cluster to join")]
     JoinWithoutSeeds,
-    /// A token that can be guessed lets in anybody.
+    /// The invitation token is short enough to be guessed, which would let any node join.
     #[error(
         "node.join has {bytes} characters, a token has at least {min}: trandb cluster invite creates one"
     )]
     JoinTooShort {
-        /// How many it has.
+        /// Its length.
         bytes: usize,
-        /// The least.
+        /// The minimum length.
         min: usize,
     },
     /// Anyone who reaches the address could read and write.
@@ -203,19 +203,19 @@ pub enum Violation {
         key: &'static str,
         /// Its value.
         addr: String,
-        /// What to do.
+        /// How to fix it.
         remedy: &'static str,
     },
-    /// The Redis protocol is asked for.
+    /// The Redis protocol is enabled, but is not implemented.
     #[error("resp.addr is {addr}: the Redis protocol is not built yet")]
     RespNotBuilt {
         /// Its value.
         addr: String,
     },
-    /// There is nowhere to put the data.
+    /// No data directory is set.
     #[error("node.data_dir is empty")]
     DataDirEmpty,
-    /// A secret is given both ways in one place.
+    /// One layer sets both a secret and its file.
     #[error("{key} and {key}_file ({path}) are both set", path = path.display())]
     SecretTwice {
         /// The dotted key of the secret itself.
@@ -223,20 +223,20 @@ pub enum Violation {
         /// The secret's file.
         path: PathBuf,
     },
-    /// A command that was to print a secret did not.
+    /// A secret's command failed to print the secret.
     #[error("{key}_command: {why}")]
     SecretCommand {
         /// The dotted key of the secret itself.
         key: &'static str,
-        /// What went wrong.
+        /// The cause.
         why: String,
     },
-    /// Tokens of an issuer are to count, and not all is said that they are held against.
+    /// JWT authentication is partly configured: a setting that tokens are validated against is missing.
     #[error(
         "one of jwt.keys_file, jwt.issuer and jwt.audience is set, so jwt.issuer, jwt.audience and jwt.user_claim must be"
     )]
     JwtIncomplete,
-    /// A secret's file holds none.
+    /// A secret's file is empty.
     #[error("{key}_file: {path} is empty", path = path.display())]
     SecretFileEmpty {
         /// The dotted key of the secret itself.
@@ -250,7 +250,7 @@ impl Config {
     /// Checks every rule, in the order of the sections.
     ///
     /// # Errors
-    /// The first rule that is broken.
+    /// The first rule that is violated.
     pub fn validate(&self) -> Result<(), Violation> {
         self.validate_ranges()?;
         if self.node.replication.is_multiple_of(2) {
@@ -287,7 +287,7 @@ impl Config {
         let jwt = &self.jwt;
         let is_wanted =
             !(jwt.keys_file.as_os_str().is_empty() && jwt.issuer.is_empty() && jwt.audience.is_empty());
-        if is_wanted && [&jwt.issuer, &jwt.audience, &jwt.user_claim].iter().any(|said| said.is_empty()) {
+        if is_wanted && [&jwt.issuer, &jwt.audience, &jwt.user_claim].iter().any(|value| value.is_empty()) {
             return Err(Violation::JwtIncomplete);
         }
         self.validate_group()?;
@@ -320,9 +320,9 @@ impl Config {
 
     fn validate_ranges(&self) -> Result<(), Violation> {
         let Self { node, peer, raft, storage, memory, limits, txn, shutdown, .. } = self;
-        // A call must be able to carry the largest value, or it could never be made.
+        // The limit must fit a call with the largest value, or such a call could never be sent.
         let call_bytes_min = CLIENT_FRAME_BYTES_MAX as u64;
-        // A share was checked when it was read; what it comes to is the machine's affair.
+        // A percentage was validated when it was parsed. Its size in bytes depends on the machine.
         let memory_bytes = match memory.limit {
             MemorySize::Bytes(bytes) => bytes,
             MemorySize::Percent(_) => MEMORY_BYTES_MIN,
@@ -371,8 +371,7 @@ impl Config {
         Ok(())
     }
 
-    /// Keys and values of the addresses that other machines can reach although nobody is authenticated there, as
-    /// `node.insecure` allows.
+    /// The keys and addresses of the listeners that other machines can reach without authentication, as `node.insecure` allows.
     pub fn exposed(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let listeners = [
             ("native.addr", &self.native.addr),
@@ -385,9 +384,9 @@ impl Config {
         exposed.map(|(key, addr)| (key, addr.as_str()))
     }
 
-    /// Whether everybody who comes in at the door has shown who he is.
-    fn is_authenticated(&self, door: &str) -> bool {
-        match door {
+    /// Whether the listener that `key` configures authenticates every connection.
+    fn is_authenticated(&self, key: &str) -> bool {
+        match key {
             "peer.addr" => self.tls.is_on() || !self.peer.secret.is_empty(),
             _ => self.tls.authenticates_clients() || self.tls.is_on() && self.auth.declares_admin(),
         }
@@ -527,7 +526,7 @@ impl Config {
         Ok(())
     }
 
-    /// Turns `auto` into what suits the stream that logs go to.
+    /// Resolves `auto` to the format that suits the log's output stream.
     pub fn log_format(&self, on_terminal: bool) -> LogFormat {
         match self.node.log_format {
             LogFormat::Auto if on_terminal => LogFormat::Human,
@@ -536,7 +535,7 @@ impl Config {
         }
     }
 
-    /// How others reach a door that is bound to `bound` (`host:port`, the port as it really is).
+    /// The advertised address of a listener that is bound to `bound` (`host:port`, with the actual port).
     pub fn advertised(&self, bound: &str) -> String {
         if self.node.advertise.is_empty() {
             return bound.to_string();

@@ -1,18 +1,18 @@
-//! A value that never shows up in a log.
+//! A value that never appears in a log.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 
-/// A shared secret. Neither `Debug` nor serialisation shows it; ask for it with [`Secret::expose`].
+/// A shared secret. Both `Debug` and serialization hide it. Use [`Secret::expose`] to read it.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(String);
 
-/// What stands in a secret's place wherever configuration is shown.
+/// The placeholder for a secret wherever the configuration is displayed.
 const HIDDEN: &str = "(hidden)";
 
 impl Secret {
-    /// Wraps a secret; the empty one means that there is none.
+    /// Wraps a secret. An empty string means that none is set.
     pub fn new(secret: impl Into<String>) -> Self {
         Self(secret.into())
     }
@@ -39,7 +39,7 @@ impl fmt::Debug for Secret {
 }
 
 impl<'de> Deserialize<'de> for Secret {
-    /// A value of another type is refused without being repeated, as the usual message would.
+    /// Rejects a value of another type without quoting it, as the default error message would.
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         String::deserialize(from).map(Self).map_err(|_| D::Error::custom("a secret must be a quoted string"))
     }

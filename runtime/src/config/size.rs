@@ -1,4 +1,4 @@
-//! An amount of memory as people write it.
+//! Memory sizes in human-readable form.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
@@ -7,17 +7,17 @@ use std::str::FromStr;
 /// Units of bytes, largest first.
 const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
-/// Bytes (`536870912`, `512MiB`), or a share of what there is (`70%`).
+/// A size in bytes (`536870912`, `512MiB`), or a percentage of the available memory (`70%`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemorySize {
-    /// So many.
+    /// An absolute size.
     Bytes(u64),
-    /// From 1 to 100 parts of a hundred.
+    /// A percentage, from 1 to 100.
     Percent(u8),
 }
 
 impl MemorySize {
-    /// In bytes, where there are `available`; none for a share of what is not known.
+    /// The size in bytes, given the `available` memory. `None` for a percentage if that is unknown.
     pub fn of(self, available: Option<u64>) -> Option<u64> {
         match self {
             Self::Bytes(bytes) => Some(bytes),
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_shares_are_read_and_shown_alike() {
+    fn sizes_and_percentages_round_trip() {
         for (text, size) in [
             ("70%", MemorySize::Percent(70)),
             ("100%", MemorySize::Percent(100)),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_neither_is_refused() {
+    fn invalid_sizes_are_rejected() {
         for text in ["", "%", "0%", "101%", "-1", "512MB", "half", "1.5GiB", "GiB", "18446744073709551615KiB"]
         {
             let error = text.parse::<MemorySize>().expect_err(text);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_of_what_there_is() {
+    fn percentage_applies_to_available_memory() {
         assert_eq!(MemorySize::Percent(70).of(Some(1000)), Some(700));
         assert_eq!(MemorySize::Percent(70).of(None), None);
         assert_eq!(MemorySize::Bytes(5).of(None), Some(5));

@@ -71,7 +71,7 @@ fn flags_beat_environment_beats_file_beats_default() {
 }
 
 #[test]
-fn text_becomes_the_kind_of_value_that_the_key_has() {
+fn text_is_parsed_as_the_type_of_its_key() {
     let env = [
         ("TRANDB_NODE__SEEDS", "a:7401, b:7401,c:7401"),
         ("TRANDB_NODE__EPHEMERAL", "1"),
@@ -159,7 +159,7 @@ fn variables_that_miss_an_underscore_are_refused_with_the_right_name() {
             format!("{variable} has no effect: {key} is {right}, with two underscores after the section");
         assert_eq!(error, expected);
     }
-    // The command line, tests and container platforms have variables of their own under our prefix.
+    // The command line, tests and container platforms use their own variables with the same prefix.
     for variable in [
         "TRANDB_ADDR",
         "TRANDB_CERTS",
@@ -177,7 +177,7 @@ fn variables_that_miss_an_underscore_are_refused_with_the_right_name() {
 }
 
 #[test]
-fn every_rule_is_checked_and_says_what_it_wants() {
+fn every_rule_reports_its_violation() {
     let cases = [
         ("node.partitions=4097", "node.partitions is 4097, it must be from 0 to 4096"),
         ("node.replication=9", "node.replication is 9, it must be from 1 to 7"),
@@ -253,7 +253,7 @@ fn every_rule_is_checked_and_says_what_it_wants() {
 }
 
 #[test]
-fn others_are_served_when_allowed() {
+fn non_loopback_listeners_need_authentication_or_insecure() {
     let peer = ("--peer", "peer.addr", "10.0.0.1:7401");
     let proven =
         load(None, &[], &[peer, ("--peer-secret", "peer.secret", "s")]).expect("peers prove the secret");
@@ -279,7 +279,7 @@ fn a_mistyped_secret_is_refused_without_being_shown() {
 }
 
 #[test]
-fn secrets_come_from_files_and_never_show() {
+fn secrets_are_read_from_files_and_redacted() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let path = dir.path().join("secret");
     std::fs::write(&path, "hush\n").expect("writable");
@@ -307,7 +307,7 @@ fn secrets_come_from_files_and_never_show() {
 }
 
 #[test]
-fn a_command_may_print_the_key_of_the_disk() {
+fn storage_key_can_come_from_a_command() {
     let key = "0123456789abcdef0123456789abcdef";
     let by = |command: &str| load(None, &[("TRANDB_STORAGE__KEY_COMMAND", command)], &[]);
     assert_eq!(by(&format!("echo {key}")).expect("is printed").storage.key.expose(), key);
@@ -340,5 +340,5 @@ fn a_new_cluster_gets_partitions_for_its_nodes_and_their_threads() {
     assert_eq!(with(2, 0), [3, 3, 5]);
     assert_eq!(with(8, 0), [12, 12, 20]);
     assert_eq!(with(4096, 0), [4096; 3]);
-    assert_eq!(with(8, 16), [16; 3], "as somebody has said");
+    assert_eq!(with(8, 16), [16; 3], "as configured");
 }

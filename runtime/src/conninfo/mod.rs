@@ -97,7 +97,7 @@ fn check_option(key: &str, value: &str) -> Result<(), ConnInfoError> {
 }
 
 impl ConnInfo {
-    /// Parses either form. The last value of an option counts.
+    /// Parses either form. If an option is repeated, its last value applies.
     ///
     /// # Errors
     /// The syntax, an option or a value is invalid or unsupported.
@@ -186,7 +186,7 @@ impl ConnInfo {
     /// A file is missing or invalid.
     pub fn tls(&self) -> Result<ClientTls, TlsError> {
         let verification = match (self.get("sslmode"), self.get("sslrootcert")) {
-            // A public authority signs anybody's certificate, so the host must be checked too.
+            // A public authority issues certificates to anyone, so the host must be checked too.
             (_, Some("system")) | (Some("verify-ca"), None) => Verification::Host(None),
             (Some("verify-full"), file) => Verification::Host(file.map(Path::new)),
             (_, Some(file)) => Verification::Authority(Some(Path::new(file))),

@@ -7,21 +7,21 @@ use trandb_cluster::PartitionId;
 use trandb_cluster::mvcc::StoredVersion;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Bytes of keys and values that are put at once.
+/// The bytes of keys and values in one batch of puts.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// How far a conversion is.
+/// The progress of a conversion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conversion {
-    /// Where checkpoints are copied from.
+    /// The source engine.
     pub from: EngineKind,
-    /// Where to.
+    /// The target engine.
     pub to: EngineKind,
-    /// How many partitions there are.
+    /// The total number of partitions.
     pub partitions: usize,
-    /// How many of them are copied.
+    /// The number of partitions copied so far.
     pub copied: usize,
-    /// Versions of keys that are copied.
+    /// The number of key versions copied so far.
     pub versions: u64,
 }
 
@@ -31,7 +31,7 @@ impl Conversion {
     }
 }
 
-/// What a partition's checkpoint amounts to, in whatever order it is read.
+/// A checksum of a partition's checkpoint that does not depend on the order of its records.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum {
     meta: Option<bytes::Bytes>,
@@ -53,30 +53,30 @@ impl Sum {
     }
 }
 
-/// What a partition's checkpoint in `engine` amounts to.
+/// Computes the checksum of a partition's checkpoint in `engine`.
 pub(super) fn sum(engine: &dyn Engine, partition: PartitionId) -> Result<Sum, EngineError> {
     let mut sum = Sum { meta: engine.meta(partition)?, ..Sum::default() };
     engine.load(partition, &mut |version| sum.add(&version))?;
     Ok(sum)
 }
 
-/// Copies a partition's checkpoint; what it amounts to. One that was never committed is none.
+/// Copies a partition's checkpoint, and returns its checksum. A checkpoint that was never committed is skipped.
 pub(super) fn copy(
     from: &dyn Engine,
     to: &dyn Engine,
     partition: PartitionId,
     conversion: &mut Conversion,
-    told: &dyn Fn(&Conversion),
+    on_progress: &dyn Fn(&Conversion),
 ) -> Result<Sum, HomeError> {
     let mut sum = Sum { meta: from.meta(partition)?, ..Sum::default() };
     if let Some(meta) = &sum.meta.clone() {
         let mut chunk = Vec::new();
         let mut bytes = 0;
         let mut put = Ok(());
-        let mut hand_on = |chunk: &mut Vec<StoredVersion>| {
+        let mut write_chunk = |chunk: &mut Vec<StoredVersion>| {
             to.put(partition, chunk)?;
             conversion.versions += chunk.len() as u64;
-            told(conversion);
+            on_progress(conversion);
             chunk.clear();
             Ok(())
         };
@@ -90,14 +90,14 @@ pub(super) fn copy(
             chunk.push(version);
             if bytes >= CHUNK_BYTES {
                 bytes = 0;
-                put = hand_on(&mut chunk);
+                put = write_chunk(&mut chunk);
             }
         })?;
-        put.and_then(|()| hand_on(&mut chunk)).map_err(HomeError::Engine)?;
+        put.and_then(|()| write_chunk(&mut chunk)).map_err(HomeError::Engine)?;
         to.commit(partition, meta)?;
     }
     conversion.copied += 1;
-    told(conversion);
+    on_progress(conversion);
     Ok(sum)
 }
 

@@ -1,4 +1,4 @@
-//! An engine that knows neither keys nor values: each record has a name that tells nothing, and all else of it is sealed.
+//! An engine wrapper that hides keys and values: each record is stored under a pseudonym, and its contents are encrypted.
 
 use super::{Engine, EngineError, RunStorage};
 use crate::cipher::Cipher;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use trandb_cluster::mvcc::{StoredVersion, Version};
 use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
 
-/// Seals each record before another engine keeps it.
+/// Encrypts each record before passing it to another engine.
 pub struct EncryptedEngine {
     engine: Arc<dyn Engine>,
     cipher: Arc<Cipher>,
@@ -17,7 +17,7 @@ const HAS_VALUE: u8 = 1;
 const ENDS: u8 = 2;
 
 impl EncryptedEngine {
-    /// Keeps what it is given in `engine`.
+    /// Wraps `engine`, which stores the encrypted records.
     pub fn new(engine: Arc<dyn Engine>, cipher: Arc<Cipher>) -> Self {
         Self { engine, cipher }
     }
@@ -38,7 +38,7 @@ impl EncryptedEngine {
         plain.put_u32(key.as_bytes().len() as u32);
         plain.put_slice(key.as_bytes());
         plain.put_slice(value.as_deref().unwrap_or_default());
-        let sealed = self.cipher.seal(b"", &about(&name, *timestamp), &plain);
+        let sealed = self.cipher.seal(b"", &associated_data(&name, *timestamp), &plain);
         let version =
             Version { timestamp: *timestamp, index: *index, value: Some(sealed.into()), ends: None };
         StoredVersion { key: name, version }
@@ -47,7 +47,7 @@ impl EncryptedEngine {
     fn open(&self, stored: StoredVersion) -> Result<StoredVersion, String> {
         let StoredVersion { key: name, version: Version { timestamp, index, value, .. } } = stored;
         let sealed = value.ok_or("a record has no content")?;
-        let mut plain = Bytes::from(self.cipher.open(&about(&name, timestamp), &sealed)?);
+        let mut plain = Bytes::from(self.cipher.open(&associated_data(&name, timestamp), &sealed)?);
         let short = || "a record is too short".to_owned();
         let flags = plain.try_get_u8().map_err(|_| short())?;
         let end = Timestamp(plain.try_get_u64().map_err(|_| short())?);
@@ -62,8 +62,8 @@ impl EncryptedEngine {
     }
 }
 
-/// A record opens only where it was put.
-fn about(name: &EncodedKey, timestamp: Timestamp) -> Vec<u8> {
+/// The associated data, which binds a record to its name and timestamp.
+fn associated_data(name: &EncodedKey, timestamp: Timestamp) -> Vec<u8> {
     [&name.as_bytes()[..], &timestamp.0.to_be_bytes()].concat()
 }
 

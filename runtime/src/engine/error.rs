@@ -1,33 +1,31 @@
-//! What goes wrong in storage engines.
+//! Errors of storage engines.
 
 use std::io;
 use trandb_cluster::PartitionId;
 
-/// An engine failed. Nothing here says that a request failed: the log has it.
+/// An engine failure. It does not imply that a request failed, because the log holds the write.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// The operating system refused.
+    /// An I/O error.
     #[error("the storage engine could not {action}: {error}")]
     Io {
-        /// What was tried.
+        /// The operation that was attempted.
         action: &'static str,
-        /// What the operating system said.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// What is stored is not what was written. The partition must be rebuilt from another replica; without a
-    /// partition, all of the node's.
+    /// Stored data is corrupt. The partition must be rebuilt from another replica. If no partition is named, all of the node's must be.
     #[error("the storage engine holds corrupt data{}: {what}", partition.map(|p| format!(" of {p}")).unwrap_or_default())]
     Corrupt {
-        /// Whose records are hit, if only one partition's are.
+        /// The affected partition, if there is only one.
         partition: Option<PartitionId>,
-        /// What does not fit.
+        /// A description of the corruption.
         what: String,
     },
-    /// The engine itself failed and answers nothing any more until the node restarts, or it was asked for
-    /// something beyond its limits.
+    /// The engine has failed and rejects all calls until the node restarts, or a call exceeded one of its limits.
     #[error("the storage engine failed: {what}")]
     Failed {
-        /// What happened.
+        /// A description of the failure.
         what: String,
     },
 }

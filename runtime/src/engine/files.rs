@@ -1,22 +1,22 @@
-//! Directories of engines' files, as a whole.
+//! Operations on whole engine directories.
 //!
-//! fjall makes a database in place, and opens neither one of which a crash has left half nor, after a power cut, one whose
-//! names were lost one by one. So it is made beside, synced to its last name, and moved into place in one step; what
-//! is in place was whole once, and what it lacks is damage.
+//! fjall creates a database in place. It cannot open one that a crash left half created, or one that lost directory entries in a power
+//! failure. A database is therefore created in a staging directory, fully synced, and renamed into place atomically. A database in its
+//! final location was complete once, so any missing file indicates corruption.
 
 use super::guard::Fault;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What every database has, and fjall makes anew when it is not there: an empty list of keyspaces among them, by which
-/// it then removes the keyspaces that are not on it.
-const ALWAYS_THERE: [&str; 4] = ["version", "lock", "keyspaces/0/current", "keyspaces/1/current"];
+/// The files that every database has. fjall recreates missing ones, which yields an empty keyspace list, and then deletes all keyspaces
+/// that are not on that list.
+const REQUIRED_FILES: [&str; 4] = ["version", "lock", "keyspaces/0/current", "keyspaces/1/current"];
 
-/// What a database that is being made is called, after its name.
-const MAKING: &str = "making";
+/// The extension of a database's staging directory.
+const STAGING_EXTENSION: &str = "making";
 
-/// Whether there is nothing at all.
+/// Whether `dir` is missing or empty.
 pub(super) fn is_empty(dir: &Path) -> io::Result<bool> {
     match fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_none()),
@@ -25,19 +25,19 @@ pub(super) fn is_empty(dir: &Path) -> io::Result<bool> {
     }
 }
 
-/// Where the database that is to become `dir` is made.
-pub(super) fn beside(dir: &Path) -> PathBuf {
-    dir.with_added_extension(MAKING)
+/// The staging directory for the database at `dir`.
+pub(super) fn staging_path(dir: &Path) -> PathBuf {
+    dir.with_added_extension(STAGING_EXTENSION)
 }
 
-/// As [`beside`]; what an interrupted attempt has left there is removed.
+/// Returns [`staging_path`], after removing the remains of an interrupted attempt.
 pub(super) fn begin(dir: &Path) -> io::Result<PathBuf> {
-    let making = beside(dir);
-    remove_all(&making)?;
-    Ok(making)
+    let staging = staging_path(dir);
+    remove_all(&staging)?;
+    Ok(staging)
 }
 
-/// Removes a directory with all that is in it, if it is there.
+/// Removes a directory recursively, if it exists.
 pub(super) fn remove_all(dir: &Path) -> io::Result<()> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -45,19 +45,19 @@ pub(super) fn remove_all(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Moves what was made to where it belongs, durably.
-pub(super) fn finish(making: &Path, dir: &Path) -> io::Result<()> {
-    sync_all_below(making)?;
-    fs::rename(making, dir)?;
+/// Durably moves a staging directory to its final location.
+pub(super) fn finish(staging: &Path, dir: &Path) -> io::Result<()> {
+    sync_all_below(staging)?;
+    fs::rename(staging, dir)?;
     match dir.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => sync_dir(parent),
         _ => sync_dir(Path::new(".")),
     }
 }
 
-/// Refuses a database that lacks what fjall would make anew, for it would begin an empty one.
+/// Rejects a database that lacks a required file, because fjall would reinitialize it as empty.
 pub(super) fn check(dir: &Path) -> Result<(), Fault> {
-    for name in ALWAYS_THERE {
+    for name in REQUIRED_FILES {
         if !dir.join(name).try_exists().map_err(Fault::Io)? {
             return Err(Fault::Corrupt(format!("{} is missing", dir.join(name).display())));
         }
@@ -65,12 +65,12 @@ pub(super) fn check(dir: &Path) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Makes names in a directory durable.
+/// Makes a directory's entries durable.
 pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Makes files and names below a directory durable.
+/// Makes all files and directory entries below a directory durable.
 pub(super) fn sync_all_below(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

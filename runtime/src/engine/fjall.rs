@@ -1,28 +1,26 @@
-//! Checkpoints in fjall 3, a tree of sorted files behind a journal.
+//! Checkpoints in fjall 3, an LSM tree with a journal.
 //!
 //! Runs are table files in the subdirectory `runs` ([`Tables`]). The rest of this page is about metas, and about the records of earlier formats.
 //!
-//! All partitions lie in one keyspace of it, told apart by how names begin:
+//! All partitions share one fjall keyspace, and are distinguished by key prefix:
 //!
 //! ```text
-//! 0 · partition (4)               ▶  nothing     the partition is being dropped
-//! 1 · partition (4) · record name ▶  record      whole, as `record.rs` lays it out
-//! 2                               ▶  commits     how many there were (8)
+//! 0 · partition (4)               ▶  empty       marks a partition that is being dropped
+//! 1 · partition (4) · record name ▶  record      unchunked, in the layout of `record.rs`
+//! 2                               ▶  commits     the number of commits (8)
 //! ```
 //!
-//! - A put or a removal is a batch of the journal, which is there after a crash with all its records or not at all; and
-//!   so are all before it, since the journal is read up to its first damage.
-//! - A commit is a batch with the meta and its own number, and the journal's `fdatasync`.
-//! - Dropping a partition commits its mark together with the end of its meta; only then do its records go, in small
-//!   batches, and the mark with the last of them. What a crash interrupts is finished when it is opened.
-//! - The files that fjall makes once, at the beginning, are made beside and moved into place whole
-//!   ([`super::files`]), and the journal's torn end is cut off by us ([`super::fjall_journal`]): fjall by itself
-//!   would refuse to open after some power cuts.
-//! - What fjall takes on trust is checked before it is opened ([`super::fjall_tree`]).
+//! - A put or a removal is one journal batch, which survives a crash entirely or not at all. If it survives, so do all earlier batches,
+//!   because the journal is replayed up to its first damage.
+//! - A commit is a batch with the meta and the commit's number, followed by an `fdatasync` of the journal.
+//! - Dropping a partition commits its marker together with the removal of its meta. Its records are then removed in small batches, and the
+//!   marker with the last batch. An interrupted drop is completed when the engine is opened.
+//! - fjall alone would refuse to open after some power failures. Its initial files are therefore created in a staging directory and moved
+//!   into place atomically ([`super::files`]), and the journal's torn tail is truncated first ([`super::fjall_journal`]).
+//! - Metadata that fjall does not validate is checked before the database is opened ([`super::fjall_tree`]).
 //!
-//! A keyspace for each partition would make dropping one cheap. But a new keyspace costs ten syncs, its folder's
-//! name is never synced by fjall, and its number may be given out again once it is gone, below what the old one left in
-//! fjall's list of them.
+//! One keyspace per partition would make drops cheap. But creating a keyspace costs ten syncs, and fjall never syncs its directory entry. A
+//! deleted keyspace's number may also be reused, and the new entry is then shadowed by the old one's remains in fjall's keyspace list.
 //!
 //! # Caveats
 //! Dropping a partition takes as long as removing its records does.
@@ -56,32 +54,32 @@ const RECORD: u8 = 1;
 pub(super) const COMMITS: u8 = 2;
 const PREFIX_BYTES: usize = 1 + 4;
 
-/// Records of a dropped partition that are removed at once: some hundred kilobytes of names.
+/// The records of a dropped partition that one batch removes: a few hundred kilobytes of keys.
 const DROP_BATCH: usize = 4096;
 
-/// Bytes of recent changes in memory, the same that the journal holds, before they become a sorted file.
+/// The size at which the memtable, whose changes the journal also holds, is flushed to a sorted file.
 const MEMTABLE_BYTES: u64 = 8 << 20;
 
-/// So many of these files are merged with those below, which have up to as many times [`FILE_BYTES`]: all of them at once, so that each
-/// merge drops all that is gone. With four files, merging took a quarter of the processors under a load of puts. fjall holds up
-/// writes from twenty files on.
+/// The number of level 0 files that triggers a merge with the next level, which holds up to as many times [`FILE_BYTES`]. All files are
+/// merged at once, so each merge drops all deleted data. With four files, merging took a quarter of the CPU under a load of puts. fjall
+/// stalls writes at twenty files.
 const MERGED_FILES: u8 = 12;
 
-/// Bytes of a file that was merged.
+/// The target size of a merged file.
 const FILE_BYTES: u64 = 16 << 20;
 
-/// Bytes of journal files, the one being written among them: twice its own size at least, so that one that is written
-/// need not wait for the one before to go.
+/// The total size of the journal files, including the active one. It is at least twice the size of one file, so that the active journal
+/// need not wait for the previous one to be deleted.
 const JOURNAL_BYTES_MAX: u64 = 192 << 20;
 
-/// Threads that turn memory into files and merge those. The first never merges, so that writes need not wait for that: it hands such
-/// work back to the queue, and does so without a pause while nobody else is free. Hence one more than merge at a time.
+/// The threads that flush memtables and merge files. The first never merges, so that writes need not wait for a merge: it requeues such
+/// work, and busy-loops while no other thread is free. There is therefore one more thread than there are concurrent merges.
 const WORKERS: usize = 3;
 
 /// Table files that fjall keeps open. They count against [`crate::descriptors::RESERVED`]; its default alone is 900.
 const OPEN_FILES_MAX: usize = 64;
 
-/// How fjall is set up.
+/// The options of a fjall engine.
 #[derive(Debug, Clone, Copy)]
 pub struct FjallOptions {
     /// Bytes of blocks that fjall keeps in memory.
@@ -95,41 +93,41 @@ impl Default for FjallOptions {
     }
 }
 
-/// A [`Engine`] on disk.
+/// An on-disk [`Engine`] backed by fjall.
 pub struct FjallEngine {
     db: Database,
     keyspace: Keyspace,
-    /// How many there were, that which is under way among them.
+    /// The number of commits, including one in progress.
     commits: AtomicU64,
     guard: Guard,
     runs: Arc<Tables>,
 }
 
 impl FjallEngine {
-    /// Opens the database in `dir`, or makes one where there is nothing or an empty directory.
+    /// Opens the database in `dir`, or creates one if `dir` is missing or empty.
     ///
     /// # Errors
-    /// [`EngineError::Corrupt`] when what is there cannot be read, else as the system says.
+    /// [`EngineError::Corrupt`] if the existing database cannot be read, otherwise the I/O error.
     pub fn open(dir: &Path, options: FjallOptions) -> Result<Self, EngineError> {
-        guard::on_a_thread_that_can_wait(|| Self::open_here(dir, options))
+        guard::on_background_thread(|| Self::open_here(dir, options))
     }
 
     fn open_here(dir: &Path, options: FjallOptions) -> Result<Self, EngineError> {
         let io = |error| EngineError::Io { action: "open", error };
         if files::is_empty(dir).map_err(io)? {
-            let making = files::begin(dir).map_err(io)?;
-            // It writes down who its keyspaces are as it makes them.
-            drop(open_db(&making, options)?);
-            files::finish(&making, dir).map_err(io)?;
+            let staging = files::begin(dir).map_err(io)?;
+            // fjall persists its keyspace list when it creates the keyspaces.
+            drop(open_db(&staging, options)?);
+            files::finish(&staging, dir).map_err(io)?;
         }
         files::check(dir).map_err(|fault| fault.into_error("open"))?;
-        // The list of keyspaces, and the only one.
+        // The trees of fjall's keyspace list and of the only keyspace.
         for tree in ["keyspaces/0", "keyspaces/1"] {
             fjall_tree::check(&dir.join(tree)).map_err(|fault| fault.into_error("open"))?;
         }
         fjall_journal::check(dir).map_err(|fault| fault.into_error("open"))?;
         let (db, keyspace) = open_db(dir, options)?;
-        // What was removed before a crash must not come back after the next one.
+        // Files that were deleted before a crash must not reappear after the next one.
         files::sync_dir(dir).map_err(io)?;
         let runs = Arc::new(Tables::new(dir.join("runs")));
         let engine = Self { db, keyspace, commits: AtomicU64::new(0), guard: Guard::new("fjall"), runs };
@@ -152,8 +150,8 @@ impl FjallEngine {
         Ok(u64::from_be_bytes(*number))
     }
 
-    /// Writes a batch that is durable, and all before it, when this returns. The journal gets nothing else meanwhile, as
-    /// whoever looks at it after a crash relies on: one thread makes all calls.
+    /// Writes a batch, and returns once it and all earlier batches are durable. Crash recovery relies on nothing else being written to the
+    /// journal meanwhile, which holds because one thread makes all calls.
     fn write_durably(&self, mut batch: OwnedWriteBatch) -> Result<(), Fault> {
         let started = Instant::now();
         let number = self.commits.fetch_add(1, Ordering::Relaxed) + 1;
@@ -165,13 +163,13 @@ impl FjallEngine {
         Ok(written?)
     }
 
-    /// The partitions of which a crash interrupted the dropping.
+    /// The partitions whose drop was interrupted by a crash.
     fn dropping(&self) -> Result<Vec<PartitionId>, Fault> {
         let marks = self.keyspace.prefix([DROPPING]);
         marks.map(|mark| partition_of(&mark.key()?)).collect()
     }
 
-    /// Removes what is left of a partition that is marked, then the mark.
+    /// Removes the remaining records of a partition that is marked as dropped, and then the marker.
     fn sweep(&self, partition: PartitionId) -> Result<(), Fault> {
         let mut batch = self.db.batch();
         for entry in self.keyspace.range(names_of(partition)) {
@@ -234,7 +232,7 @@ impl Engine for FjallEngine {
             let name = name_of(partition, EntryKey::version(key, version.timestamp)?);
             entries.push((name, Entries::version(version, WHOLE)?.into_whole()));
         }
-        // In order, each finds its place in memory close to the one before.
+        // In sorted order, each memtable insertion is close to the previous one.
         entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let mut batch = self.db.batch();
         for (name, entry) in entries {
@@ -287,7 +285,7 @@ impl Engine for FjallEngine {
     }
 }
 
-/// Opens what is there, or makes it. fjall finds some of what is wrong with its files by tripping over it.
+/// Opens or creates the database. fjall panics on some kinds of corruption.
 fn open_db(dir: &Path, options: FjallOptions) -> Result<(Database, Keyspace), EngineError> {
     let opened = catch_unwind(AssertUnwindSafe(|| -> ::fjall::Result<_> {
         let db = Database::builder(dir)
@@ -298,11 +296,11 @@ fn open_db(dir: &Path, options: FjallOptions) -> Result<(Database, Keyspace), En
             // `fjall_journal` reads no compressed items, and fjall would write them if any crate turned on its feature `lz4`.
             .journal_compression(CompressionType::None)
             .open()?;
-        // Written down with the keyspace when it is made; one that is there keeps what it has.
+        // These options are persisted when the keyspace is created. An existing keyspace keeps its own.
         let options = || {
             let merging =
                 Leveled::default().with_l0_threshold(MERGED_FILES).with_table_target_size(FILE_BYTES);
-            // Filters answer whether a single key is there. Nearly all reads are of whole partitions.
+            // Filters speed up only point lookups, and nearly all reads scan whole partitions.
             KeyspaceCreateOptions::default()
                 .max_memtable_size(MEMTABLE_BYTES)
                 .compaction_strategy(Arc::new(merging))
@@ -325,7 +323,7 @@ fn prefix(kind: u8, partition: PartitionId) -> Vec<u8> {
     prefix_of(kind, partition, 0)
 }
 
-/// With room for so many more bytes.
+/// The same with capacity for `more` additional bytes.
 fn prefix_of(kind: u8, partition: PartitionId, more: usize) -> Vec<u8> {
     let mut name = Vec::with_capacity(PREFIX_BYTES + more);
     name.push(kind);
@@ -340,7 +338,7 @@ fn name_of(partition: PartitionId, mut record: EntryKey) -> Vec<u8> {
     name
 }
 
-/// All names of a partition's records: none is as long as what the last one stands for.
+/// The key range of a partition's records. Its upper bound sorts after every possible record name.
 fn names_of(partition: PartitionId) -> RangeInclusive<Vec<u8>> {
     let mut last = prefix(RECORD, partition);
     last.extend_from_slice(&[u8::MAX; 8]);
@@ -359,7 +357,7 @@ impl From<::fjall::Error> for Fault {
         use ::fjall::{Error, LsmError};
         match error {
             Error::Io(error) | Error::Storage(LsmError::Io(error)) => match error.kind() {
-                // A file ends where its content says that it goes on.
+                // A file is shorter than its contents indicate.
                 io::ErrorKind::UnexpectedEof => Self::Corrupt(error.to_string()),
                 _ => Self::Io(error),
             },
@@ -370,7 +368,7 @@ impl From<::fjall::Error> for Fault {
             | Error::InvalidTrailer
             | Error::InvalidTag(_)
             | Error::Unrecoverable => Self::Corrupt(error.to_string()),
-            // Poisoned, of which nothing is known but that a write or a sync has failed before, and what cannot be.
+            // `Poisoned`, which reports only that an earlier write or sync failed, and errors that cannot occur here.
             error => Self::Failed(error.to_string()),
         }
     }

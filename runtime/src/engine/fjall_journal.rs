@@ -1,4 +1,4 @@
-//! The journal of a fjall database, looked at before fjall does.
+//! Validates the journal of a fjall database before fjall opens it.
 //!
 //! ```text
 //! journal   batch, batch, …, zeros
@@ -6,16 +6,16 @@
 //! item      2 · kind (1) · compression (1) · keyspace (8) · name bytes (2) · bytes (4) · bytes (4) · name · value
 //! ```
 //!
-//! Numbers are little-endian. All but the last journal were synced before the next one was begun, so nothing in them is
-//! damaged by a power cut. Of the last one what was not synced may be there in part: fjall cuts off some of that, and
-//! refuses to open, or trips, over the rest. Here all of it is cut off.
+//! Numbers are little-endian. Every journal except the last was synced before the next was started, so a power failure cannot damage it.
+//! The unsynced tail of the last journal may be partly written. fjall truncates some such tails, and fails or panics on the others. This
+//! module truncates all of them.
 //!
-//! What was synced and is damaged all the same is rot, and is told from a torn end by what follows: a commit waits for
-//! the sync before anything else is written, so that damage lies in what was synced if a whole commit and a whole batch
-//! come after it, or a commit whose number says that one is missing. It is refused.
+//! Damage in synced data is corruption, and is rejected. The data after the damage distinguishes it from a torn tail. Nothing is written
+//! until a commit's sync completes, so the damaged part was synced if it is followed by an intact commit and another intact batch, or by a
+//! commit whose number shows that one is missing.
 //!
 //! # Caveats
-//! Rot in the last commit looks like a torn end and takes the checkpoint before, from where the log goes on.
+//! Corruption in the last commit looks like a torn tail. Recovery then uses the previous checkpoint, and replays the log from there.
 
 use super::fjall::COMMITS;
 use super::guard::Fault;
@@ -29,17 +29,17 @@ const ITEM: u8 = 2;
 const END: u8 = 3;
 const TRAILER: [u8; 4] = *b"FJL\x03";
 
-/// Cuts off the torn end of the last journal in `dir`.
+/// Truncates the torn tail of the last journal in `dir`.
 pub(super) fn check(dir: &Path) -> Result<(), Fault> {
     let mut journals = journals(dir).map_err(Fault::Io)?;
     let last = journals.pop();
-    // Which commit came last; unknown before the first one of a journal that is not the first.
+    // The number of the last commit seen. It is initially unknown if the first journal has been deleted.
     let first = journals.first().or(last.as_ref()).map(|(number, _)| *number);
     let mut commit = (first == Some(0)).then_some(0);
     for (_, path) in journals {
         let bytes = fs::read(&path).map_err(Fault::Io)?;
-        let end = whole_until(&bytes, &mut commit);
-        if !is_room(&bytes[end..]) {
+        let end = intact_end(&bytes, &mut commit);
+        if !is_unwritten(&bytes[end..]) {
             return Err(damaged(&path, end));
         }
     }
@@ -47,28 +47,28 @@ pub(super) fn check(dir: &Path) -> Result<(), Fault> {
         return Err(Fault::Corrupt(format!("{} has no journal", dir.display())));
     };
     let bytes = fs::read(&path).map_err(Fault::Io)?;
-    let end = whole_until(&bytes, &mut commit);
-    if is_room(&bytes[end..]) {
+    let end = intact_end(&bytes, &mut commit);
+    if is_unwritten(&bytes[end..]) {
         return Ok(());
     }
     if was_synced(&bytes, end, commit) {
         return Err(damaged(&path, end));
     }
     tracing::info!(journal = %path.display(), offset = end, "truncated an incomplete write at the end of the engine's journal");
-    cut(&path, end).map_err(Fault::Io)
+    truncate(&path, end).map_err(Fault::Io)
 }
 
-/// Whether nothing was written there: a journal is made with room for all that it is to hold.
-fn is_room(bytes: &[u8]) -> bool {
-    static NOTHING: [u8; 4096] = [0; 4096];
-    bytes.chunks(NOTHING.len()).all(|chunk| chunk == &NOTHING[..chunk.len()])
+/// Whether the bytes were never written. A journal is preallocated with zeros.
+fn is_unwritten(bytes: &[u8]) -> bool {
+    static ZEROS: [u8; 4096] = [0; 4096];
+    bytes.chunks(ZEROS.len()).all(|chunk| chunk == &ZEROS[..chunk.len()])
 }
 
 fn damaged(path: &Path, at: usize) -> Fault {
     Fault::Corrupt(format!("{} is damaged at {at}", path.display()))
 }
 
-fn cut(path: &Path, end: usize) -> io::Result<()> {
+fn truncate(path: &Path, end: usize) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
     file.set_len(end as u64)?;
     file.sync_all()
@@ -88,10 +88,10 @@ fn journals(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(journals)
 }
 
-/// Where the whole batches at the beginning end; notes the last commit among them.
-fn whole_until(bytes: &[u8], commit: &mut Option<u64>) -> usize {
+/// Returns the end of the leading intact batches, and stores the number of their last commit in `commit`.
+fn intact_end(bytes: &[u8], commit: &mut Option<u64>) -> usize {
     let (mut at, mut sequence) = (0, None);
-    // Sequence numbers are under no checksum, but they grow.
+    // No checksum covers the sequence numbers, but they must increase.
     while let Some(batch) = Batch::read(bytes, at).filter(|batch| Some(batch.sequence) > sequence) {
         at = batch.end;
         sequence = Some(batch.sequence);
@@ -100,11 +100,11 @@ fn whole_until(bytes: &[u8], commit: &mut Option<u64>) -> usize {
     at
 }
 
-/// Whether damage at `at`, with `commit` the last one before it, lies in what was synced.
+/// Whether the damage at `at` is in synced data. `commit` is the last commit before it.
 fn was_synced(bytes: &[u8], at: usize, commit: Option<u64>) -> bool {
     let mut commit_seen = false;
     let mut from = at;
-    // Batches begin where one has ended.
+    // A batch starts right after the trailer of the previous one.
     while let Some(trailer) = bytes[from..].windows(TRAILER.len()).position(|bytes| bytes == TRAILER) {
         from += trailer + TRAILER.len();
         while let Some(batch) = Batch::read(bytes, from) {
@@ -123,12 +123,12 @@ fn was_synced(bytes: &[u8], at: usize, commit: Option<u64>) -> bool {
 struct Batch {
     end: usize,
     sequence: usize,
-    /// Which commit it is, if it is one.
+    /// The commit's number, if the batch is a commit.
     commit: Option<u64>,
 }
 
 impl Batch {
-    /// The whole batch at `at`; none if there is none.
+    /// Parses the batch at `at`. Returns `None` unless it is intact.
     fn read(bytes: &[u8], at: usize) -> Option<Self> {
         let mut reader = Reader { bytes, at };
         if reader.take(1)? != [BATCH] {
@@ -167,7 +167,7 @@ impl Batch {
     }
 }
 
-/// Takes bytes apart.
+/// A cursor for parsing a byte slice.
 pub(super) struct Reader<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) at: usize,

@@ -1,4 +1,4 @@
-//! What is fjall's own: its journal's end, its unfinished beginnings, and rot.
+//! Tests specific to fjall: torn journal tails, interrupted creation, and corruption.
 
 use super::tests::{Bench, DiskBench, P, copy, files, fjall as open, key, large, load, value, version};
 use super::{Engine, EngineError};
@@ -10,7 +10,7 @@ use trandb_cluster::{PartitionId, Timestamp};
 
 const Q: PartitionId = PartitionId(2);
 
-/// A database with three checkpoints of P, and its journal cut to what was written.
+/// A database with three checkpoints of P, and its journal truncated to the written part.
 fn three_checkpoints() -> (tempfile::TempDir, PathBuf) {
     let bench = DiskBench::new(open);
     for round in 1..=3 {
@@ -25,7 +25,7 @@ fn three_checkpoints() -> (tempfile::TempDir, PathBuf) {
     (dir, journal)
 }
 
-/// The last checkpoint that is whole; the versions up to it must be.
+/// Returns the last committed checkpoint, and asserts that all versions up to it are intact.
 fn committed(engine: &dyn Engine) -> u8 {
     let meta = engine.meta(P).expect("reads").map_or(0, |meta| meta[0]);
     let found = load(engine, P);
@@ -36,12 +36,12 @@ fn committed(engine: &dyn Engine) -> u8 {
 }
 
 #[test]
-fn a_journal_that_ends_anywhere_opens_with_all_that_was_whole() {
+fn truncated_journal_recovers_all_intact_commits() {
     let (dir, journal) = three_checkpoints();
     let bytes = fs::read(&journal).expect("is there");
     let mut seen = BTreeMap::new();
     for end in (0..=bytes.len()).rev().step_by(7) {
-        // What was preallocated behind it is still there, or not.
+        // With and without the preallocated zeros after it.
         for zeros in [0, 4096] {
             let mut torn = bytes[..end].to_vec();
             torn.resize(end + zeros, 0);
@@ -54,11 +54,11 @@ fn a_journal_that_ends_anywhere_opens_with_all_that_was_whole() {
 }
 
 #[test]
-fn what_is_written_after_a_torn_end_is_there() {
+fn writes_after_a_torn_tail_survive() {
     let (dir, journal) = three_checkpoints();
     let mut bytes = fs::read(&journal).expect("is there");
     let hole = bytes.len() - 100;
-    // A sector that never came, in the last commit.
+    // A sector of the last commit was never written.
     bytes[hole..hole + 60].fill(0);
     fs::write(&journal, &bytes).expect("writes");
     for round in 2..5 {
@@ -69,7 +69,7 @@ fn what_is_written_after_a_torn_end_is_there() {
     }
 }
 
-/// Bytes from one flip to the next where not all are tried; has nothing in common with any length in the files.
+/// The distance between flipped bytes in the sampled test. It is coprime to every length in the files.
 const STRIDE: usize = 23;
 
 #[test]
@@ -104,7 +104,7 @@ fn flip_each(stride: usize) {
                     without += 1;
                 }
                 Ok(Some(meta)) => {
-                    // The log still goes back to where this one ends.
+                    // The log still reaches back to the end of this checkpoint.
                     assert_eq!((meta[0], committed(&*engine)), (2, 2), "{path:?} at {at}");
                     assert_eq!(path, journal, "at {at}");
                     last_lost += 1;
@@ -122,7 +122,7 @@ fn flip_each(stride: usize) {
 }
 
 #[test]
-fn a_database_that_lacks_what_it_always_has_is_refused() {
+fn database_without_a_required_file_is_rejected() {
     for name in ["version", "lock", "keyspaces/0/current", "keyspaces/1/current", "0.jnl"] {
         let (dir, _) = three_checkpoints();
         fs::remove_file(dir.path().join(name)).expect("is there");
@@ -132,21 +132,21 @@ fn a_database_that_lacks_what_it_always_has_is_refused() {
 }
 
 #[test]
-fn a_database_of_which_half_was_made_is_made_anew() {
+fn half_created_database_is_recreated() {
     let parent = tempfile::tempdir().expect("a directory");
     let dir = parent.path().join("engine");
-    let making = parent.path().join("engine.making");
-    fs::create_dir_all(making.join("keyspaces/0")).expect("makes");
-    fs::write(making.join("version"), b"FJ").expect("writes");
+    let staging = parent.path().join("engine.making");
+    fs::create_dir_all(staging.join("keyspaces/0")).expect("makes");
+    fs::write(staging.join("version"), b"FJ").expect("writes");
     let engine = open(&dir).expect("opens");
     engine.commit(P, b"meta").expect("commits");
     drop(engine);
-    assert!(!making.exists());
+    assert!(!staging.exists());
     assert_eq!(open(&dir).expect("opens").meta(P).expect("reads").expect("is there"), "meta");
 }
 
 #[test]
-fn a_drop_that_was_interrupted_is_finished_when_it_is_opened() {
+fn interrupted_drop_is_completed_on_open() {
     let mut bench = DiskBench::new(open);
     let versions: Vec<_> = (0..10_000).map(|n| version("k", n, value("x"))).collect();
     for partition in [P, Q] {
@@ -154,7 +154,7 @@ fn a_drop_that_was_interrupted_is_finished_when_it_is_opened() {
         bench.engine().commit(partition, b"meta").expect("commits");
     }
     let dir = bench.dir.path().to_owned();
-    // A copy of each moment: the journal, cut anywhere in what the drop has written.
+    // Simulates crashes with copies whose journal is truncated at several points within the drop's writes.
     let journal = dir.join("0.jnl");
     let written = |bytes: &[u8]| bytes.iter().rposition(|&byte| byte != 0).expect("was written") + 1;
     let before = written(&fs::read(&journal).expect("is there"));
@@ -180,7 +180,7 @@ fn a_drop_that_was_interrupted_is_finished_when_it_is_opened() {
 #[test]
 fn many_overwrites_go_through_files_and_merges() {
     let mut bench = DiskBench::new(open);
-    // Some memory's worth several times over, so that journals end and files are merged.
+    // Several times the memtable's size, so that journals are rotated and files are merged.
     for round in 1..=60u64 {
         let versions: Vec<_> =
             (0..10).map(|n| version(&format!("key {n}"), round, Some(large(100_000)))).collect();
@@ -200,9 +200,9 @@ fn many_overwrites_go_through_files_and_merges() {
 }
 
 #[test]
-fn what_is_overwritten_without_end_takes_bounded_room() {
+fn repeated_overwrites_use_bounded_disk_space() {
     const ROUNDS: u64 = 400;
-    // Random, so that nothing is saved by compressing it.
+    // Random values are incompressible.
     let mut random = 0x9e37_79b9_7f4a_7c15_u64;
     let mut bytes = move |count: usize| {
         let mut bytes = Vec::with_capacity(count);
@@ -223,7 +223,7 @@ fn what_is_overwritten_without_end_takes_bounded_room() {
     }
     assert_eq!(load(bench.engine(), P).len(), names.len());
     let mib = bytes_below(bench.close().path()) >> 20;
-    // A megabyte is live: the rest are the journal, what is not merged yet, and what is merged meanwhile.
+    // One megabyte is live. The rest is the journal, unmerged files, and the output of a running merge.
     assert!(mib < ROUNDS / 2, "{mib} MiB after {ROUNDS} MiB were written");
 }
 

@@ -1,4 +1,4 @@
-//! The trees of a fjall database, looked at before fjall does.
+//! Validates the trees of a fjall database before fjall opens it.
 //!
 //! ```text
 //! current     number of the manifest (8) · its checksum (16) · 0
@@ -9,10 +9,10 @@
 //! trailer     "SFA!" · 1 · 0 · checksum of the contents (16) · position of the contents (8) · their bytes (8)
 //! ```
 //!
-//! Numbers are little-endian. fjall checks the blocks of records when it reads them, but neither the manifest, whose checksum
-//! it has, nor how many sections a table of contents says that there are before it asks for memory for them: with
-//! one bit wrong it opens as an older state, or ends the process. Both are checked here. Files that the manifest does not
-//! name are what a crash left unfinished; fjall removes them.
+//! Numbers are little-endian. fjall verifies record blocks when it reads them. It does not verify the manifest, although it stores its
+//! checksum, and it allocates memory for a table of contents without validating the section count. One flipped bit can thus make it open an
+//! older state or abort the process. Both are checked here. Files that the manifest does not list are unfinished leftovers of a crash,
+//! which fjall removes.
 
 use super::fjall_journal::Reader;
 use super::guard::Fault;
@@ -26,16 +26,16 @@ const TRAILER_BYTES: usize = 4 + 1 + 1 + 16 + 8 + 8;
 const TRAILER: &[u8] = b"SFA!\x01\x00";
 const CONTENTS: &[u8] = b"TOC!";
 
-/// Bytes of a table of contents at the most; it has a handful of sections.
+/// The maximum size of a table of contents, which has only a few sections.
 const CONTENTS_BYTES_MAX: u64 = 1 << 16;
 
-/// Refuses a tree whose manifest or whose tables' contents are not what was written.
+/// Rejects a tree if its manifest, or the table of contents of one of its tables, is corrupt.
 pub(super) fn check(dir: &Path) -> Result<(), Fault> {
     let manifest = manifest(dir).map_err(|error| refuse(dir, "the manifest", error))?;
     manifest.into_iter().try_for_each(|number| check_table(&dir.join("tables").join(number.to_string())))
 }
 
-/// Refuses a table file whose table of contents is not what was written.
+/// Rejects a table file whose table of contents is corrupt.
 pub(super) fn check_table(table: &Path) -> Result<(), Fault> {
     let contents = File::open(table).and_then(|mut file| contents(&mut file));
     contents.map(drop).map_err(|error| refuse(table, "the table of contents", error))
@@ -71,7 +71,7 @@ fn manifest(dir: &Path) -> io::Result<Vec<u64>> {
     tables(&bytes, &contents).ok_or_else(damaged)
 }
 
-/// A file's table of contents, whole.
+/// Reads and verifies a file's table of contents.
 fn contents(file: &mut File) -> io::Result<Vec<u8>> {
     let length = file.seek(SeekFrom::End(0))?;
     let trailer_at = length.checked_sub(TRAILER_BYTES as u64).ok_or_else(damaged)?;
@@ -96,7 +96,7 @@ fn contents(file: &mut File) -> io::Result<Vec<u8>> {
     Ok(contents)
 }
 
-/// What the manifest's section of tables says: levels (1) of runs (1) of tables (4), each with its number first.
+/// Parses the manifest's `tables` section: levels (1) of runs (1) of tables (4), each of which starts with its number.
 fn tables(manifest: &[u8], contents: &[u8]) -> Option<Vec<u64>> {
     let (from, bytes) = section(contents, b"tables")?;
     let mut reader = Reader { bytes: manifest.get(from..from.checked_add(bytes)?)?, at: 0 };
@@ -113,7 +113,7 @@ fn tables(manifest: &[u8], contents: &[u8]) -> Option<Vec<u64>> {
     Some(found)
 }
 
-/// Where the section of that name is, and how long.
+/// The position and length of the named section.
 fn section(contents: &[u8], wanted: &[u8]) -> Option<(usize, usize)> {
     let mut reader = Reader { bytes: contents, at: CONTENTS.len() };
     for _ in 0..reader.number::<4>()? {

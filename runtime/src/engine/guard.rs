@@ -1,27 +1,27 @@
-//! What stands between this program and an engine that others wrote: a panic in it must not spread, and after a
-//! failure that leaves it in doubt nothing is asked of it any more.
+//! Isolates the node from a third-party engine. A panic in the engine must not propagate, and after a failure that leaves its state
+//! uncertain, it receives no further calls.
 
 use super::EngineError;
-use crate::priority::can_wait;
+use crate::priority::lower_priority;
 use std::any::Any;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_cluster::PartitionId;
 
-/// Lets calls through until one has failed for good.
+/// Forwards calls to an engine until one fails fatally.
 pub(super) struct Guard {
     engine: &'static str,
     failed: AtomicBool,
 }
 
 impl Guard {
-    /// For the engine of that name.
+    /// Creates a guard for the named engine.
     pub(super) fn new(engine: &'static str) -> Self {
         Self { engine, failed: AtomicBool::new(false) }
     }
 
-    /// Calls into the engine: turns its panics into its end.
+    /// Calls the engine. A panic marks it as failed.
     pub(super) fn call<T>(
         &self,
         action: &'static str,
@@ -34,7 +34,7 @@ impl Guard {
             Ok(result) => result.map_err(|fault| {
                 let error = fault.into_error(action);
                 if matches!(error, EngineError::Io { .. } | EngineError::Failed { .. }) {
-                    // It remembers such an error itself and answers nothing else any more.
+                    // After such an error the engine is poisoned, and returns it for every later call.
                     self.fail();
                 }
                 error
@@ -46,7 +46,7 @@ impl Guard {
         }
     }
 
-    /// No call is let through any more.
+    /// Rejects all further calls.
     pub(super) fn fail(&self) {
         self.failed.store(true, Ordering::Release);
     }
@@ -56,7 +56,7 @@ impl Guard {
     }
 }
 
-/// What a call fails with, before it is known what the call was for.
+/// An engine error that does not yet name the failed operation.
 pub(super) enum Fault {
     Io(io::Error),
     Corrupt(String),
@@ -83,14 +83,14 @@ impl Fault {
     }
 }
 
-/// Opens an engine where its own threads, which take their priority from whoever opens it, are let wait.
-#[allow(clippy::disallowed_methods, reason = "this is the door: the simulation opens no engine on disk")]
-pub(super) fn on_a_thread_that_can_wait<T: Send>(
+/// Opens an engine on a low-priority thread, so that the engine's own threads inherit that priority.
+#[allow(clippy::disallowed_methods, reason = "the simulation opens no on-disk engine")]
+pub(super) fn on_background_thread<T: Send>(
     open: impl FnOnce() -> Result<T, EngineError> + Send,
 ) -> Result<T, EngineError> {
     let opened = std::thread::scope(|scope| {
         let opening = || {
-            can_wait();
+            lower_priority();
             open()
         };
         let thread = std::thread::Builder::new().name("trandb-engine".into());

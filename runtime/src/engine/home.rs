@@ -1,28 +1,27 @@
-//! Where a data directory keeps its checkpoints, and in which engine.
+//! Tracks which engine holds a data directory's checkpoints, and converts them between engines.
 //!
 //! ```text
-//! CHECKPOINTS         which engine's count; and, while there is one, which other's are left over and may be removed
-//! engine/             sled's
-//! engine-fjall/       fjall's
-//! engine.converting/  the other engine's, being made
+//! CHECKPOINTS         the marker: names the active engine and, if there is one, an engine whose leftovers may be removed
+//! engine/             sled's files
+//! engine-fjall/       fjall's files
+//! engine.converting/  the target engine's files, during a conversion
 //! ```
 //!
-//! Changing the engine copies every partition, then says in one step that the copy counts:
+//! A conversion copies every partition, and then activates the copy atomically:
 //!
 //! ```text
-//! note what may be removed ▶ clear it ▶ copy ▶ open the copy and compare ▶ move it into place ▶ note that it counts
-//!                                                                                    ▶ remove the old one ▶ note that
+//! mark the target as left over ▶ clear it ▶ copy ▶ reopen the copy and verify ▶ move it into place ▶ mark it as active
+//!                                                                          ▶ remove the old engine ▶ update the marker
 //! ```
 //!
-//! Until it counts, the old one does, unchanged: what an interruption leaves of the copy is removed and begun again, or
-//! removed if the old engine is asked for. After that, what is left of the old one is removed.
+//! Until the copy is active, the old engine stays active and unchanged. An interrupted copy is removed, and is restarted unless the old
+//! engine is requested. After the activation, the remains of the old engine are removed.
 //!
-//! A directory without `CHECKPOINTS` is sled's if there is anything of sled's in it, and else new. Where no engine is asked
-//! for, a new directory gets [`EngineKind::default`], and any other one stays as it is: a default that changes converts
-//! nothing.
+//! A directory without `CHECKPOINTS` uses sled if it has any sled files, and is new otherwise. If no engine is requested, a new directory
+//! gets [`EngineKind::default`], and an existing one keeps its engine, so a change of the default converts nothing.
 //!
 //! # Caveats
-//! For as long as it takes there must be room for both.
+//! A conversion needs disk space for both copies.
 
 use super::conversion::{self, Conversion};
 use super::{Engine, EngineError, FjallEngine, FjallOptions, MemoryEngine, SledEngine, SledOptions, files};
@@ -33,24 +32,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-/// Says which engine's checkpoints count.
-const NOTE: &str = "CHECKPOINTS";
-/// Stands in it before the name of an engine whose checkpoints are left over.
+/// The file that names the active engine.
+const MARKER_FILE: &str = "CHECKPOINTS";
+/// The prefix of the marker's line that names an engine with leftover checkpoints.
 const LEFT_OVER: &str = "left over: ";
 
-/// What the copy is called until it is in place.
+/// The directory of the copy until it is moved into place.
 const CONVERTING: &str = "engine.converting";
 
 /// Why the engine of a data directory cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum HomeError {
-    /// The engine itself.
+    /// The engine failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// What says which engine's checkpoints count cannot be read, written, or understood.
+    /// The file that names the active engine cannot be read, written or parsed.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// It is set to keep checkpoints in memory, and the directory has some on disk, without which it is not whole.
+    /// The memory engine is configured, but the directory has on-disk checkpoints, without which its data is incomplete.
     #[error(
         "the data directory {} keeps its checkpoints in {found}, which storage.engine = \"memory\" cannot read",
         path.display()
@@ -58,10 +57,10 @@ pub enum HomeError {
     Volatile {
         /// The directory.
         path: PathBuf,
-        /// Whose they are.
+        /// The engine that holds them.
         found: EngineKind,
     },
-    /// There are checkpoints of another engine that this program has not left there.
+    /// The directory has checkpoints of a second engine, which are not the leftovers of a conversion.
     #[error(
         "the data directory {} keeps its checkpoints in {counts}, but also has {stranger} checkpoints in {}: remove the obsolete ones",
         path.display(),
@@ -70,24 +69,24 @@ pub enum HomeError {
     Both {
         /// The directory.
         path: PathBuf,
-        /// Whose checkpoints count.
+        /// The active engine.
         counts: EngineKind,
-        /// Whose are there, too.
+        /// The unexpected engine.
         stranger: EngineKind,
-        /// Where those are.
+        /// The unexpected engine's directory.
         place: PathBuf,
     },
-    /// A copy is not what was copied.
+    /// The copy differs from its source.
     #[error("the checkpoints of {partition} failed verification after being copied from {from} to {to}")]
     Differs {
-        /// Whose.
+        /// The affected partition.
         partition: trandb_cluster::PartitionId,
-        /// The engine that they are in, and stay in.
+        /// The source engine, which stays active.
         from: EngineKind,
         /// The engine that they were copied to.
         to: EngineKind,
     },
-    /// The system gives no thread, or the one that opened it has panicked.
+    /// The thread that opens the engine could not be started, or panicked.
     #[error("the storage engine could not be opened on a thread of its own: {0}")]
     Thread(io::Error),
 }
@@ -105,29 +104,29 @@ impl HomeError {
     }
 }
 
-/// Hears how far a conversion is.
+/// A callback that receives the progress of a conversion.
 pub type Told = Arc<dyn Fn(&Conversion) + Send + Sync>;
 
 type OpenedEngine = (DataDir, Arc<dyn Engine>);
 
-/// Opens the engine of `directory` on a thread of its own, as [`open`] does, with a cache of at most so many bytes. The thread holds on to the directory, so that
-/// nobody else gets at it should the caller go away meanwhile.
+/// Runs [`open`] for `directory` on a separate thread, with a cache of at most `cache_bytes`. The thread owns the directory, so that it
+/// stays locked even if the caller is cancelled.
 ///
 /// # Errors
 /// As [`open`].
-#[allow(clippy::disallowed_methods, reason = "this is the door: the simulation opens no engine on disk")]
+#[allow(clippy::disallowed_methods, reason = "the simulation opens no on-disk engine")]
 pub fn open_aside(
     directory: DataDir,
     kind: Option<EngineKind>,
     cache_bytes: Option<u64>,
-    told: Told,
+    on_progress: Told,
 ) -> BoxFuture<'static, Result<OpenedEngine, HomeError>> {
     Box::pin(async move {
         let (reply, opened) = tokio::sync::oneshot::channel();
         let thread = std::thread::Builder::new().name("trandb-open".into());
         let open = move || {
-            let opened = open_watched(directory.path(), kind, cache_bytes, &*told, &mut |_| ());
-            // Whoever asked may have gone.
+            let opened = open_watched(directory.path(), kind, cache_bytes, &*on_progress, &mut |_| ());
+            // The caller may have been cancelled.
             let _ = reply.send(opened.map(|engine| (directory, engine)));
         };
         thread.spawn(open).map_err(HomeError::Thread)?;
@@ -135,28 +134,28 @@ pub fn open_aside(
     })
 }
 
-/// Opens the engine of that kind in the data directory at `dir`; if the directory has another, it is converted first. Without
-/// a kind, the directory keeps what it has.
+/// Opens the engine `kind` in the data directory `dir`. A directory that uses another engine is converted first. Without a `kind`, the
+/// directory keeps its engine.
 ///
 /// # Errors
-/// See [`HomeError`]. What the directory held before counts as before.
+/// See [`HomeError`]. The directory's existing checkpoints remain valid.
 pub fn open(
     dir: &Path,
     kind: Option<EngineKind>,
-    told: &dyn Fn(&Conversion),
+    on_progress: &dyn Fn(&Conversion),
 ) -> Result<Arc<dyn Engine>, HomeError> {
-    open_watched(dir, kind, None, told, &mut |_| ())
+    open_watched(dir, kind, None, on_progress, &mut |_| ())
 }
 
-/// A moment at which a conversion may be interrupted.
+/// A step after which a conversion may be interrupted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    Noted,
+    Marked,
     Cleared,
     PartitionCopied,
     Compared,
     InPlace,
-    Counts,
+    Activated,
     OldRemoved,
 }
 
@@ -164,43 +163,43 @@ pub(super) fn open_watched(
     dir: &Path,
     kind: Option<EngineKind>,
     cache_bytes: Option<u64>,
-    told: &dyn Fn(&Conversion),
+    on_progress: &dyn Fn(&Conversion),
     at: &mut dyn FnMut(Step),
 ) -> Result<Arc<dyn Engine>, HomeError> {
     let home = Home { dir, cache_bytes: cache_bytes.unwrap_or(u64::MAX) };
-    let Some(note) = home.note()? else {
+    let Some(marker) = home.marker()? else {
         let kind = kind.unwrap_or_default();
         if kind == EngineKind::Memory {
             return Ok(Arc::new(MemoryEngine::new()));
         }
-        // Noted before there is anything of it.
-        home.write(Note { counts: kind, left_over: None })?;
+        // The marker is written before any of the engine's files exist.
+        home.write(Marker { active: kind, left_over: None })?;
         return home.open_at(kind, &home.place(kind));
     };
-    let kind = kind.unwrap_or(note.counts);
+    let kind = kind.unwrap_or(marker.active);
     if kind == EngineKind::Memory {
-        return Err(HomeError::Volatile { path: dir.into(), found: note.counts });
+        return Err(HomeError::Volatile { path: dir.into(), found: marker.active });
     }
-    home.refuse_strangers(note)?;
-    if note.counts != kind {
-        home.convert(note.counts, kind, told, at)?;
-    } else if let Some(left_over) = note.left_over {
+    home.reject_unexpected_engines(marker)?;
+    if marker.active != kind {
+        home.convert(marker.active, kind, on_progress, at)?;
+    } else if let Some(left_over) = marker.left_over {
         home.remove(left_over)?;
-        home.write(Note { counts: kind, left_over: None })?;
+        home.write(Marker { active: kind, left_over: None })?;
     }
     home.open_at(kind, &home.place(kind))
 }
 
-/// What [`NOTE`] says.
+/// The contents of [`MARKER_FILE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Note {
-    counts: EngineKind,
+struct Marker {
+    active: EngineKind,
     left_over: Option<EngineKind>,
 }
 
 struct Home<'a> {
     dir: &'a Path,
-    /// The most that an engine may cache, should its default be more.
+    /// The upper bound of an engine's cache, which applies if its default is larger.
     cache_bytes: u64,
 }
 
@@ -212,32 +211,33 @@ impl Home<'_> {
         })
     }
 
-    /// Whose checkpoints the directory has; none if it is new.
-    fn note(&self) -> Result<Option<Note>, HomeError> {
-        if let Some(text) = read_control_file(self.dir, NOTE)? {
-            let malformed = || DataDirError::corrupt(self.dir.join(NOTE), format!("it contains {text:?}"));
+    /// Reads the marker. Returns `None` for a new directory.
+    fn marker(&self) -> Result<Option<Marker>, HomeError> {
+        if let Some(text) = read_control_file(self.dir, MARKER_FILE)? {
+            let malformed =
+                || DataDirError::corrupt(self.dir.join(MARKER_FILE), format!("it contains {text:?}"));
             return Ok(Some(parse(&text).ok_or_else(malformed)?));
         }
         let sled = !self.is_empty(EngineKind::Sled)?;
         if sled {
-            // From before there was a choice.
-            self.write(Note { counts: EngineKind::Sled, left_over: None })?;
+            // The directory is from a release that had only sled.
+            self.write(Marker { active: EngineKind::Sled, left_over: None })?;
         }
-        Ok(sled.then_some(Note { counts: EngineKind::Sled, left_over: None }))
+        Ok(sled.then_some(Marker { active: EngineKind::Sled, left_over: None }))
     }
 
-    fn write(&self, note: Note) -> Result<(), HomeError> {
-        let left_over = note.left_over.map_or(String::new(), |kind| format!("{LEFT_OVER}{kind}\n"));
-        let text = format!("{}\n{left_over}", note.counts);
-        replace(self.dir, NOTE, text.as_bytes()).map_err(|error| self.failed(error))
+    fn write(&self, marker: Marker) -> Result<(), HomeError> {
+        let left_over = marker.left_over.map_or(String::new(), |kind| format!("{LEFT_OVER}{kind}\n"));
+        let text = format!("{}\n{left_over}", marker.active);
+        replace(self.dir, MARKER_FILE, text.as_bytes()).map_err(|error| self.failed(error))
     }
 
-    fn refuse_strangers(&self, note: Note) -> Result<(), HomeError> {
+    fn reject_unexpected_engines(&self, marker: Marker) -> Result<(), HomeError> {
         for kind in [EngineKind::Sled, EngineKind::Fjall] {
-            let known = kind == note.counts || Some(kind) == note.left_over;
+            let known = kind == marker.active || Some(kind) == marker.left_over;
             if !known && !self.is_empty(kind)? {
                 let (path, place) = (self.dir.to_owned(), self.place(kind));
-                return Err(HomeError::Both { path, counts: note.counts, stranger: kind, place });
+                return Err(HomeError::Both { path, counts: marker.active, stranger: kind, place });
             }
         }
         Ok(())
@@ -247,11 +247,11 @@ impl Home<'_> {
         files::is_empty(&self.place(kind)).map_err(|error| self.failed(error))
     }
 
-    /// Removes what is left of that engine's checkpoints, and of a copy that was being made.
+    /// Removes the remains of that engine's checkpoints, and of an unfinished copy.
     fn remove(&self, kind: EngineKind) -> Result<(), HomeError> {
         let copy = self.dir.join(CONVERTING);
         let remove = || {
-            files::remove_all(&files::beside(&copy))?;
+            files::remove_all(&files::staging_path(&copy))?;
             files::remove_all(&copy)?;
             files::remove_all(&self.place(kind))?;
             files::sync_dir(self.dir)
@@ -263,12 +263,12 @@ impl Home<'_> {
         &self,
         from: EngineKind,
         to: EngineKind,
-        told: &dyn Fn(&Conversion),
+        on_progress: &dyn Fn(&Conversion),
         at: &mut dyn FnMut(Step),
     ) -> Result<(), HomeError> {
         tracing::info!(%from, %to, "copying the checkpoints to another storage engine");
-        self.write(Note { counts: from, left_over: Some(to) })?;
-        at(Step::Noted);
+        self.write(Marker { active: from, left_over: Some(to) })?;
+        at(Step::Marked);
         self.remove(to)?;
         at(Step::Cleared);
         let copy = self.dir.join(CONVERTING);
@@ -282,12 +282,12 @@ impl Home<'_> {
                 run_sums = conversion::copy_runs(&*source.clone().runs(), &*target.clone().runs())?;
                 let mut conversion = Conversion::new(from, to, source.partitions()?.len());
                 for partition in source.partitions()? {
-                    let sum = conversion::copy(&*source, &*target, partition, &mut conversion, told)?;
+                    let sum = conversion::copy(&*source, &*target, partition, &mut conversion, on_progress)?;
                     sums.push((partition, sum));
                     at(Step::PartitionCopied);
                 }
             }
-            // What is read now comes from its files.
+            // Reopen the copy, so that the verification reads from its files.
             let target = self.open_at(to, &copy)?;
             for (partition, sum) in sums {
                 if conversion::sum(&*target, partition)? != sum {
@@ -309,11 +309,11 @@ impl Home<'_> {
         };
         in_place().map_err(|error| self.failed(error))?;
         at(Step::InPlace);
-        self.write(Note { counts: to, left_over: Some(from) })?;
-        at(Step::Counts);
+        self.write(Marker { active: to, left_over: Some(from) })?;
+        at(Step::Activated);
         self.remove(from)?;
         at(Step::OldRemoved);
-        self.write(Note { counts: to, left_over: None })?;
+        self.write(Marker { active: to, left_over: None })?;
         tracing::info!(%from, %to, "checkpoints copied to the new storage engine");
         Ok(())
     }
@@ -338,14 +338,14 @@ impl Home<'_> {
     }
 }
 
-fn parse(text: &str) -> Option<Note> {
+fn parse(text: &str) -> Option<Marker> {
     let on_disk =
         |name: &str| [EngineKind::Sled, EngineKind::Fjall].into_iter().find(|kind| kind.to_string() == name);
     let mut lines = text.lines();
-    let counts = on_disk(lines.next()?)?;
+    let active = on_disk(lines.next()?)?;
     let left_over = match lines.next() {
         Some(line) => Some(on_disk(line.strip_prefix(LEFT_OVER)?)?),
         None => None,
     };
-    (lines.next().is_none() && left_over != Some(counts)).then_some(Note { counts, left_over })
+    (lines.next().is_none() && left_over != Some(active)).then_some(Marker { active, left_over })
 }

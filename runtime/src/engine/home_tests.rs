@@ -1,5 +1,5 @@
-//! Changing the engine of a data directory, interrupted at every step. The process that is interrupted is this test
-//! binary again, told by its environment when to end.
+//! Tests of engine conversion, interrupted at every step. The interrupted process is another instance of this test binary, whose
+//! environment specifies the step at which it aborts.
 
 use super::home::{HomeError, Step, open, open_watched};
 use super::tests::{P, key, large, load, value, version};
@@ -18,7 +18,7 @@ const ENDS_AT: &str = "TRANDB_TEST_CONVERTED_ENDS_AT";
 
 const Q: PartitionId = PartitionId(9 | 3 << 16);
 
-/// What each partition holds.
+/// The test data of a partition.
 fn content(partition: PartitionId) -> Vec<StoredVersion> {
     let mut versions = vec![version("large", 5, Some(large(2_000_000))), version("removed", 7, None)];
     for n in 0..500 {
@@ -39,12 +39,12 @@ fn filled(kind: EngineKind) -> tempfile::TempDir {
         engine.put(partition, &content(partition)).expect("puts");
         engine.commit(partition, partition.to_string().as_bytes()).expect("commits");
     }
-    // Of one that was never committed nobody wants anything.
+    // A partition that was never committed need not be copied.
     engine.put(PartitionId(40), &content(P)).expect("puts");
     dir
 }
 
-fn is_whole(engine: &dyn Engine) {
+fn assert_intact(engine: &dyn Engine) {
     for partition in [P, Q] {
         let meta = engine.meta(partition).expect("reads").expect("is there");
         assert_eq!(meta, partition.to_string());
@@ -66,14 +66,15 @@ fn place(kind: EngineKind) -> &'static str {
 }
 
 #[test]
-fn checkpoints_go_from_one_engine_to_the_other_and_back() {
+fn converts_checkpoints_in_both_directions() {
     let dir = filled(Sled);
     for kind in [Fjall, Sled, Sled, Fjall] {
-        let told = RefCell::new(Vec::new());
-        let engine = open(dir.path(), Some(kind), &|conversion| told.borrow_mut().push(conversion.clone()));
+        let progress = RefCell::new(Vec::new());
+        let engine =
+            open(dir.path(), Some(kind), &|conversion| progress.borrow_mut().push(conversion.clone()));
         let engine = engine.expect("opens");
-        is_whole(&*engine);
-        if let Some(last) = told.borrow().last() {
+        assert_intact(&*engine);
+        if let Some(last) = progress.borrow().last() {
             let versions = 2 * content(P).len() as u64;
             assert_eq!((last.to, last.copied, last.versions), (kind, last.partitions, versions));
         }
@@ -83,24 +84,24 @@ fn checkpoints_go_from_one_engine_to_the_other_and_back() {
 }
 
 #[test]
-fn a_directory_from_before_there_was_a_choice_is_sleds() {
+fn directory_without_a_marker_uses_sled() {
     let dir = filled(Sled);
     std::fs::remove_file(dir.path().join("CHECKPOINTS")).expect("is there");
-    is_whole(&*open(dir.path(), Some(Fjall), &ignore).expect("opens"));
+    assert_intact(&*open(dir.path(), Some(Fjall), &ignore).expect("opens"));
     assert_eq!(names(dir.path()), ["CHECKPOINTS", "engine-fjall"]);
 }
 
 #[test]
-fn a_directory_keeps_what_it_has_when_no_engine_is_asked_for() {
+fn directory_keeps_its_engine_if_none_is_requested() {
     for kind in [Sled, Fjall] {
         let dir = filled(kind);
         let before = names(dir.path());
-        is_whole(&*open(dir.path(), None, &|_| panic!("nothing is copied")).expect("opens"));
+        assert_intact(&*open(dir.path(), None, &|_| panic!("nothing is copied")).expect("opens"));
         assert_eq!(names(dir.path()), before);
     }
     let old = filled(Sled);
     std::fs::remove_file(old.path().join("CHECKPOINTS")).expect("is there");
-    is_whole(&*open(old.path(), None, &ignore).expect("opens"));
+    assert_intact(&*open(old.path(), None, &ignore).expect("opens"));
     assert_eq!(names(old.path()), ["CHECKPOINTS", "engine"]);
 
     let fresh = tempfile::tempdir().expect("a directory");
@@ -110,22 +111,22 @@ fn a_directory_keeps_what_it_has_when_no_engine_is_asked_for() {
 }
 
 #[test]
-fn a_conversion_that_was_begun_is_undone_when_no_engine_is_asked_for() {
+fn unfinished_conversion_rolls_back_if_no_engine_is_requested() {
     let dir = filled(Sled);
     std::fs::write(dir.path().join("CHECKPOINTS"), "sled\nleft over: fjall\n").expect("writes");
     std::fs::create_dir(dir.path().join("engine.converting")).expect("is made");
-    is_whole(&*open(dir.path(), None, &ignore).expect("opens"));
+    assert_intact(&*open(dir.path(), None, &ignore).expect("opens"));
     assert_eq!(names(dir.path()), ["CHECKPOINTS", "engine"]);
     assert_eq!(std::fs::read_to_string(dir.path().join("CHECKPOINTS")).expect("is there"), "sled\n");
 }
 
 #[test]
-fn memory_takes_no_directory_that_has_checkpoints() {
+fn memory_engine_rejects_a_directory_with_checkpoints() {
     let dir = filled(Fjall);
     let Err(error) = open(dir.path(), Some(Memory), &ignore) else { panic!("they would be missing") };
     assert!(matches!(error, HomeError::Volatile { found: Fjall, .. }), "{error}");
     assert_eq!(error.exit_code(), 78);
-    is_whole(&*open(dir.path(), Some(Fjall), &ignore).expect("opens"));
+    assert_intact(&*open(dir.path(), Some(Fjall), &ignore).expect("opens"));
 
     let fresh = tempfile::tempdir().expect("a directory");
     drop(DataDir::open(fresh.path(), || 5).expect("opens"));
@@ -134,33 +135,35 @@ fn memory_takes_no_directory_that_has_checkpoints() {
 }
 
 #[test]
-fn checkpoints_that_this_program_has_not_left_there_are_not_removed() {
+fn unexpected_checkpoints_are_not_removed() {
     let (dir, other) = (filled(Fjall), filled(Sled));
     std::fs::remove_dir_all(dir.path().join("engine")).expect("is there, and empty");
     std::fs::rename(other.path().join("engine"), dir.path().join("engine")).expect("moves");
     for kind in [Fjall, Sled] {
-        let Err(error) = open(dir.path(), Some(kind), &ignore) else { panic!("which of them counts?") };
+        let Err(error) = open(dir.path(), Some(kind), &ignore) else {
+            panic!("the active engine is ambiguous")
+        };
         assert!(matches!(error, HomeError::Both { counts: Fjall, stranger: Sled, .. }), "{error}");
         assert_eq!(error.exit_code(), 78);
     }
     std::fs::remove_dir_all(dir.path().join("engine")).expect("is there");
-    is_whole(&*open(dir.path(), Some(Sled), &ignore).expect("opens"));
+    assert_intact(&*open(dir.path(), Some(Sled), &ignore).expect("opens"));
 }
 
 #[test]
-fn a_note_that_says_something_else_is_refused() {
+fn malformed_marker_is_rejected() {
     let dir = filled(Fjall);
     for text in
         ["", "rocks\n", "memory\n", "fjall\nleft over: fjall\n", "fjall\nsled\n", "sled\nfjall\nsled\n"]
     {
         std::fs::write(dir.path().join("CHECKPOINTS"), text).expect("writes");
-        let Err(error) = open(dir.path(), Some(Fjall), &ignore) else { panic!("{text:?} says nothing") };
+        let Err(error) = open(dir.path(), Some(Fjall), &ignore) else { panic!("{text:?} is invalid") };
         assert_eq!(error.exit_code(), 65, "{error}");
     }
 }
 
 #[test]
-fn a_source_that_is_damaged_stays_what_counts() {
+fn damaged_source_stays_active() {
     let dir = filled(Fjall);
     std::fs::remove_file(dir.path().join("engine-fjall/version")).expect("is there");
     let Err(error) = open(dir.path(), Some(Sled), &ignore) else { panic!("there is nothing to copy from") };
@@ -188,7 +191,7 @@ fn converter() {
     open_watched(Path::new(&dir), Some(to), None, &ignore, &mut at).expect("opens");
 }
 
-/// Converts in a process that ends at that step; whether there was such a step.
+/// Converts in a child process that aborts at `step`. Returns whether it reached that step.
 fn ends_at(dir: &Path, to: EngineKind, step: usize) -> bool {
     let status = Command::new(std::env::current_exe().expect("this binary"))
         .args(["engine::home_tests::converter", "--exact", "--ignored", "--test-threads=1"])
@@ -200,8 +203,8 @@ fn ends_at(dir: &Path, to: EngineKind, step: usize) -> bool {
     !status.success()
 }
 
-fn is_interrupted_everywhere(from: EngineKind, to: EngineKind) {
-    // What is asked for after it: to go on, or to stay.
+fn interrupt_at_every_step(from: EngineKind, to: EngineKind) {
+    // The engine requested afterwards either resumes the conversion or rolls it back.
     for after in [to, from] {
         let mut step = 1;
         loop {
@@ -209,10 +212,10 @@ fn is_interrupted_everywhere(from: EngineKind, to: EngineKind) {
             if !ends_at(dir.path(), to, step) {
                 break;
             }
-            // Once more before it comes to an end.
+            // Interrupt it a second time before it completes.
             ends_at(dir.path(), after, step);
             let engine = open(dir.path(), Some(after), &ignore).expect("opens");
-            is_whole(&*engine);
+            assert_intact(&*engine);
             let name = (key(b"large"), Timestamp(5));
             engine.remove(P, &[name]).expect("goes on");
             engine.commit(P, b"after").expect("goes on");
@@ -221,16 +224,16 @@ fn is_interrupted_everywhere(from: EngineKind, to: EngineKind) {
             step += 1;
         }
         // Three partitions are copied.
-        assert_eq!(step, 10, "a step was not come by");
+        assert_eq!(step, 10, "a step was not reached");
     }
 }
 
 #[test]
-fn a_conversion_to_fjall_that_is_interrupted_anywhere_goes_on_or_is_undone() {
-    is_interrupted_everywhere(Sled, Fjall);
+fn interrupted_conversion_to_fjall_resumes_or_rolls_back() {
+    interrupt_at_every_step(Sled, Fjall);
 }
 
 #[test]
-fn a_conversion_to_sled_that_is_interrupted_anywhere_goes_on_or_is_undone() {
-    is_interrupted_everywhere(Fjall, Sled);
+fn interrupted_conversion_to_sled_resumes_or_rolls_back() {
+    interrupt_at_every_step(Fjall, Sled);
 }

@@ -1,5 +1,5 @@
-//! A process that writes checkpoints to an engine and is killed at any moment: what it had committed is there, and
-//! nothing is there in part. The process is this test binary again, told by its environment what to do.
+//! Kills a process at arbitrary times while it writes checkpoints. Its committed data must survive, and no record may be partial. The
+//! process is another instance of this test binary, configured by its environment.
 
 use super::Engine;
 use super::tests::{Open, fjall, sled};
@@ -14,13 +14,12 @@ use trandb_cluster::{EncodedKey, KeyspaceId, PartitionId, Timestamp};
 const P: PartitionId = PartitionId(5);
 const DIR: &str = "TRANDB_TEST_ENGINE_DIR";
 const NAME: &str = "TRANDB_TEST_ENGINE";
-/// What the writer says after each commit, before the round's number.
+/// The prefix that the writer prints after each commit, before the round's number.
 const COMMITTED: &str = "committed ";
 /// A version is removed this many rounds after the one that it was put in.
 const ROUNDS_KEPT: u64 = 6;
 
-/// What round `round` puts: some records of one entry, some of very many, so that most of the time goes
-/// into writing the latter.
+/// The versions that `round` writes. Some records have one entry and some have very many, so most of the time is spent on the latter.
 fn versions_of(round: u64) -> Vec<StoredVersion> {
     [7, 500_000, 3000, 5000, 2_000_000, 0]
         .into_iter()
@@ -79,23 +78,23 @@ fn start(name: &str, dir: &Path) -> Child {
         .expect("starts")
 }
 
-/// Lets the writer get some way into its next round. How far decides what the test sees, not what it expects.
-#[allow(clippy::disallowed_methods, reason = "another process goes by the real clock")]
+/// Lets the writer advance into its next round. The duration affects the crash point, but not the expected result.
+#[allow(clippy::disallowed_methods, reason = "the child process runs in real time")]
 fn pause(millis: u64) {
     std::thread::sleep(std::time::Duration::from_millis(millis));
 }
 
 #[test]
-fn a_killed_writer_to_sled_leaves_what_it_had_committed_and_nothing_in_part() {
-    is_killed("sled");
+fn killed_sled_writer_keeps_commits_and_no_partial_records() {
+    kill_and_verify("sled");
 }
 
 #[test]
-fn a_killed_writer_to_fjall_leaves_what_it_had_committed_and_nothing_in_part() {
-    is_killed("fjall");
+fn killed_fjall_writer_keeps_commits_and_no_partial_records() {
+    kill_and_verify("fjall");
 }
 
-fn is_killed(name: &str) {
+fn kill_and_verify(name: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     for (commits, pause_ms) in
         [(1, 0), (4, 3), (2, 6), (1, 9), (1, 13), (1, 17), (1, 21), (1, 26), (2, 33), (1, 45)]

@@ -1,5 +1,4 @@
-//! An engine in memory: for the simulation, which needs one that forgets on command, and for nodes that are
-//! to leave nothing on disk.
+//! An in-memory engine: for the simulation, which needs to drop uncommitted data on demand, and for nodes that must leave nothing on disk.
 
 use super::run_storage::corrupt;
 use crate::engine::{Engine, EngineError, META_BYTES_MAX, RunReader, RunStorage, RunWriter};
@@ -9,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_cluster::mvcc::{StoredVersion, Version};
 use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
 
-/// An engine that lives as long as the last clone of it. What was committed survives [`MemoryEngine::crash`],
-/// so a clone is the disk of a simulated node.
+/// An engine that lives as long as its last clone. Committed data survives [`MemoryEngine::crash`], so a clone serves as the disk of a
+/// simulated node.
 #[derive(Debug, Default, Clone)]
 pub struct MemoryEngine {
     partitions: Arc<Mutex<BTreeMap<PartitionId, Partition>>>,
@@ -27,8 +26,8 @@ type RecordName = (EncodedKey, Timestamp);
 struct Partition {
     meta: Option<Bytes>,
     records: BTreeMap<RecordName, Version>,
-    /// What the records changed since the last commit were before: keeping this instead of a second copy
-    /// costs nothing while all is committed.
+    /// The previous state of the records that changed since the last commit. Unlike a second copy, it costs nothing while everything is
+    /// committed.
     undo: BTreeMap<RecordName, Option<Version>>,
 }
 
@@ -57,7 +56,7 @@ impl MemoryEngine {
         Self::default()
     }
 
-    /// Another engine with what was committed in this one.
+    /// Returns an independent engine with the committed data of this one.
     pub fn copy(&self) -> Self {
         let runs = MemoryRuns(Arc::new(Mutex::new(self.runs.lock().clone())));
         let copy = Self { partitions: Arc::new(Mutex::new(self.lock().clone())), runs };
@@ -65,7 +64,7 @@ impl MemoryEngine {
         copy
     }
 
-    /// Loses what was not committed, as a power cut may.
+    /// Discards uncommitted data, as a power failure may.
     pub fn crash(&self) {
         self.lock().retain(|_, partition| {
             partition.undo();

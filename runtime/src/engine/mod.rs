@@ -1,4 +1,4 @@
-//! Storage engines: where checkpoints lie.
+//! Storage engines, which hold checkpoints.
 //!
 //! The log makes a write durable; an engine is written in the background. From cluster version 3 on, a partition's checkpoint is a meta record
 //! that lists its runs, and the runs are in the engine's [`RunStorage`]. Before that, it is a meta record and one record for each version:
@@ -9,8 +9,8 @@
 //! remove, …        records that the committed checkpoint no longer needs; durable with the next commit
 //! ```
 //!
-//! After a crash an engine may hold records of a checkpoint that was never committed: whoever loads them drops
-//! what is later than the meta says. It never lacks one that was committed and not removed.
+//! After a crash, an engine may hold records of a checkpoint that was never committed. The loader drops the records that are newer than the
+//! meta. A record that was committed and not removed is never missing.
 //!
 //! # Caveats
 //! One engine serves all partitions of a node and one thread ([`Worker`]) drives it, so checkpoints of
@@ -63,33 +63,31 @@ use std::sync::Arc;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
 
-/// Bytes of a partition's meta at the most: a checkpoint's header and manifest, which list the partition's keyspaces, or the system group's
-/// state. At the limit: [`EngineError::Failed`].
+/// The maximum size of a partition's meta: a checkpoint's header and manifest, which list the partition's keyspaces, or the system group's
+/// state. A larger one fails with [`EngineError::Failed`].
 pub const META_BYTES_MAX: usize = 64 << 20;
 
-/// A store of checkpoints. All calls block, and calls for one partition come one after the other; partition
-/// numbers are opaque.
+/// A store of checkpoints. All calls block, and calls for one partition are sequential. Partition numbers are opaque.
 pub trait Engine: Send + Sync + 'static {
-    /// The partitions of which it holds anything, in ascending order.
+    /// The partitions for which it holds any data, in ascending order.
     ///
     /// # Errors
-    /// As [`EngineError`] says, here as in all other calls.
+    /// See [`EngineError`], which applies to all other calls too.
     fn partitions(&self) -> Result<Vec<PartitionId>, EngineError>;
 
-    /// What the partition's last commit said; none if there was none.
+    /// The meta of the partition's last commit, or `None` if it has no commit.
     ///
     /// # Errors
-    /// [`EngineError::Corrupt`] for a meta that is not whole.
+    /// [`EngineError::Corrupt`] for a damaged meta.
     fn meta(&self, partition: PartitionId) -> Result<Option<Bytes>, EngineError>;
 
-    /// Hands every record of the partition to `sink`, in any order, those of a checkpoint that was never
-    /// committed among them.
+    /// Passes every record of the partition to `sink`, in any order. This includes records of a checkpoint that was never committed.
     ///
     /// # Errors
-    /// [`EngineError::Corrupt`] for a record that is not whole.
+    /// [`EngineError::Corrupt`] for a damaged record.
     fn load(&self, partition: PartitionId, sink: &mut dyn FnMut(StoredVersion)) -> Result<(), EngineError>;
 
-    /// Writes records. Key and timestamp name a record; one that is there already is replaced.
+    /// Writes records. A record is identified by its key and timestamp, and replaces an existing one.
     ///
     /// # Errors
     /// When it fails, any of them may have been written.
@@ -98,26 +96,26 @@ pub trait Engine: Send + Sync + 'static {
     /// Makes the partition's puts and removals so far durable, and `meta` with them.
     ///
     /// # Errors
-    /// When it fails, the partition's meta after a restart is this one or the one before.
+    /// After a failure, a restart finds either this meta or the previous one.
     fn commit(&self, partition: PartitionId, meta: &[u8]) -> Result<(), EngineError>;
 
-    /// Removes records; one that is not there is no error. May be undone by a crash until the next commit.
+    /// Removes records, and ignores missing ones. Until the next commit, a crash may undo the removal.
     ///
     /// # Errors
-    /// When it fails, any of them may be gone.
+    /// After a failure, any of them may have been removed.
     fn remove(&self, partition: PartitionId, versions: &[(EncodedKey, Timestamp)])
     -> Result<(), EngineError>;
 
-    /// Removes the partition's records and its meta, durably. A partition that is not there is no error.
+    /// Durably removes the partition's records and its meta. A missing partition is not an error.
     ///
     /// # Errors
-    /// When it fails, the partition may be there whole or not at all.
+    /// After a failure, the partition is either intact or completely removed.
     fn drop_partition(&self, partition: PartitionId) -> Result<(), EngineError>;
 
-    /// Where it keeps runs. That may be used from any thread, and does not keep the engine open.
+    /// The storage for runs. It may be used from any thread, and does not keep the engine open.
     fn runs(self: Arc<Self>) -> Arc<dyn RunStorage>;
 
-    /// Whether all calls fail from now on, until it is opened anew.
+    /// Whether all calls fail until the engine is reopened.
     fn has_failed(&self) -> bool {
         false
     }

@@ -2,29 +2,29 @@
 //!
 //! ```text
 //! version, chunk 0     key length (2) · key · timestamp (8) · 0 (4)  ▶  index (8) · kind (1) · value length (4) · value…
-//!                      if the value ends by itself                   ▶  index (8) · kind (1) · value length (4) · end (8) · value…
+//!                      if the value expires                          ▶  index (8) · kind (1) · value length (4) · expiry (8) · value…
 //! version, chunk n     key length (2) · key · timestamp (8) · n (4)  ▶  value…
 //! meta, chunk 0        0xffff · 0 (4)                                ▶  length (4) · meta…
 //! meta, chunk n        0xffff · n (4)                                ▶  meta…
 //! ```
 //!
-//! All numbers are big-endian. The key's length stands first so that no key's record can fall between two
-//! chunks of another's; the price is that records lie in order of key length, which no one needs. Engines that
-//! take entries of any size leave a record whole, as its chunk 0.
+//! All numbers are big-endian. The key's length comes first, so that no record can sort between two chunks of another key's record. As a
+//! result records are ordered by key length, which no caller depends on. Engines that accept entries of any size store a whole record as
+//! its chunk 0.
 
 use crate::engine::EngineError;
 use bytes::{BufMut, Bytes, BytesMut};
 use trandb_cluster::mvcc::{StoredVersion, Version};
 use trandb_cluster::{EncodedKey, Timestamp};
 
-/// Bytes of one entry's value at the most. Sled writes a page that outgrows its segments into a file of its
-/// own, which it never syncs; a page holds up to 17 entries, and at this size stays far below that.
+/// The maximum size of an entry's value. Sled writes a page that outgrows its segments to a separate file, which it never syncs. A page
+/// holds up to 17 entries, so at this size it stays far below that threshold.
 pub(super) const CHUNK_BYTES: usize = 4096;
 
 /// No bound: each record is one entry.
 pub(super) const WHOLE: usize = usize::MAX;
 
-/// What a length field must not say, since metas begin so.
+/// The prefix of a meta's name. No key may have this value as its length.
 pub(super) const META_PREFIX: [u8; 2] = [0xff, 0xff];
 
 const LENGTH_BYTES: usize = 2;
@@ -73,7 +73,7 @@ impl EntryKey {
     }
 }
 
-/// A record's content, cut into entries.
+/// A record's content, split into entries.
 pub(super) struct Entries<'a> {
     first: Vec<u8>,
     rest: &'a [u8],
@@ -81,8 +81,7 @@ pub(super) struct Entries<'a> {
 }
 
 impl<'a> Entries<'a> {
-    /// A version's entries, none of them longer than `entry_bytes_max`: [`CHUNK_BYTES`] where size matters, else
-    /// [`WHOLE`].
+    /// A version's entries, each at most `entry_bytes_max` long: [`CHUNK_BYTES`] if the engine needs small entries, otherwise [`WHOLE`].
     pub(super) fn version(version: &'a Version, entry_bytes_max: usize) -> Result<Self, EngineError> {
         let value = version.value.as_deref().unwrap_or_default();
         let mut first =
@@ -103,7 +102,7 @@ impl<'a> Entries<'a> {
         Self::new(first, &[], meta, entry_bytes_max)
     }
 
-    /// `after_length` stands between the payload's length and the payload.
+    /// `after_length` is written between the payload's length and the payload.
     fn new(
         mut first: Vec<u8>,
         after_length: &[u8],
@@ -119,14 +118,14 @@ impl<'a> Entries<'a> {
         Ok(Self { first, rest, entry_bytes_max })
     }
 
-    /// How many entries there are, at least one.
+    /// The number of entries, which is at least one.
     pub(super) fn count(&self) -> u32 {
         1 + self.rest.len().div_ceil(self.entry_bytes_max) as u32
     }
 
     /// The only entry of a record that is stored whole.
     pub(super) fn into_whole(self) -> Vec<u8> {
-        debug_assert!(self.rest.is_empty(), "it was not cut");
+        debug_assert!(self.rest.is_empty(), "the record has one entry");
         self.first
     }
 
@@ -136,13 +135,13 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// How many entries the version has whose first entry is `first`.
+/// The number of entries of the version whose first entry is `first`.
 pub(super) fn version_entries(first: &[u8]) -> Result<u32, String> {
     let header = VersionHeader::parse(first)?;
     Ok(entries_of(header.value_bytes, header.bytes()))
 }
 
-/// How many entries the meta has whose first entry is `first`, and its length in bytes.
+/// The number of entries of the meta whose first entry is `first`, and its length in bytes.
 pub(super) fn meta_entries(first: &[u8]) -> Result<(u32, usize), String> {
     let length = first
         .first_chunk()
@@ -151,7 +150,7 @@ pub(super) fn meta_entries(first: &[u8]) -> Result<(u32, usize), String> {
     Ok((entries_of(length, META_HEADER_BYTES), length))
 }
 
-/// What a meta's first entry holds of the meta.
+/// The part of a meta that its first entry holds.
 pub(super) fn meta_payload(first: &[u8]) -> &[u8] {
     first.get(META_HEADER_BYTES..).unwrap_or_default()
 }
@@ -178,7 +177,7 @@ struct VersionHeader {
 }
 
 impl VersionHeader {
-    /// How many bytes it has.
+    /// The header's size in bytes.
     fn bytes(&self) -> usize {
         VERSION_HEADER_BYTES + self.ends.map_or(0, |_| END_BYTES)
     }
@@ -207,13 +206,13 @@ impl VersionHeader {
     }
 }
 
-/// Puts versions together from a tree's entries, which it must get in order.
+/// Reassembles versions from a tree's entries, which must be passed in order.
 #[derive(Default)]
 pub(super) struct Assembler {
     pending: Option<Pending>,
 }
 
-/// A version of which some entries are still to come.
+/// A version whose remaining entries have not been read yet.
 struct Pending {
     /// The record's name without the chunk's number.
     prefix: Vec<u8>,
@@ -227,7 +226,7 @@ struct Pending {
 }
 
 impl Assembler {
-    /// Takes the next entry; answers the version that it completes.
+    /// Consumes the next entry, and returns the version that it completes, if any.
     pub(super) fn take(&mut self, name: &[u8], entry: &[u8]) -> Result<Option<StoredVersion>, String> {
         if name.starts_with(&META_PREFIX) {
             return Ok(None);
@@ -248,7 +247,7 @@ impl Assembler {
         }
     }
 
-    /// Ends the tree.
+    /// Checks that the last version is complete.
     pub(super) fn finish(self) -> Result<(), String> {
         match self.pending {
             None => Ok(()),
@@ -274,7 +273,7 @@ impl Assembler {
         if inline.len() > header.value_bytes {
             return Err(format!("a value of {} bytes is too long", header.value_bytes));
         }
-        // What one entry claims must not decide how much memory is taken: the value grows as it comes.
+        // A corrupt length must not cause a huge allocation, so the capacity is capped and the value grows as its chunks arrive.
         let mut value =
             BytesMut::with_capacity(header.value_bytes.min(trandb_cluster::limits::VALUE_BYTES_MAX));
         value.put_slice(inline);

@@ -1,7 +1,7 @@
-//! Bytes of a small database flipped in turn, and what a partition's state that is loaded from it then is: as it was, as an
-//! earlier checkpoint left it, or refused. Never another one.
+//! Flips the bytes of a small database one at a time, and loads a partition from it. The result must be the original state, the state of an
+//! earlier checkpoint, or an error.
 //!
-//! A node whose checkpoint is older than what its log was purged to is refused when it starts.
+//! A node refuses to start if its checkpoint is older than the point up to which its log was purged.
 
 use super::EngineError;
 use super::tests::{Bench, DiskBench, Open, P, copy, files, fjall, key, large, sled};
@@ -11,11 +11,11 @@ use trandb_cluster::command::{Command, Condition, Write, WriteBatch};
 use trandb_cluster::partition::{PartitionHeader, PartitionState};
 use trandb_cluster::{Timestamp, wire};
 
-/// Checkpoints that are written.
+/// The number of checkpoints that are written.
 const ROUNDS: u64 = 4;
 
-/// A database with so many checkpoints, and the header of each, that of none first. With what the header was written for it is
-/// the whole state, and nothing else is taken for that.
+/// A database with [`ROUNDS`] checkpoints, and their headers, preceded by the header of the empty state. A header identifies the whole
+/// state, because a restore accepts only the records that it was written for.
 fn pristine(open: Open) -> (tempfile::TempDir, Vec<PartitionHeader>) {
     let bench = DiskBench::new(open);
     let mut state = PartitionState::new();
@@ -39,11 +39,11 @@ fn pristine(open: Open) -> (tempfile::TempDir, Vec<PartitionHeader>) {
         state.end_checkpoint(true);
         headers.push(header);
     }
-    // As a process leaves it that is killed.
+    // Copied while open, as a killed process would leave it.
     (copy(bench.dir.path()), headers)
 }
 
-/// Loads the state as a node does; the header that it was written for.
+/// Loads the state as a node does, and returns its header.
 fn loaded(open: Open, dir: &Path) -> Result<PartitionHeader, String> {
     let text = |error: EngineError| error.to_string();
     let engine = open(dir).map_err(text)?;
@@ -57,12 +57,12 @@ fn loaded(open: Open, dir: &Path) -> Result<PartitionHeader, String> {
 
 fn flip_each(open: Open, stride: usize) {
     let (dir, headers) = pristine(open);
-    // A copy, as all others: what opens it changes it.
+    // This uses a copy too, because opening a database modifies it.
     assert_eq!(loaded(open, copy(dir.path()).path()).as_ref(), Ok(&headers[ROUNDS as usize]));
     let (mut without, mut older, mut refused) = (0, 0, 0);
     for path in files(dir.path()) {
         let bytes = fs::read(&path).expect("is there");
-        // What was allocated and never written is not read.
+        // Preallocated space that was never written is not read.
         let end = bytes.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
         for at in (0..end).step_by(stride) {
             let rotten = copy(dir.path());

@@ -8,7 +8,7 @@ pub trait RunStorage: Send + Sync + 'static {
     /// The ids of all runs, including those that were never finished.
     ///
     /// # Errors
-    /// As [`EngineError`] says, here as in all other calls.
+    /// See [`EngineError`], which applies to all other calls too.
     fn list(&self) -> Result<Vec<u64>, EngineError>;
 
     /// Starts a run with an unused id.

@@ -1,24 +1,24 @@
 //! Checkpoints in sled 0.34.
 //!
-//! Sled by itself does not survive a power cut: on Linux it starts the transfer of pages but never
-//! makes the disk or the file system write them down, and pages that outgrow a segment go to files that are
-//! never synced. What makes it fit for checkpoints, which the log can redo:
+//! Sled alone does not survive a power failure. On Linux it starts the writeback of pages, but never makes the disk or the file system
+//! persist them, and pages that outgrow a segment go to files that are never synced. The following measures make it suitable for
+//! checkpoints, which the log can redo:
 //!
-//! - What sled calls to sync a part of its file syncs the file ([`super::sync_range`]): sled relies on that before it
-//!   writes over what it does not need any more.
-//! - [`SledEngine::commit`] flushes, then syncs the database file through a file handle of its own. That covers
-//!   what sled wrote through its own handle, since both are the same file.
-//! - What a crash leaves unfinished, and sled would take for rot, is cleared before it is opened.
-//! - Records are cut into entries so small that pages stay below that size ([`super::record`]); should any
-//!   such file appear all the same, it is synced, too.
-//! - Records of several entries are written and removed in one batch, so they are whole or not there.
-//! - A meta is the last thing written before the flush, and sled's log recovers to a prefix of what was written.
-//! - A panic, or a sync that failed, ends the engine: what it would answer after that cannot be trusted.
+//! - The function with which sled syncs a range of its file is replaced by a full sync ([`super::sync_range`]). Sled relies on it before
+//!   overwriting obsolete data.
+//! - [`SledEngine::commit`] flushes, and then syncs the database file through a separate file handle. That also covers the writes through
+//!   sled's handle, because both refer to the same file.
+//! - Unfinished files from a crash, which sled would treat as corruption, are removed before the database is opened.
+//! - Records are split into entries so small that pages never outgrow a segment ([`super::record`]). If such a separate file appears
+//!   anyway, it is synced too.
+//! - A record with several entries is written and removed in one atomic batch.
+//! - A meta is the last write before the flush, and sled recovers a prefix of its log.
+//! - A panic or a failed sync disables the engine, because its later results could not be trusted.
 //!
-//! One database holds all partitions, one tree each: databases cost a thread and megabytes apiece.
+//! One database holds all partitions, with one tree each, because every database costs a thread and megabytes of memory.
 //!
 //! # Caveats
-//! The file never shrinks; room is reused. A checkpoint of much more than the cache is slow.
+//! The file never shrinks, but its free space is reused. A checkpoint that is much larger than the cache is slow.
 
 use super::guard::{self, Fault, Guard, panic_text};
 use super::record::{self, Assembler, CHUNK_BYTES, Entries, EntryKey};
@@ -38,12 +38,12 @@ use tokio::time::Instant;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
 
-/// A closed database holds its lock until sled's own threads have let go of it. How long opening waits for
-/// that before it fails; no other process can hold it, since the data directory is locked.
+/// A closed database stays locked until sled's threads have released it. These constants bound how long opening waits for that. No other
+/// process can hold the lock, because the data directory is locked.
 const OPEN_ATTEMPTS_MAX: u32 = 100;
 const OPEN_PAUSE: Duration = Duration::from_millis(20);
 
-/// How sled is set up.
+/// The options of a sled engine.
 #[derive(Debug, Clone, Copy)]
 pub struct SledOptions {
     /// Bytes of pages that sled keeps in memory. A checkpoint that is larger is several times slower.
@@ -52,12 +52,12 @@ pub struct SledOptions {
 
 impl Default for SledOptions {
     fn default() -> Self {
-        // The data itself is in memory already; what is cached here is what checkpoints write to.
+        // The data is already in memory, so this caches only the pages that checkpoints write to.
         Self { cache_bytes: 64 << 20 }
     }
 }
 
-/// A [`Engine`] on disk.
+/// An on-disk [`Engine`] backed by sled.
 pub struct SledEngine {
     db: Db,
     /// The same file that sled writes to.
@@ -71,12 +71,12 @@ pub struct SledEngine {
 }
 
 impl SledEngine {
-    /// Opens the database in `dir`, or makes one.
+    /// Opens the database in `dir`, or creates one.
     ///
     /// # Errors
-    /// [`EngineError::Corrupt`] when what is there cannot be read, else as the system says.
+    /// [`EngineError::Corrupt`] if the existing database cannot be read, otherwise the I/O error.
     pub fn open(dir: &Path, options: SledOptions) -> Result<Self, EngineError> {
-        guard::on_a_thread_that_can_wait(|| Self::open_here(dir, options))
+        guard::on_background_thread(|| Self::open_here(dir, options))
     }
 
     fn open_here(dir: &Path, options: SledOptions) -> Result<Self, EngineError> {
@@ -128,8 +128,8 @@ impl SledEngine {
         Ok(tree)
     }
 
-    /// Makes all that was written durable. A sync that fails may have lost what it was for, and the next one
-    /// would not know: so the first failure is the last call.
+    /// Makes all writes durable. A failed sync may have lost data that a later sync would not report, so the first failure disables the
+    /// engine.
     fn sync(&self) -> Result<(), EngineError> {
         let started = Instant::now();
         let result = self.guard.call("flush", || Ok(self.db.flush()?)).and_then(|_| {
@@ -270,7 +270,7 @@ impl Engine for SledEngine {
     }
 }
 
-/// Writes a record over the one that may be there: in one step, and leaving none of its entries.
+/// Writes a record atomically, and removes all entries of the record that it replaces.
 fn write(
     tree: &Tree,
     mut name: EntryKey,
@@ -294,7 +294,7 @@ fn write(
     Ok(tree.apply_batch(batch)?)
 }
 
-/// Removes a version in one step.
+/// Removes a version atomically.
 fn erase(tree: &Tree, mut name: EntryKey) -> Result<(), Fault> {
     let Some(first) = tree.get(name.chunk(0))? else { return Ok(()) };
     let entries = record::version_entries(&first).map_err(Fault::Corrupt)?;
@@ -335,9 +335,8 @@ impl From<::sled::Error> for Fault {
     }
 }
 
-/// Removes what a process that died on the way leaves behind and sled itself then takes for complete, and so for
-/// corrupt: a snapshot of its page table that has not got its final name, and a configuration that was cut short. Sled
-/// makes both again, the latter always the same.
+/// Removes the leftovers of a crash that sled would treat as complete, and therefore as corrupt: a page table snapshot that was not yet
+/// renamed, and a truncated configuration file. Sled recreates both, the latter always with the same contents.
 fn clear_unfinished(dir: &Path) -> io::Result<()> {
     let entries = match std::fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -347,7 +346,7 @@ fn clear_unfinished(dir: &Path) -> io::Result<()> {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let unfinished = match name {
-            "conf" => !is_whole(&std::fs::read(&path)?),
+            "conf" => !is_intact(&std::fs::read(&path)?),
             _ => name.starts_with("snap.") && name.ends_with(".generating"),
         };
         if unfinished {
@@ -358,26 +357,26 @@ fn clear_unfinished(dir: &Path) -> io::Result<()> {
 }
 
 /// Whether these bytes end with their checksum, as sled writes them.
-fn is_whole(conf: &[u8]) -> bool {
+fn is_intact(conf: &[u8]) -> bool {
     conf.split_last_chunk()
         .is_some_and(|(content, sum)| !content.is_empty() && crc32fast::hash(content).to_le_bytes() == *sum)
 }
 
 #[allow(
     clippy::disallowed_methods,
-    reason = "opening happens before there is anything to hold up, and never in the simulation"
+    reason = "it runs at startup, before any request, and never in the simulation"
 )]
 fn open_db(dir: &Path, options: SledOptions) -> Result<Db, EngineError> {
     let config = ::sled::Config::new()
         .path(dir)
         .cache_capacity(options.cache_bytes)
         .mode(Mode::HighThroughput)
-        // Commits flush; what lies between them need not be on disk.
+        // Commits flush explicitly. Writes between commits need not be durable.
         .flush_every_ms(None);
     let mut attempts = 1;
     loop {
         let opened = catch_unwind(AssertUnwindSafe(|| config.open())).map_err(|panic| {
-            // Sled finds much of what is wrong with its files by tripping over it.
+            // Sled panics on many kinds of corruption.
             EngineError::Corrupt { partition: None, what: format!("sled panicked: {}", panic_text(&*panic)) }
         })?;
         match opened {
@@ -391,12 +390,12 @@ fn open_db(dir: &Path, options: SledOptions) -> Result<Db, EngineError> {
     }
 }
 
-/// Sled says so in words only.
+/// Sled reports a held lock only in the error's text.
 fn is_locked(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::Other && error.to_string().contains("could not acquire lock")
 }
 
-/// Trees are named after their partition, in a form that cannot be sled's own default tree.
+/// A tree is named after its partition, in a form that cannot collide with sled's default tree.
 fn name_of(partition: PartitionId) -> String {
     format!("p{:08x}", partition.0)
 }
@@ -407,6 +406,6 @@ fn partition_of(name: &[u8]) -> Option<PartitionId> {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What is guarded here is whole at any time: every change to it is a single call.
+    // The guarded data is always consistent, because every change to it is a single call.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

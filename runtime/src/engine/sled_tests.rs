@@ -1,4 +1,4 @@
-//! What is sled's own.
+//! Tests specific to sled.
 
 use super::EngineError;
 use super::tests::{Bench, DiskBench, P, key, large, load, sled as open, value, version};
@@ -24,7 +24,7 @@ fn a_lost_chunk_is_corruption_not_a_shorter_value() {
     }
 }
 
-/// Takes chunk `lost` of the only record that has several out of the database in `dir`.
+/// Removes chunk `lost` of the only multi-chunk record from the database in `dir`.
 fn damage(dir: &Path, lost: u32) {
     let db = loop {
         match ::sled::open(dir) {
@@ -40,14 +40,14 @@ fn damage(dir: &Path, lost: u32) {
 }
 
 #[test]
-fn what_a_crash_leaves_unfinished_is_no_corruption() {
+fn unfinished_files_from_a_crash_are_not_corruption() {
     let bench = DiskBench::new(open);
     bench.engine().put(P, &[version("k", 4, value("x"))]).expect("puts");
     bench.engine().commit(P, b"meta").expect("commits");
     let dir = bench.close();
     let conf = std::fs::read(dir.path().join("conf")).expect("is there");
     for bytes in 0..=conf.len() {
-        // It dies while it writes the one or the other.
+        // Simulates a crash while either file is being written.
         std::fs::write(dir.path().join("conf"), &conf[..bytes]).expect("writes");
         std::fs::write(dir.path().join("snap.00000000FFFFFFFF.generating"), &conf[..bytes]).expect("writes");
         let engine = open(dir.path()).expect("opens");
@@ -60,7 +60,7 @@ fn what_a_crash_leaves_unfinished_is_no_corruption() {
 #[test]
 fn the_largest_pages_need_no_files_of_their_own() {
     let bench = DiskBench::new(open);
-    // Keys that have nothing in common, since sled stores what neighbours share only once.
+    // The keys share no prefix, because sled stores the common prefix of neighboring keys only once.
     let versions: Vec<_> = (0..200u64)
         .map(|n| {
             let letter = |place: usize| char::from(b'a' + ((n * 31 + place as u64) % 26) as u8);

@@ -1,31 +1,30 @@
-//! Makes sled sync what it means to sync.
+//! Replaces `sync_file_range`, so that sled's syncs are durable.
 //!
-//! After each write to its file sled waits until that is on disk, before it goes on to write over what the write has made
-//! superfluous. On Linux it does so with `sync_file_range`, whose manual warns of just that: neither what the file
-//! system keeps about the file nor what lies in the drive's cache is on disk then. After a power cut sled finds
-//! new writes lost and what they were to replace written over, and does not open, or opens empty; a sync after its
+//! After each write to its file, sled waits until the write is on disk before it overwrites the data that the write made obsolete. On Linux
+//! it uses `sync_file_range`, which, as its manual warns, flushes neither file system metadata nor the drive's cache. After a power failure
+//! the new writes can be lost while the old data is already overwritten, and sled then fails to open, or opens empty. A sync after its
 //! flush comes too late.
 //!
-//! So the function that sled calls is this one, in place of the C library's. Nothing else in this program calls it.
-#![allow(unsafe_code, reason = "another crate's call into C is answered here")]
+//! This module therefore overrides the C library's function. No other code in the program calls it.
+#![allow(unsafe_code, reason = "it overrides a C function that sled calls")]
 
 use crate::fault::{Planted, is_planted};
 use rustix::fs::fdatasync;
 use std::ffi::{c_int, c_uint};
 use std::os::fd::BorrowedFd;
 
-/// As the C library's function of that name, but that everything in the file is on disk when it returns.
+/// Like the C library's function of the same name, except that the whole file is durable when it returns.
 ///
 /// # Safety
-/// `fd` is an open file for as long as the call takes.
+/// `fd` must be an open file descriptor for the duration of the call.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn sync_file_range(fd: c_int, _offset: i64, _bytes: i64, _flags: c_uint) -> c_int {
     if is_planted(Planted::EngineWithoutSync) {
         return 0;
     }
-    // SAFETY: the caller says so.
+    // SAFETY: the caller guarantees that `fd` stays open.
     let file = unsafe { BorrowedFd::borrow_raw(fd) };
-    // Sled gives up on an error, whichever it is.
+    // Sled treats every error as fatal, so the error code is irrelevant.
     if fdatasync(file).is_ok() { 0 } else { -1 }
 }
 
@@ -42,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_calls_by_name_gets_this_one() {
+    fn symbol_resolves_to_the_override() {
         let ours: unsafe extern "C" fn(c_int, i64, i64, c_uint) -> c_int = sync_file_range;
         let theirs: unsafe extern "C" fn(c_int, i64, i64, c_uint) -> c_int = caller::sync_file_range;
         assert_eq!(ours as usize, theirs as usize);

@@ -30,7 +30,7 @@ const CACHE_BYTES: u64 = 4 << 20;
 /// Bytes of blocks that are handed to the writing thread at once.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// A file is synced whenever it has grown by this much. A sync of the write-ahead log waits behind all that another sync has to write.
+/// A file is synced whenever it has grown by this much, because a sync of the write-ahead log waits for all data of a concurrent sync.
 const SYNC_BYTES: usize = 2 << 20;
 
 /// The runs in one directory, which is created with the first of them.

@@ -1,4 +1,4 @@
-//! What every engine must do, run against each of them.
+//! Conformance tests that run against every engine.
 
 use super::{Engine, EngineError, FjallEngine, FjallOptions, MemoryEngine, SledEngine, SledOptions};
 use bytes::Bytes;
@@ -28,7 +28,7 @@ pub(super) fn value(text: &'static str) -> Option<Bytes> {
     Some(Bytes::from_static(text.as_bytes()))
 }
 
-/// Bytes that differ from place to place, so that chunks in the wrong order show.
+/// Bytes that vary with their position, so that reordered chunks are detected.
 pub(super) fn large(bytes: usize) -> Bytes {
     (0..bytes).map(|place| (place / 7 + place / 4096) as u8).collect()
 }
@@ -55,7 +55,7 @@ pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// A database as it lies on disk, empty directories included.
+/// Copies a database's files, including empty directories.
 pub(super) fn copy(from: &Path) -> tempfile::TempDir {
     let to = tempfile::tempdir().expect("a directory");
     copy_into(from, to.path());
@@ -75,7 +75,7 @@ fn copy_into(from: &Path, to: &Path) {
     }
 }
 
-/// Something that can be stopped and started, with all that it had committed.
+/// A test fixture whose engine can be restarted with its committed data.
 pub(super) trait Bench {
     fn engine(&self) -> &dyn Engine;
     fn reopen(&mut self);
@@ -91,7 +91,7 @@ impl Bench for MemoryEngine {
     }
 }
 
-/// How an engine on disk is opened.
+/// A function that opens an on-disk engine.
 pub(super) type Open = fn(&Path) -> Result<Box<dyn Engine>, EngineError>;
 
 pub(super) fn sled(dir: &Path) -> Result<Box<dyn Engine>, EngineError> {
@@ -102,10 +102,10 @@ pub(super) fn fjall(dir: &Path) -> Result<Box<dyn Engine>, EngineError> {
     Ok(Box::new(FjallEngine::open(dir, FjallOptions::default())?))
 }
 
-/// All of them.
+/// All on-disk engines.
 pub(super) const ON_DISK: [Open; 2] = [sled, fjall];
 
-/// An engine on disk.
+/// The fixture for an on-disk engine.
 pub(super) struct DiskBench {
     pub(super) dir: tempfile::TempDir,
     engine: Option<Box<dyn Engine>>,
@@ -119,7 +119,7 @@ impl DiskBench {
         bench
     }
 
-    /// Only what is on disk.
+    /// Closes the engine, and returns its directory.
     pub(super) fn close(self) -> tempfile::TempDir {
         drop(self.engine);
         self.dir
@@ -145,7 +145,7 @@ fn on_each(test: impl Fn(&mut dyn Bench)) {
 }
 
 #[test]
-fn what_was_committed_is_there_after_a_restart() {
+fn committed_data_survives_a_restart() {
     on_each(|bench| {
         assert_eq!(bench.engine().meta(P).expect("reads"), None);
         assert_eq!(load(bench.engine(), P), []);
@@ -164,7 +164,7 @@ fn versions_and_metas_of_any_size_survive() {
     on_each(|bench| {
         let longest_key = "k".repeat(KEY_BYTES_MAX);
         let mut versions = vec![version(&longest_key, 2, Some(large(VALUE_BYTES_MAX)))];
-        // Around the places where an entry is full.
+        // Sizes around the chunk boundaries.
         for (n, bytes) in [1, 4082, 4083, 4084, 8178, 8179, 8180, 100_000].into_iter().enumerate() {
             versions.push(version("sizes", 10 + n as u64, Some(large(bytes))));
         }
@@ -181,7 +181,7 @@ fn versions_and_metas_of_any_size_survive() {
 }
 
 #[test]
-fn what_was_removed_is_gone_and_the_rest_stays() {
+fn remove_deletes_only_the_named_records() {
     on_each(|bench| {
         let versions = [
             version("a", 10, Some(large(20_000))),
@@ -224,7 +224,7 @@ fn partitions_are_listed_as_long_as_they_hold_anything() {
 }
 
 #[test]
-fn what_was_not_committed_leaves_the_old_meta() {
+fn failed_commit_keeps_the_old_meta() {
     on_each(|bench| {
         let committed = [version("a", 10, value("1"))];
         bench.engine().put(P, &committed).expect("puts");
@@ -235,7 +235,7 @@ fn what_was_not_committed_leaves_the_old_meta() {
         bench.reopen();
         assert_eq!(bench.engine().meta(P).expect("reads").expect("is there"), "first");
         let left = load(bench.engine(), P);
-        // What comes later than the meta may be there or not.
+        // Records written after the last commit may or may not survive.
         assert_eq!(left[..1], committed);
     });
 }
@@ -281,7 +281,7 @@ fn partitions_do_not_see_each_other_and_may_be_dropped() {
 #[test]
 fn no_key_falls_between_the_chunks_of_another() {
     on_each(|bench| {
-        // The second key is the first one's entry name, cut where its chunk number would tell entries apart.
+        // The second key is the first one's entry name, truncated at the byte that distinguishes its chunks.
         let mut name = b"a".to_vec();
         name.extend_from_slice(&10u64.to_be_bytes());
         name.extend_from_slice(&[0, 0, 0]);
@@ -293,7 +293,7 @@ fn no_key_falls_between_the_chunks_of_another() {
 }
 
 #[test]
-fn a_crash_of_the_memory_engine_loses_exactly_what_was_not_committed() {
+fn memory_engine_crash_loses_only_uncommitted_data() {
     let engine = MemoryEngine::new();
     let kept = [version("a", 2, value("1")), version("b", 4, value("2"))];
     engine.put(P, &kept).expect("puts");
@@ -307,7 +307,7 @@ fn a_crash_of_the_memory_engine_loses_exactly_what_was_not_committed() {
 }
 
 #[test]
-fn a_database_that_cannot_be_opened_says_why() {
+fn open_failure_reports_its_cause() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("file");
     fs::write(&file, b"no directory").expect("writes");
@@ -344,9 +344,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Every engine holds what a map would, with a commit before each restart.
+    /// Every engine matches a reference map, given a commit before each restart.
     #[test]
-    fn engines_hold_what_a_map_would(steps in steps()) {
+    fn engines_match_a_reference_map(steps in steps()) {
         on_each(|bench| {
             let mut twin = BTreeMap::new();
             let mut meta = None;
@@ -384,7 +384,7 @@ proptest! {
     }
 }
 
-/// Not a test of speed: shows how long a start takes.
+/// Prints the startup time, without asserting a bound.
 #[test]
 #[ignore = "long/components: takes a minute"]
 fn load_a_million_keys() {

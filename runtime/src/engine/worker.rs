@@ -1,18 +1,18 @@
-//! Who calls the engine: calls block, so they must not run where actors do.
+//! Runs engine calls on a dedicated thread, because they block and must not run on the actors' threads.
 
 use crate::engine::{Engine, EngineError};
-use crate::priority::can_wait;
+use crate::priority::lower_priority;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
-/// Jobs that may wait for the thread. A partition has one at a time, so this only delays whoever asks when
-/// very many partitions have something to do; each job holds at most one chunk of a checkpoint.
+/// The capacity of the job queue. A partition has one job at a time, so callers wait only when very many partitions are busy. Each job
+/// holds at most one chunk of a checkpoint.
 const JOBS_MAX: usize = 64;
 
 type Job = Box<dyn FnOnce(&dyn Engine) + Send>;
 
-/// Runs closures on an engine, one after the other, in the order in which they were asked for.
+/// Runs closures on an engine sequentially, in submission order.
 #[derive(Clone)]
 pub struct Worker {
     mode: Mode,
@@ -26,22 +26,21 @@ enum Mode {
 
 enum Task {
     Run(Job),
-    /// The last task: the thread lets go of the engine, then says so.
+    /// The last task. The thread drops the engine, and then acknowledges.
     Stop(oneshot::Sender<()>),
 }
 
 impl Worker {
-    /// A worker with a thread of its own. The thread ends when the last clone goes, or at
-    /// [`Worker::stop`].
-    #[allow(clippy::disallowed_methods, reason = "this is the door: the simulation uses `inline`")]
+    /// Creates a worker with its own thread. The thread exits when the last clone is dropped, or at [`Worker::stop`].
+    #[allow(clippy::disallowed_methods, reason = "the simulation uses `inline`")]
     pub fn threaded(engine: Arc<dyn Engine>) -> Self {
         let (tasks, queue) = mpsc::channel(JOBS_MAX);
         let spawned = std::thread::Builder::new().name("trandb-engine".into()).spawn(move || {
-            can_wait();
+            lower_priority();
             serve(engine, queue);
         });
         if let Err(error) = spawned {
-            // The queue went with the closure, so every call says that the thread has gone.
+            // The queue was dropped with the closure, so every call reports that the thread has exited.
             tracing::error!(%error, "the storage engine's thread could not be started");
         }
         Self { mode: Mode::Threaded(tasks) }
@@ -52,11 +51,10 @@ impl Worker {
         Self { mode: Mode::Inline(engine) }
     }
 
-    /// Runs `job` and hands back what it answers. Waits while the queue is full. If the future is dropped, a
-    /// job that was queued runs all the same.
+    /// Runs `job` and returns its result. Waits while the queue is full. A job that is already queued runs even if the future is dropped.
     ///
     /// # Errors
-    /// The job's own, or [`EngineError::Failed`] when it panicked or the thread has gone.
+    /// The job's own error, or [`EngineError::Failed`] if it panicked or the thread has exited.
     pub async fn run<T, E>(
         &self,
         job: impl FnOnce(&dyn Engine) -> Result<T, E> + Send + 'static,
@@ -70,7 +68,7 @@ impl Worker {
             Mode::Threaded(tasks) => {
                 let (reply, answer) = oneshot::channel();
                 let task = Task::Run(Box::new(move |engine| {
-                    // Whoever asked may have gone.
+                    // The caller may have been cancelled.
                     let _ = reply.send(job(engine));
                 }));
                 let gone = || EngineError::failed("its thread has exited");
@@ -82,13 +80,12 @@ impl Worker {
         }
     }
 
-    /// Lets the jobs that are queued run, then ends the thread and lets go of the engine; later jobs fail.
-    /// Does nothing inline.
+    /// Runs the queued jobs, then stops the thread and drops the engine. Later jobs fail. It does nothing for an inline worker.
     pub async fn stop(&self) {
         if let Mode::Threaded(tasks) = &self.mode {
             let (done, stopped) = oneshot::channel();
             if tasks.send(Task::Stop(done)).await.is_ok() {
-                // An error says that another stop was faster.
+                // An error means that a concurrent stop came first.
                 let _ = stopped.await;
             }
         }
@@ -149,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn stopping_runs_what_is_queued_and_lets_go_of_the_engine() {
+    async fn stop_runs_queued_jobs_and_releases_the_engine() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
         let worker = Worker::threaded(engine.clone());
         let other = worker.clone();

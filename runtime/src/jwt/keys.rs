@@ -1,4 +1,4 @@
-//! The issuer's keys: from a file, or from where the issuer says that they are.
+//! The issuer's public keys, read from a file or fetched through OpenID Connect Discovery.
 
 use super::Key;
 use crate::config::JwtConfig;
@@ -9,27 +9,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
-/// How often the file is looked at, while anybody signs in.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the file is checked for changes while users are signing in.
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this time keys are fetched again: the issuer may have withdrawn one.
-const OLD: Duration = Duration::from_secs(15 * 60);
+/// The age at which keys are fetched again, because the issuer may have revoked one.
+const REFRESH_AGE: Duration = Duration::from_secs(15 * 60);
 
-/// How long a token waits for keys that are merely old to be fetched again. Then it is checked against the old ones.
+/// How long a token waits for the refresh of stale keys. After that it is checked against the stale ones.
 const REFRESH_WAIT: Duration = Duration::from_millis(500);
 
 /// How long fetched keys are trusted while the issuer cannot be reached. Then all of its tokens are refused.
-const TRUSTED: Duration = Duration::from_secs(24 * 60 * 60);
+const TRUSTED_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Pause between two fetches, however many tokens are shown that no known key has signed.
-const PAUSE: Duration = Duration::from_secs(10);
+/// The minimum interval between fetches, regardless of how many tokens with an unknown key are presented.
+const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Deserialize)]
 struct KeySet {
     keys: Vec<Key>,
 }
 
-/// The fields that we need of an issuer's description (OpenID Connect Discovery).
+/// The required fields of an issuer's metadata (OpenID Connect Discovery).
 #[derive(Debug, Deserialize)]
 struct Discovery {
     issuer: String,
@@ -46,19 +46,19 @@ enum Source {
 pub(super) struct Keys {
     source: Source,
     state: Mutex<State>,
-    /// Held during a fetch, so that tokens of unknown keys wait for the same answer.
+    /// Held during a fetch, so that tokens with unknown keys wait for the same response.
     fetching: tokio::sync::Mutex<()>,
 }
 
 struct State {
     keys: Arc<[Key]>,
-    /// When the file that the keys are from was written.
+    /// The modification time of the file when the keys were read.
     written: Option<SystemTime>,
-    /// When the source was last asked.
-    asked: Option<Instant>,
-    /// When it last gave keys.
-    got: Option<Instant>,
-    /// Why it last gave none.
+    /// The time of the last attempt to load keys.
+    attempted_at: Option<Instant>,
+    /// The time of the last successful fetch.
+    fetched_at: Option<Instant>,
+    /// The error of the last fetch, if it failed.
     problem: Option<String>,
 }
 
@@ -76,22 +76,23 @@ fn read(path: &Path) -> Result<Arc<[Key]>, String> {
     parse(&std::fs::read(path).map_err(|error| error.to_string())?)
 }
 
-async fn ask(issuer: &str) -> Result<Arc<[Key]>, String> {
+async fn discover(issuer: &str) -> Result<Arc<[Key]>, String> {
     let address = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-    let said: Discovery = serde_json::from_slice(&fetch(&address).await?)
+    let discovery: Discovery = serde_json::from_slice(&fetch(&address).await?)
         .map_err(|error| format!("{address} does not describe an issuer: {error}"))?;
-    if said.issuer != issuer {
-        return Err(format!("{address} describes another issuer, {}", said.issuer));
+    if discovery.issuer != issuer {
+        return Err(format!("{address} describes another issuer, {}", discovery.issuer));
     }
-    let set = fetch(&said.jwks_uri).await?;
-    parse(&set).map_err(|why| format!("{}: {why}", said.jwks_uri))
+    let set = fetch(&discovery.jwks_uri).await?;
+    parse(&set).map_err(|why| format!("{}: {why}", discovery.jwks_uri))
 }
 
 impl Keys {
     /// # Errors
-    /// Why the file cannot be read. An issuer may be away while a node starts.
+    /// The reason why the file cannot be read. An issuer may be unreachable while a node starts.
     pub(super) fn open(config: &JwtConfig) -> Result<Self, String> {
-        let mut state = State { keys: Arc::new([]), written: None, asked: None, got: None, problem: None };
+        let mut state =
+            State { keys: Arc::new([]), written: None, attempted_at: None, fetched_at: None, problem: None };
         let source = if config.keys_file.as_os_str().is_empty() {
             Source::Issuer(config.issuer.clone())
         } else {
@@ -106,18 +107,18 @@ impl Keys {
     pub(super) async fn now(self: &Arc<Self>) -> (Arc<[Key]>, Option<String>) {
         if let Source::File(path) = &self.source {
             self.reload(path);
-        } else if is_past(self.fetched(), OLD) {
+        } else if is_past(self.fetched(), REFRESH_AGE) {
             let keys = self.clone();
-            let refresh = tokio::spawn(async move { keys.fetch_if_older_than(OLD).await });
-            // The fetch goes on after the timeout.
+            let refresh = tokio::spawn(async move { keys.fetch_if_older_than(REFRESH_AGE).await });
+            // The fetch continues after the timeout.
             let _ = tokio::time::timeout(REFRESH_WAIT, refresh).await;
         }
         self.trusted()
     }
 
-    /// The same, after a token that none of them has signed: there may be a new one.
+    /// The same after a token that no known key has signed. It fetches the keys first, because the issuer may have added one.
     pub(super) async fn again(&self) -> (Arc<[Key]>, Option<String>) {
-        self.fetch_if_older_than(PAUSE).await;
+        self.fetch_if_older_than(FETCH_INTERVAL_MIN).await;
         self.trusted()
     }
 
@@ -126,21 +127,22 @@ impl Keys {
     }
 
     fn fetched(&self) -> Option<Instant> {
-        self.state().got
+        self.state().fetched_at
     }
 
     fn trusted(&self) -> (Arc<[Key]>, Option<String>) {
         let state = self.state();
-        let has_expired = matches!(self.source, Source::Issuer(_)) && is_past(state.got, TRUSTED);
+        let has_expired =
+            matches!(self.source, Source::Issuer(_)) && is_past(state.fetched_at, TRUSTED_AGE_MAX);
         (if has_expired { Arc::new([]) } else { state.keys.clone() }, state.problem.clone())
     }
 
     fn reload(&self, path: &Path) {
         let mut state = self.state();
-        if !is_past(state.asked, LOOK) {
+        if !is_past(state.attempted_at, FILE_CHECK_INTERVAL) {
             return;
         }
-        state.asked = Some(Instant::now());
+        state.attempted_at = Some(Instant::now());
 
         let written = written(path);
         if written != state.written {
@@ -156,17 +158,17 @@ impl Keys {
         let _turn = self.fetching.lock().await;
         {
             let mut state = self.state();
-            if !is_past(state.got, age) || !is_past(state.asked, PAUSE) {
+            if !is_past(state.fetched_at, age) || !is_past(state.attempted_at, FETCH_INTERVAL_MIN) {
                 return;
             }
-            // Set first, so that a caller who gives up does not make the next one ask at once.
-            state.asked = Some(Instant::now());
+            // Set before the fetch, so that a cancelled caller does not make the next one fetch immediately.
+            state.attempted_at = Some(Instant::now());
         }
 
-        let answer = ask(issuer).await;
+        let answer = discover(issuer).await;
         let mut state = self.state();
         match answer {
-            Ok(keys) => (state.keys, state.got, state.problem) = (keys, Some(Instant::now()), None),
+            Ok(keys) => (state.keys, state.fetched_at, state.problem) = (keys, Some(Instant::now()), None),
             Err(error) => {
                 tracing::warn!(
                     issuer,

@@ -1,6 +1,6 @@
-//! Tokens that somebody else has signed: JSON Web Tokens of an OpenID Connect issuer, by its key set.
+//! Verifies the JSON Web Tokens of an OpenID Connect issuer against its key set.
 //!
-//! RS256 and ES256 are understood, with which issuers sign. Libraries for it bring thirty crates or C code; `ring` is there anyway.
+//! It supports RS256 and ES256, which issuers sign with. JWT libraries add thirty crates or C code, and `ring` is already a dependency.
 
 mod keys;
 
@@ -15,13 +15,13 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
-/// Longest token.
+/// The maximum length of a token.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
 
-/// How much the issuer's clock may be ahead of this one.
-const AHEAD_S: f64 = 60.0;
+/// How far the issuer's clock may be ahead of this node's, in seconds.
+const CLOCK_SKEW_S: f64 = 60.0;
 
-/// A key of the issuer, as RFC 7517 writes it.
+/// A key of the issuer, in the format of RFC 7517.
 #[derive(Debug, Clone, Deserialize)]
 struct Key {
     kty: String,
@@ -45,7 +45,7 @@ impl Key {
         if self.kid.is_some() && header.kid.is_some() && self.kid != header.kid {
             return false;
         }
-        // The algorithm in the header must fit the key's type. Otherwise whoever writes the header could choose how the key is used.
+        // The algorithm in the header must match the key's type. Otherwise the token's author could choose how the key is used.
         match (self.kty.as_str(), header.alg.as_str()) {
             ("RSA", "RS256") => part(&self.n).zip(part(&self.e)).is_some_and(|(n, e)| {
                 RsaPublicKeyComponents { n, e }.verify(&RSA_PKCS1_2048_8192_SHA256, text, signature).is_ok()
@@ -65,12 +65,12 @@ fn decode(part: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(part).ok()
 }
 
-/// Somebody, by the issuer's word.
+/// An identity that the issuer has asserted.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Vouched {
     /// The user's name at the issuer.
     pub user: String,
-    /// Until when that counts, in milliseconds of Unix time.
+    /// The token's expiry time, in milliseconds of Unix time.
     pub ends_ms: u64,
 }
 
@@ -81,10 +81,10 @@ pub struct Issuer {
 }
 
 impl Issuer {
-    /// The one that is configured, if there is one. Keys that have to be fetched are on their way then.
+    /// Opens the configured issuer, if there is one. Unless its keys are in a file, this starts fetching them in the background.
     ///
     /// # Errors
-    /// Why its keys cannot be read.
+    /// The reason why its keys cannot be read.
     pub fn open(config: &JwtConfig) -> Result<Option<Self>, String> {
         if config.issuer.is_empty() {
             return Ok(None);
@@ -97,10 +97,10 @@ impl Issuer {
         Ok(Some(Self { config: config.clone(), keys }))
     }
 
-    /// Checks a token, and answers whose it is.
+    /// Verifies a token, and returns the identity that it asserts.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The reason why the token is rejected.
     pub async fn check(&self, token: &str, now_ms: u64) -> Result<Vouched, String> {
         let (text, signature) = token.rsplit_once('.').ok_or("it is not a JSON Web Token")?;
         let (header, claims) = text.split_once('.').ok_or("it is not a JSON Web Token")?;
@@ -109,7 +109,7 @@ impl Issuer {
         }
         let fields: Map<String, Value> = parse(header).ok_or("its header cannot be read")?;
         let header: Header = parse(header).ok_or("its header cannot be read")?;
-        // RFC 7515, 4.1.11: extensions that are listed there must be understood, and none is.
+        // RFC 7515, 4.1.11: all extensions listed in `crit` must be supported, and none is.
         if fields.contains_key("crit") {
             return Err("its header has critical extensions, which are not supported".to_owned());
         }
@@ -140,7 +140,7 @@ impl Issuer {
         let now_s = now_ms as f64 / 1000.0;
         let time = |claim: &str| claims.get(claim).map(|value| value.as_f64().unwrap_or(f64::NAN));
         let ends_s = time("exp").filter(|end| *end > now_s).ok_or("it has expired, or has no expiry time")?;
-        if !time("nbf").is_none_or(|begins| begins <= now_s + AHEAD_S) {
+        if !time("nbf").is_none_or(|begins| begins <= now_s + CLOCK_SKEW_S) {
             return Err("it is not valid yet".to_owned());
         }
         let user = claims.get(&config.user_claim).and_then(Value::as_str);

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-/// An RSA key, and a token that `openssl` has signed with it: of <https://login.example.org>, for `trandb`, who is ada until 2000 s.
+/// An RSA key, and a token that `openssl` signed with it: issuer <https://login.example.org>, audience `trandb`, user ada, expiry 2000 s.
 const MODULUS: &str = "\
 xkmNGohfPPRZcr_r1_c9c-L_pf8ZPpu_DSTZ5SmepTQMM6c6-sLB-Y_xrM7xrrrVFI-XCczfHBJC8UzAnmicSpz9TC5qFJgGfH0SwspFbIeQF_\
 7cZtoPPbpwU0frAwoPrxkjAkk38MowC62qMK5fySy-hQft4ZO0drhR-pR_B8VnmfjMiNOubd9si1igdTV7C7kbzgOBxgYaS84k3WBMVRH-J2TJ\
@@ -31,7 +31,7 @@ fn config(keys_file: &Path) -> JwtConfig {
     }
 }
 
-/// An issuer with one key of each kind, and how it signs.
+/// An issuer with one key of each type, and a function that signs tokens.
 fn issuer(folder: &Path) -> (Issuer, impl Fn(&Value, &Value) -> String) {
     let random = SystemRandom::new();
     let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
@@ -55,7 +55,7 @@ fn issuer(folder: &Path) -> (Issuer, impl Fn(&Value, &Value) -> String) {
 }
 
 #[tokio::test]
-async fn tokens_of_the_issuer_say_who_it_is() {
+async fn only_valid_tokens_identify_a_user() {
     let folder = tempfile::tempdir().expect("a folder");
     let (issuer, sign) = issuer(folder.path());
     let ada = Vouched { user: "ada".to_owned(), ends_ms: 2_000_000 };
@@ -102,7 +102,7 @@ async fn tokens_of_the_issuer_say_who_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_keys_count_without_a_restart() {
+async fn key_file_is_reloaded_without_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let (issuer, _) = issuer(folder.path());
     let file = folder.path().join("keys.json");
@@ -120,7 +120,7 @@ async fn new_keys_count_without_a_restart() {
     assert!(Issuer::open(&config(&folder.path().join("nowhere"))).is_err());
 }
 
-/// Answers each request with what `pages` has for its path now.
+/// Responds to each request with the current entry of `pages` for its path.
 async fn serve(listener: TcpListener, pages: watch::Receiver<Value>) {
     loop {
         let (mut stream, _) = listener.accept().await.expect("a client");
@@ -171,7 +171,7 @@ async fn keys_are_fetched_from_the_issuer() {
     later().await;
     assert!(issuer.check(&token, 0).await.is_err_and(|why| why.contains("another issuer")));
 
-    // Its keys change: the new one counts at once, and the old one no more.
+    // The issuer rotates its keys: the new one is accepted immediately, and the old one is rejected.
     pages.send_replace(described(&address, &json!({ "keys": [] })));
     later().await;
     assert!(issuer.check(&token, 0).await.is_err_and(|why| why.contains("no key")));
@@ -215,7 +215,7 @@ async fn a_hanging_issuer_does_not_delay_tokens_of_known_keys() {
     let [known, unknown] = ["two", "new"].map(|kid| sign(&json!({ "alg": "ES256", "kid": kid }), &claims));
     assert!(issuer.check(&known, 0).await.is_ok());
 
-    // The port stays open, and nobody answers.
+    // The port stays open, but requests get no response.
     server.abort();
     advance(Duration::from_secs(10)).await;
     let mut waiting = std::pin::pin!(issuer.check(&unknown, 0));
@@ -224,10 +224,10 @@ async fn a_hanging_issuer_does_not_delay_tokens_of_known_keys() {
 }
 
 #[tokio::test]
-async fn what_is_fetched_has_a_limit_and_comes_encrypted() {
+async fn fetch_limits_the_size_and_requires_tls() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = format!("http://{}", listener.local_addr().expect("bound"));
-    // The quotes around a text count as well.
+    // The quotes around a JSON string count toward the size.
     let text = |bytes: usize| "x".repeat(bytes - 2);
     let (_pages, current) = watch::channel(json!({ "/most": text(BYTES_MAX), "/more": text(BYTES_MAX + 1) }));
     tokio::spawn(serve(listener, current));

@@ -3,7 +3,7 @@
 //! | openraft | now |
 //! |---|---|
 //! | entry 0 names the founders, entry 1 is the first leader's blank entry | the log begins after [`FOUNDING`], which names them |
-//! | a membership entry holds all members, and counts once it is appended | it holds a change, and counts once it is applied |
+//! | a membership entry holds all members, and takes effect when appended | it holds a change, and takes effect when applied |
 //! | the stored commit index is a hint | it must cover all membership entries but the last |
 //!
 //! Every entry keeps its index and term, and its conversion depends only on the entries before it. So replicas that are migrated
@@ -129,7 +129,7 @@ impl Converter<'_> {
             }
         }
 
-        // The new voters alone may have gone on from here, while this replica would still count on the old ones alone.
+        // The new voters may have continued on their own from here, while this replica would still rely on the old voters alone.
         if members.is_joint() && last_change > Some(committed) {
             return Err(MigrationError::Changing(self.id));
         }

@@ -3,9 +3,9 @@
 //! Values, versions, commands and the log's framing are unchanged. Only Raft's own records differ: votes, commit and purge marks,
 //! membership entries (see `log.rs`), and the position in each checkpoint's header.
 //!
-//! [`Migration::plan`] reads and converts everything without writing. [`Migration::run`] then rewrites the checkpoint headers, and
-//! after them the log, one atomic batch per group. Old and new records can be told apart, and an old log is what starts a
-//! migration, so the next start finishes one that a crash interrupted.
+//! [`Migration::plan`] reads and converts everything without writing. [`Migration::run`] then rewrites the checkpoint headers, and after
+//! them the log, one atomic batch per group. Old and new records are distinguishable, and an old log triggers the migration, so the next
+//! start finishes one that a crash interrupted.
 //!
 //! **Caveat:** the two Raft libraries cannot talk to each other, so all nodes are stopped and upgraded together.
 
@@ -31,7 +31,7 @@ pub enum MigrationError {
     /// The storage engine failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The data is not what that release writes.
+    /// The data is not in the format of that release.
     #[error("{0}: {1}")]
     Damaged(PartitionId, String),
     /// The node was stopped at a point that the new Raft library cannot safely continue from. Nothing was changed.
@@ -56,7 +56,7 @@ enum Step {
 }
 
 impl Migration {
-    /// Converts what is still in the old format; none if nothing is. Writes nothing.
+    /// Converts the data that is still in the old format, without writing. Returns `None` if there is none.
     ///
     /// # Errors
     /// See [`MigrationError`].
@@ -92,7 +92,7 @@ impl Migration {
         Ok(Some(Self { steps }))
     }
 
-    /// Writes it. The log has to be opened again afterwards.
+    /// Writes the converted data. The log must be reopened afterwards.
     ///
     /// # Errors
     /// When the log or the engine fails. The next start continues the migration.

@@ -125,7 +125,7 @@ impl Directory {
         (log, recovered.groups)
     }
 
-    /// Migrates, up to so many writes. Returns how many were planned.
+    /// Migrates with at most `steps_max` writes. Returns the number of planned writes.
     fn migrate(&self, steps_max: usize) -> Result<usize, MigrationError> {
         let (mut log, groups) = self.open();
         let Some(mut migration) = Migration::plan(&groups, &log.reader(), &self.engine)? else {
@@ -137,7 +137,7 @@ impl Directory {
         Ok(planned)
     }
 
-    /// What today's Raft applies of the first group's log at its start, and the members afterwards.
+    /// The commands that the current Raft applies from the first group's log at startup, and the resulting membership.
     fn replay(&self) -> (Vec<Bytes>, Membership) {
         let (log, groups) = self.open();
         let group = &groups[&P];

@@ -62,7 +62,7 @@ impl Resource {
         }
     }
 
-    /// Data that was loaded stays, whereas a burst of requests passes.
+    /// The hours from which the level is estimated. Disk use needs few, because loaded data stays, whereas a burst of requests passes.
     fn level_hours(self) -> usize {
         if self == Self::Disk { 6 } else { 72 }
     }
@@ -169,7 +169,7 @@ impl ResourceForecast {
         let hours = time / HOUR..=time / HOUR + 24 * u64::from(days);
         let mut predicted: Hourly = hours.map(|hour| (hour, model.predict(hour))).collect();
         if resource == Resource::Disk {
-            // A disk that has filled within the last hours is full, whatever the trend says.
+            // A disk that has filled within the last hours is full, regardless of the trend.
             predicted.entry(time / HOUR).and_modify(|value| *value = value.max(current));
         }
         let peak = predicted.values().copied().fold(0.0, f64::max);

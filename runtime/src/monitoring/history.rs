@@ -22,7 +22,7 @@ pub struct HistoryQuery {
     pub within_seconds: u64,
     /// Empty selects all.
     pub series: Vec<String>,
-    /// So many periods become one point, which has the highest of their values. Zero means one.
+    /// The number of periods that are merged into one point, which takes their maximum. Zero means one.
     pub merged_periods: u8,
 }
 

@@ -16,7 +16,7 @@ pub(super) const WEEK: u64 = 168;
 /// The hours of a day.
 const DAY: u64 = 24;
 
-/// Two weeks are the least that can tell a trend from the weekly pattern.
+/// At least two weeks are needed to distinguish a trend from the weekly pattern.
 pub(super) const HOURS_MIN: usize = 2 * WEEK as usize;
 
 /// Values are divided by their factor, so an idle hour needs one above zero.

@@ -18,7 +18,7 @@ use trandb_cluster::access::Password;
 /// Iterations for a new password: PostgreSQL's default.
 const ITERATIONS: u32 = 4096;
 
-/// Iterations of an imported verifier. Anybody can make a node compute them, so more are refused.
+/// The most iterations of an imported verifier. Any client can make a node compute them, so more are rejected.
 const ITERATIONS_MAX: u32 = 100_000;
 
 /// The password after SASLprep (RFC 4013). As in PostgreSQL, one that SASLprep rejects is used as it is.
@@ -86,10 +86,11 @@ pub async fn keep(text: &str, random: &Random) -> Result<Password, Error> {
     Ok(Password { is_normalized: true, ..password })
 }
 
-/// Whether this is the password. Takes as long where there is none.
-pub async fn is_right(kept: Option<&Password>, text: &str) -> bool {
-    let (salt, iterations) = kept.map_or(([0; 16], ITERATIONS), |kept| (kept.salt, kept.iterations));
-    let matches = |shown: Password| kept.is_some_and(|kept| are_equal(&kept.stored_key, &shown.stored_key));
+/// Whether `text` matches the stored password. It takes the same time if no password is stored.
+pub async fn is_right(stored: Option<&Password>, text: &str) -> bool {
+    let (salt, iterations) = stored.map_or(([0; 16], ITERATIONS), |stored| (stored.salt, stored.iterations));
+    let matches =
+        |computed: Password| stored.is_some_and(|stored| are_equal(&stored.stored_key, &computed.stored_key));
     let prepared = normalized(text);
     // Earlier releases hashed the text as it was typed.
     matches(hashed(&prepared, salt, iterations).await)
@@ -101,9 +102,9 @@ fn are_equal(one: &[u8; 32], other: &[u8; 32]) -> bool {
     one.iter().zip(other).fold(0, |sum, (one, other)| sum | (one ^ other)) == 0
 }
 
-/// A name for what was shown and found right, which says nothing about it to somebody without the key.
-pub fn fingerprint(key: &[u8; 32], user: &str, text: &str, kept: &Password) -> [u8; 32] {
-    mac(key, &[&(user.len() as u64).to_be_bytes(), user.as_bytes(), &kept.stored_key, text.as_bytes()])
+/// A keyed fingerprint of verified credentials. It reveals nothing about them without the key.
+pub fn fingerprint(key: &[u8; 32], user: &str, text: &str, stored: &Password) -> [u8; 32] {
+    mac(key, &[&(user.len() as u64).to_be_bytes(), user.as_bytes(), &stored.stored_key, text.as_bytes()])
 }
 
 #[cfg(test)]
@@ -118,9 +119,11 @@ mod tests {
     async fn both_spellings_of_an_accent_are_one_password() {
         let random = Random::seeded(1);
         for text in ["caf\u{e9}", "cafe\u{301}", VERIFIER] {
-            let kept = keep(text, &random).await.expect("valid");
-            assert!(is_right(Some(&kept), "caf\u{e9}").await && is_right(Some(&kept), "cafe\u{301}").await);
-            assert!(!is_right(Some(&kept), "cafe").await && !is_right(Some(&kept), VERIFIER).await);
+            let stored = keep(text, &random).await.expect("valid");
+            assert!(
+                is_right(Some(&stored), "caf\u{e9}").await && is_right(Some(&stored), "cafe\u{301}").await
+            );
+            assert!(!is_right(Some(&stored), "cafe").await && !is_right(Some(&stored), VERIFIER).await);
         }
         assert!(!is_right(None, "cafe").await);
     }
@@ -128,8 +131,8 @@ mod tests {
     #[tokio::test]
     async fn passwords_stored_without_saslprep_keep_working() {
         for text in ["cafe\u{301}", "m\u{b2}", "tab\there", "\u{ad}"] {
-            let kept = hashed(text, [1; 16], 16).await;
-            assert!(is_right(Some(&kept), text).await, "{text:?}");
+            let stored = hashed(text, [1; 16], 16).await;
+            assert!(is_right(Some(&stored), text).await, "{text:?}");
         }
     }
 

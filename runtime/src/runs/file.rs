@@ -49,7 +49,7 @@ impl Lifetime {
         Self { tier: info.tier, id: info.id, file: info.file(), is_temporary: is_temporary.into(), files }
     }
 
-    /// The associated data of an encrypted block: it can be decrypted only in its own place.
+    /// The associated data of an encrypted block, which binds it to its file and position.
     pub(super) fn place_of(&self, number: u32) -> Vec<u8> {
         [&b"run"[..], &self.file.to_be_bytes(), &number.to_be_bytes()].concat()
     }
@@ -67,7 +67,7 @@ struct RunFile {
     reader: Box<dyn RunReader>,
     cipher: Option<Arc<Cipher>>,
     cache: Arc<BlockCache>,
-    /// It has put only blocks with lower numbers into the cache.
+    /// All blocks that this run has cached have lower numbers.
     cached_end: AtomicU32,
     reads: Counter,
     misses: Counter,

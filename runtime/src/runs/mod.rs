@@ -37,18 +37,18 @@ const READER_THREADS: usize = 8;
 /// Threads that merge runs, receive them and delete them.
 const BACKGROUND_THREADS: usize = 2;
 
-/// Who waits for the disk.
+/// The threads that run a store's blocking I/O.
 #[derive(Clone)]
 pub enum Threads {
-    /// Threads of the store.
+    /// The store's own thread pools.
     Own,
-    /// The caller, after a simulated delay if there is one.
+    /// The caller's thread, after a simulated delay if there is one.
     Inline(Option<Latency>),
 }
 
 /// The parts of a [`RunStore`].
 pub struct RunStoreOptions {
-    /// The storage engine's.
+    /// The warm tier, which the storage engine provides.
     pub warm: Arc<dyn RunStorage>,
     /// The cold tier, if there is one.
     pub cold: Option<ColdTier>,
@@ -56,7 +56,7 @@ pub struct RunStoreOptions {
     pub cipher: Option<Arc<Cipher>>,
     /// The size of the cache of decoded blocks.
     pub cache_bytes: u64,
-    /// Who waits for the disk.
+    /// The threads that run blocking I/O.
     pub threads: Threads,
 }
 
@@ -181,7 +181,7 @@ impl RunStore {
         !self.files.garbage().is_empty() || self.cold.as_ref().is_some_and(ColdTier::is_fork_due)
     }
 
-    /// Deletes the temporary runs that nobody reads any more, and keeps the claim on the cold tier current.
+    /// Deletes the temporary runs that no longer have readers, and keeps the claim on the cold tier current.
     ///
     /// # Errors
     /// When one cannot be deleted. The next call tries again.

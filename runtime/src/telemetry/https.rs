@@ -15,7 +15,7 @@ use trandb_tls::ClientTls;
 /// How long one export may take: the default of the OTLP specification.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of a response at the most. It holds a count and a message.
+/// The maximum size of a response, which holds a count and a message.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Trusts the authorities of this configuration.

@@ -15,10 +15,9 @@ use trandb_cluster::NodeId;
 /// A layer of the subscriber.
 pub(super) type BoxedLayer = Box<dyn Layer<Registry> + Send + Sync>;
 
-/// What is logged unless `RUST_LOG` says otherwise. It stands before `RUST_LOG`, whose directives win where
-/// they name the same target: a bare `RUST_LOG=debug` leaves the caps in place, since `ractor_cluster` prints
-/// whole messages, keys and values among them, at debug, and a warning for each try while a peer is down. That a peer is down,
-/// our own lines say once.
+/// The default filter. It precedes `RUST_LOG`, whose directives override it for the same target. A bare `RUST_LOG=debug` leaves the caps on
+/// libraries in place: `ractor_cluster` logs whole messages, including keys and values, at debug level, and a warning for each connection
+/// attempt while a peer is down. The node itself logs once that a peer is down.
 const BASE: &str = "info,ractor=warn,ractor_cluster=error,sled=warn,fjall=warn,lsm_tree=warn,hyper=info,h2=info,opentelemetry=warn";
 
 /// Joins the base filter, whether request spans are on, and the text of `RUST_LOG`.
@@ -57,12 +56,12 @@ where
     json.and_then(human).boxed()
 }
 
-/// Whose log it is: stands on every line once it is set. Clones share it.
+/// The node ID that is added to every log line once it is set. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct NodeLabel(Arc<OnceLock<NodeId>>);
 
 impl NodeLabel {
-    /// From now on lines carry this id. A process has one node: the first call counts.
+    /// Adds this ID to all later lines. A process has one node, so only the first call has an effect.
     pub fn set(&self, node: NodeId) {
         self.0.get_or_init(|| node);
     }

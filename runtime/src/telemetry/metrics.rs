@@ -1,12 +1,12 @@
 //! The table of metrics.
 //!
-//! Code counts with the macros of the `metrics` crate and handles made once. A name stands in [`METRICS`] or a
-//! test fails: there is one place to look up what a number means. Labels are bounded: kinds, outcomes, doors,
-//! partitions and peers of this node, never keys, clients or addresses of clients.
+//! Code records metrics with the macros of the `metrics` crate, and with handles that are created once. A test checks that every name is in
+//! [`METRICS`], so all metrics are documented in one place. Label values are bounded: kinds, outcomes, listeners, and this node's
+//! partitions and peers, but never keys, clients or client addresses.
 
 use MetricKind::{Counter, Gauge, Histogram};
 
-/// What kind of number a metric is.
+/// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricKind {
     /// Only grows; ends in `_total`.
@@ -58,13 +58,13 @@ impl Buckets {
 /// One row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metric {
-    /// `trandb_`, what, unit.
+    /// `trandb_`, followed by the subject and the unit.
     pub name: &'static str,
-    /// What kind of number.
+    /// Its type.
     pub kind: MetricKind,
     /// Its labels.
     pub labels: &'static [&'static str],
-    /// One line for people.
+    /// A one-line description.
     pub help: &'static str,
 }
 
@@ -545,7 +545,7 @@ pub const METRICS: &[Metric] = &[
     ),
     // Queues and budgets.
     row("trandb_queue_bytes", Gauge, &["partition"], "Bytes of requests waiting at a partition."),
-    // Memory as a budget.
+    // The memory budget.
     row(
         "trandb_disk_available_bytes",
         Gauge,

@@ -1,18 +1,16 @@
-//! What a node shows of itself: logs, traces and metrics.
+//! A node's observability: logs, traces and metrics.
 //!
-//! [`Telemetry::start`] is called once per process, before anything else logs or counts. Everywhere else the
-//! macros of `tracing` and `metrics` are used directly; where nothing was started (the simulation, tests)
-//! they cost nothing.
+//! [`Telemetry::start`] is called once per process, before anything is logged or recorded. All other code uses the macros of `tracing` and
+//! `metrics` directly. They cost nothing if telemetry was not started, as in the simulation and in tests.
 //!
-//! - **Logs** go to standard error, for people or as JSON. Fields carry the names `node`, `partition`, `txn`
-//!   and `request_id`. Never keys or values at info or above. `node.log_level` and `RUST_LOG` decide what is
-//!   logged; libraries that print payloads or heartbeats are capped unless these name them. Records at info or above
-//!   are also kept in memory, and exported by OTLP on request.
-//! - **Traces** are exported by OTLP over HTTP when the usual `OTEL_` variables ask for it. Only spans made
-//!   by [`span_with_parent`] and [`child_span`] are exported: one tree per request, continued on other nodes
-//!   by carrying [`current_trace_context`] in the message. Without OTLP all three are no-ops.
+//! - **Logs** go to standard error, in human-readable form or as JSON. The standard fields are `node`, `partition`, `txn` and `request_id`.
+//!   Keys and values are never logged at info or above. `node.log_level` and `RUST_LOG` set the filter. Libraries that log payloads or
+//!   heartbeats are capped unless the filter names them. Records at info or above are also kept in memory, and optionally exported by OTLP.
+//! - **Traces** are exported by OTLP over HTTP if the standard `OTEL_` variables enable it. Only spans created by [`span_with_parent`] and
+//!   [`child_span`] are exported: one tree per request, which continues on other nodes because messages carry [`current_trace_context`].
+//!   Without OTLP all three are no-ops.
 //! - **Waits** of a statement for other nodes, locks and its commit are measured on request, by a [`WaitMeter`].
-//! - **Metrics** have one table of names in `metrics`; [`Metrics::render`] is what `/metrics` answers.
+//! - **Metrics** are listed in one table in `metrics`. [`Metrics::render`] produces the response to `/metrics`.
 
 mod https;
 mod log_control;
@@ -50,11 +48,10 @@ use std::time::Duration;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// How long spans may take to leave at the end. A collector that does not answer must not hold up a node
-/// that is done.
+/// The timeout for flushing an exporter at shutdown. An unresponsive collector must not delay the node's exit.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What telemetry needs to know.
+/// The options for starting telemetry.
 #[derive(Debug, Clone)]
 pub struct TelemetryOptions {
     /// Whether standard error is a terminal.
@@ -63,9 +60,9 @@ pub struct TelemetryOptions {
     pub colour: bool,
     /// The text of `RUST_LOG`, if set.
     pub log_filter: Option<String>,
-    /// Where spans go, if anywhere.
+    /// The destination of spans, if they are exported.
     pub traces: Option<OtlpOptions>,
-    /// Where log records go, besides standard error.
+    /// The destination of log records in addition to standard error.
     pub logs: Option<OtlpOptions>,
     /// The program's version, for `trandb_build_info` and the trace resource.
     pub version: &'static str,
@@ -76,26 +73,26 @@ pub struct TelemetryOptions {
 /// Why telemetry cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// `RUST_LOG` cannot be understood.
+    /// `RUST_LOG` cannot be parsed.
     #[error("RUST_LOG: {0}")]
     LogFilter(String),
-    /// An `OTEL_` variable cannot be honoured.
+    /// An `OTEL_` variable has an invalid or unsupported value.
     #[error("{variable}: {message}")]
     Variable {
         /// Its name.
         variable: &'static str,
-        /// What is wrong.
+        /// A description of the problem.
         message: String,
     },
     /// The exporter cannot be built.
     #[error("cannot export {0}: {1}")]
     Exporter(&'static str, String),
-    /// Somebody else already records logs or metrics in this process.
+    /// This process already has a log subscriber or a metrics recorder.
     #[error("telemetry is already started: {0}")]
     AlreadyStarted(String),
 }
 
-/// Telemetry of this process, running.
+/// The running telemetry of this process.
 #[derive(Debug)]
 pub struct Telemetry {
     metrics: Metrics,
@@ -106,10 +103,10 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Starts logs, metrics and, if asked for, traces. Once per process.
+    /// Starts logs, metrics and, if configured, traces. Call it once per process.
     ///
     /// # Errors
-    /// A filter or variable that cannot be honoured, or a second start.
+    /// An invalid filter or variable, or a second start.
     pub fn start(options: &TelemetryOptions, config: &Config) -> Result<Self, TelemetryError> {
         let version = options.version;
         let tracer = options.traces.as_ref().map(|to| trace::provider(to, version)).transpose();
@@ -140,7 +137,7 @@ impl Telemetry {
         &self.metrics
     }
 
-    /// What puts the node's id on log lines, once it is known.
+    /// The handle that adds the node's ID to log lines once it is known.
     pub fn node_label(&self) -> &NodeLabel {
         &self.node
     }
@@ -150,7 +147,7 @@ impl Telemetry {
         &self.logs
     }
 
-    /// Sends the queued spans and log records. Blocks for three seconds at the most for each; call it outside the runtime.
+    /// Flushes the queued spans and log records, and blocks for at most three seconds for each. Call it outside the runtime.
     pub fn shutdown(self) {
         if let Some(tracer) = self.tracer
             && let Err(error) = tracer.shutdown_with_timeout(FLUSH_TIMEOUT)

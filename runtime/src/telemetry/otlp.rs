@@ -1,10 +1,10 @@
 //! The parts of the OTLP export (protobuf over HTTP) that traces and logs share.
 //!
-//! The batch thread is not part of our runtime, and the HTTP client needs one: the exporter brings its own
-//! single-threaded runtime, so that exporting neither waits for the node nor the node for a collector.
+//! The batch thread is outside the node's runtime, but the HTTP client needs one. The exporter therefore has its own single-threaded
+//! runtime, so that exports never wait for the node, and the node never waits for a collector.
 //!
-//! **Caveats.** Only the OTLP exporter and its protobuf form exist here, without gRPC. An `https` endpoint is checked against the
-//! authorities that the machine trusts, and is shown no client certificate.
+//! **Caveats.** Only OTLP with protobuf is supported, without gRPC. An `https` endpoint is verified against the machine's trusted
+//! authorities, and no client certificate is presented.
 
 use super::TelemetryError;
 use super::https::HttpsClient;
@@ -41,7 +41,7 @@ pub static TRACES: Signal = Signal {
     items: "spans",
 };
 
-/// Log records. They name users and addresses, so an endpoint that was configured for traces does not receive them unasked.
+/// Log records. They name users and addresses, so they are sent to the shared endpoint only if that is explicitly enabled.
 pub static LOGS: Signal = Signal {
     exporter_variable: "OTEL_LOGS_EXPORTER",
     endpoint_variable: "OTEL_EXPORTER_OTLP_LOGS_ENDPOINT",
@@ -52,13 +52,13 @@ pub static LOGS: Signal = Signal {
     items: "log records",
 };
 
-/// Where a signal goes. Headers, sampler, batch sizes and resource attributes are read from their own `OTEL_`
-/// variables by the OpenTelemetry libraries.
+/// The destination of a signal. The OpenTelemetry libraries read headers, sampler, batch sizes and resource attributes from their own
+/// `OTEL_` variables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OtlpOptions {
     /// The whole URL, `http://host:4318/v1/traces`.
     pub endpoint: String,
-    /// Name of the service; none is `trandb`.
+    /// The service name. `None` means `trandb`.
     pub service_name: Option<String>,
 }
 

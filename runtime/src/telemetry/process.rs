@@ -3,7 +3,7 @@
 /// Use of memory, processor and file descriptors.
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
 pub struct ProcessUsage {
-    /// Memory that is really there.
+    /// The resident set size.
     pub resident_bytes: u64,
     /// Size of the address space.
     pub virtual_bytes: u64,
@@ -13,14 +13,14 @@ pub struct ProcessUsage {
     pub cpu_seconds: f64,
     /// Open file descriptors.
     pub open_fds: u64,
-    /// How many there may be.
+    /// The limit of open file descriptors.
     pub max_fds: u64,
     /// Threads.
     pub threads: u64,
 }
 
 impl ProcessUsage {
-    /// Reads it now. None where the operating system does not report it.
+    /// Reads the current usage. `None` if the operating system does not report it.
     pub fn read() -> Option<Self> {
         let metrics = metrics_process::collector::collect();
         Some(Self {
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_uses_something() {
+    fn reports_plausible_process_usage() {
         let usage = ProcessUsage::read().expect("tests run on Linux");
         assert!(usage.resident_bytes > 100_000, "{usage:?}");
         assert!(usage.open_fds >= 3 && usage.max_fds >= usage.open_fds && usage.threads >= 1, "{usage:?}");

@@ -11,8 +11,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, 
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two runs of upkeep. A histogram keeps every observation until then: at 200,000 a second this is
-/// a few MiB.
+/// The interval of upkeep. A histogram keeps every observation until the next run, which takes a few MiB at 200,000 per second.
 pub const UPKEEP_INTERVAL_MS: u64 = 2000;
 
 /// The process's metrics.
@@ -24,10 +23,10 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes a recorder that receives every metric of this process from now on. Once per process.
+    /// Installs the global recorder, which receives all later metrics of this process. Call it once per process.
     ///
     /// # Errors
-    /// Metrics are already recorded.
+    /// A recorder is already installed.
     pub fn install(version: &'static str, commit: &'static str) -> Result<Self, TelemetryError> {
         let recorder = recorder();
         let metrics = Self::of(&recorder);
@@ -38,7 +37,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Everything in Prometheus's text format, the process's own figures as they are now.
+    /// Renders all metrics in Prometheus's text format, with current values for the process's resource use.
     pub fn render(&self) -> String {
         let usage = ProcessUsage::read();
         if let Some(usage) = usage {
@@ -54,8 +53,8 @@ impl Metrics {
             + &usage.map(|usage| usage.render()).unwrap_or_default()
     }
 
-    /// Folds observations into buckets again and again; without it they pile up until somebody renders. Never
-    /// ends: run it as a task.
+    /// Periodically folds observations into buckets, which would otherwise accumulate until the next scrape. It never returns, so run it as
+    /// a task.
     pub async fn upkeep(self) {
         let mut tick = tokio::time::interval(Duration::from_millis(UPKEEP_INTERVAL_MS));
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -87,7 +86,7 @@ pub(super) fn recorder() -> Recorder {
     Recorder { exporter: builder.build_recorder(), requests: Arc::default(), counters: Arc::default() }
 }
 
-/// Gives the current recorder the help texts.
+/// Registers the help texts with the current recorder.
 pub(super) fn describe() {
     for metric in METRICS {
         match metric.kind {

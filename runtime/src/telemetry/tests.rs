@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::{EnvFilter, Layer};
 
-/// Log lines, kept.
+/// Captured log lines.
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
 
@@ -182,7 +182,7 @@ fn without_export_spans_cost_and_carry_nothing() {
     });
 }
 
-/// Takes one request as a collector would; answers it and gives back its path and body.
+/// Accepts one request as a collector would, responds, and returns its path and body.
 fn collect_one(listener: &TcpListener) -> (String, Vec<u8>) {
     let (stream, _) = listener.accept().expect("the exporter connects");
     let mut reader = BufReader::new(stream);
@@ -216,7 +216,7 @@ fn spans_in(request: &[u8]) -> BTreeMap<String, Span> {
 #[test]
 #[allow(
     clippy::disallowed_methods,
-    reason = "the collector stands for another program, with time of its own"
+    reason = "the collector represents an external program, which runs in real time"
 )]
 fn one_request_over_two_nodes_is_exported_as_one_tree() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -240,7 +240,7 @@ fn one_request_over_two_nodes_is_exported_as_one_tree() {
             assert_eq!(there.trace_id, carried.trace_id);
             assert_ne!(there.span_id, carried.span_id);
         });
-        // Not ours to export.
+        // Other spans are not exported.
         tracing::info_span!("noise").in_scope(|| tracing::info!("noise"));
     });
     provider.shutdown_with_timeout(FLUSH_TIMEOUT).expect("exported");
@@ -258,10 +258,10 @@ fn one_request_over_two_nodes_is_exported_as_one_tree() {
 }
 
 #[test]
-fn the_table_of_metrics_keeps_its_own_rules() {
+fn metric_table_follows_its_conventions() {
     let mut names = std::collections::BTreeSet::new();
     for Metric { name, kind, labels, help } in METRICS {
-        assert!(names.insert(name), "{name} stands twice");
+        assert!(names.insert(name), "{name} is listed twice");
         assert!(name.starts_with("trandb_"), "{name}");
         assert_eq!(*kind == MetricKind::Counter, name.ends_with("_total"), "{name}");
         assert!(help.ends_with('.') && labels.len() <= 2, "{name}");
@@ -273,7 +273,7 @@ fn the_table_of_metrics_keeps_its_own_rules() {
 }
 
 #[test]
-fn histograms_have_buckets_and_the_process_shows_itself() {
+fn renders_histogram_buckets_and_process_metrics() {
     let recorder = recorder::recorder();
     let rendered = ::metrics::with_local_recorder(&recorder, || {
         recorder::describe();

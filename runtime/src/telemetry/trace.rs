@@ -24,9 +24,8 @@ use trandb_cluster::wire::TraceContext;
 /// Target of the spans that are exported, and of no others.
 pub(super) const TARGET: &str = "trandb::request";
 
-/// A span for a request that came in, or for its part that another node asked for. Part of the trace that
-/// `parent` names, or the root of a new one. A no-op without export. Its fields `node`, `partition`, `txn` and
-/// `request_id` can be recorded later.
+/// Creates a span for an incoming request, or for the part of one that another node has delegated. It joins the trace of `parent`, or
+/// starts a new trace. A no-op without export. Its fields `node`, `partition`, `txn` and `request_id` can be recorded later.
 pub fn span_with_parent(name: &'static str, parent: Option<&TraceContext>) -> Span {
     if !enabled() {
         return Span::none();
@@ -43,13 +42,13 @@ pub fn span_with_parent(name: &'static str, parent: Option<&TraceContext>) -> Sp
         request_id = field::Empty,
     );
     if let Some(parent) = parent {
-        // It can only fail when the span is not exported, and then it has no parent to miss.
+        // This fails only if the span is not exported, in which case its parent is irrelevant.
         let _ = span.set_parent(Context::new().with_remote_span_context(span_context(parent)));
     }
     span
 }
 
-/// A span for a step of what the current span does on this node. A no-op without export.
+/// Creates a span for a local step of the current span. A no-op without export.
 pub fn child_span(name: &'static str) -> Span {
     if !enabled() {
         return Span::none();
@@ -57,7 +56,7 @@ pub fn child_span(name: &'static str) -> Span {
     tracing::info_span!(target: TARGET, "step", otel.name = name, partition = field::Empty, node = field::Empty)
 }
 
-/// The current span as it travels in a message; none when nothing is exported or no request span is entered.
+/// The context of the current span, for propagation in a message. `None` if export is off or no request span is entered.
 pub fn current_trace_context() -> Option<TraceContext> {
     if !enabled() {
         return None;
@@ -72,7 +71,7 @@ pub fn current_trace_context() -> Option<TraceContext> {
     })
 }
 
-/// Whether anything listens to request spans. A cached flag of this one place in the code.
+/// Whether request spans are enabled. The result is cached for this call site.
 fn enabled() -> bool {
     tracing::enabled!(target: TARGET, Level::INFO)
 }

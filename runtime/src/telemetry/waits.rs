@@ -179,7 +179,7 @@ impl LockWait {
         Some(Self { meter, began: Instant::now() })
     }
 
-    /// The same wait, if it began so much earlier.
+    /// The same wait with its start moved back by `elapsed`.
     #[must_use]
     pub fn earlier_by(mut self, elapsed: Duration) -> Self {
         self.began = self.began.checked_sub(elapsed).unwrap_or(self.began);

@@ -2,17 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Bounds of what clients may ask for.
+/// Limits on client connections and requests.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
-    /// Client connections per door; the next one is refused with the reason.
+    /// Client connections per listener. Further ones are rejected with an error message.
     pub connections: u32,
     /// Requests in flight on one native connection; beyond it the node stops reading from it.
     pub in_flight_per_connection: u32,
     /// How long an operation waits for its partition to have a leader before it is refused.
     pub leader_wait_ms: u64,
-    /// How long a request may take when its client names no deadline.
+    /// The timeout of a request whose client sets no deadline.
     pub request_timeout_ms: u64,
 }
 
@@ -31,7 +31,7 @@ impl Default for LimitsConfig {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TxnConfig {
-    /// An open transaction of which nothing is asked for this long is aborted.
+    /// An open transaction that is idle for this long is aborted.
     pub idle_timeout_ms: u64,
     /// Transactions that may be open on one node; the next one is refused.
     pub open_max: u32,

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NativeConfig {
-    /// `host:port`; port 0 takes a free one.
+    /// `host:port`. Port 0 selects a free port.
     pub addr: String,
 }
 
@@ -22,15 +22,15 @@ impl Default for NativeConfig {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PeerConfig {
-    /// `host:port`; port 0 takes a free one.
+    /// `host:port`. Port 0 selects a free port.
     pub addr: String,
-    /// Known to all nodes of a cluster; proves that a peer belongs to it. Empty: none, loopback only.
+    /// A secret shared by all nodes of a cluster, which authenticates peers. Empty: no secret, loopback only.
     pub secret: Secret,
-    /// File that holds the secret, instead of `secret`. A line end after it is cut off.
+    /// A file that contains the secret, instead of `secret`. A trailing newline is removed.
     pub secret_file: PathBuf,
-    /// Between two heartbeats of a link, in both directions.
+    /// The heartbeat interval of a link, in both directions.
     pub heartbeat_ms: u64,
-    /// Heartbeats in a row that may stay away before the peer is suspected and its link is cut.
+    /// Consecutive heartbeats that may be missed before the peer is suspected and its link is closed.
     pub heartbeats_missed: u32,
     /// Calls in flight to one peer; beyond it a call is refused as overloaded.
     pub calls_in_flight: u32,
@@ -70,9 +70,9 @@ impl Default for PeerConfig {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct HttpConfig {
-    /// `host:port`; port 0 takes a free one.
+    /// `host:port`. Port 0 selects a free port.
     pub addr: String,
-    /// Host names under which clients reach the node, beside those that it knows of itself: names, `*.suffix`, or `*` for all.
+    /// Host names by which clients reach the node, in addition to those it knows itself: names, `*.suffix`, or `*` for all.
     pub hosts: Vec<String>,
 }
 
@@ -86,11 +86,11 @@ impl Default for HttpConfig {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PostgresConfig {
-    /// `host:port`, or `off`. Empty: the host of `native.addr`, and its port and five; the node does without where that is taken.
+    /// `host:port`, or `off`. Empty: `native.addr` with its port plus 5, unless that is in use.
     pub addr: String,
-    /// Bytes of rows that one statement may gather.
+    /// Bytes of rows that one statement may hold in memory.
     pub statement_bytes_max: u64,
-    /// Bytes on disk that all statements together may use for what they sort or group beyond that.
+    /// Bytes of disk space that all statements together may use for sorts and aggregations that spill.
     pub disk_bytes_max: u64,
     /// Rows from which a load, a rewrite or an index build uses bulk ingest.
     pub bulk_rows: u64,

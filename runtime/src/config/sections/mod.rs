@@ -1,4 +1,4 @@
-//! The sections and their defaults. Units stand last in names; zero means nothing special unless said so.
+//! The configuration sections and their defaults. Units come last in names. Zero has no special meaning unless documented.
 
 mod limits;
 mod listeners;
@@ -16,7 +16,7 @@ pub use storage::{CompactionStrategy, EngineChoice, EngineKind, MemoryConfig, St
 
 use serde::{Deserialize, Serialize};
 
-/// Everything that can be set about a node.
+/// All settings of a node.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
@@ -40,32 +40,32 @@ pub struct Config {
     pub tls: TlsConfig,
     /// The first administrator.
     pub auth: AuthConfig,
-    /// Somebody else who says who users are.
+    /// Authentication by an external identity provider.
     pub jwt: JwtConfig,
-    /// Who did what.
+    /// The audit log.
     pub audit: AuditConfig,
     /// Consensus.
     pub raft: RaftConfig,
     /// Log, checkpoints and history.
     pub storage: StorageConfig,
-    /// Memory as a budget.
+    /// The memory budget.
     pub memory: MemoryConfig,
-    /// Bounds of what clients may ask for.
+    /// Limits on client connections and requests.
     pub limits: LimitsConfig,
     /// Transactions.
     pub txn: TxnConfig,
-    /// The end of a node's life.
+    /// Graceful shutdown.
     pub shutdown: ShutdownConfig,
 }
 
-/// From the native protocol's port to that of gRPC.
+/// The offset of the gRPC port from the native protocol's port.
 const GRPC_DISTANCE: u16 = 4;
 
-/// From the native protocol's port to PostgreSQL's.
+/// The offset of the PostgreSQL port from the native protocol's port.
 const POSTGRES_DISTANCE: u16 = 5;
 
 impl Config {
-    /// Where the PostgreSQL protocol is spoken, and whether the node cannot do without. None: nowhere.
+    /// The address of the PostgreSQL listener, and whether a failure to bind it is fatal. `None` if it is disabled.
     pub fn postgres_addr(&self) -> Option<(String, bool)> {
         self.optional_addr(&self.postgres.addr, POSTGRES_DISTANCE)
     }

@@ -12,32 +12,32 @@ use trandb_cluster::limits::PARTITIONS_MAX;
 pub struct NodeConfig {
     /// Directory of the log, the checkpoints and the node's identity.
     pub data_dir: PathBuf,
-    /// Keep everything in memory: what a node alone holds is gone when it stops.
+    /// Keeps everything in memory. Data without a replica on another node is lost when the node stops.
     pub ephemeral: bool,
     /// Peer addresses of the first members. Empty: bootstrap a cluster of one.
     pub seeds: Vec<String>,
     /// When this node may found a cluster, if its data directory is empty.
     pub bootstrap: Bootstrap,
-    /// The token of an invitation, to show to a running cluster. Founders let in whoever shows theirs.
+    /// The invitation token to present to a running cluster. Founders admit any node that presents their own token.
     pub join: Secret,
-    /// File that holds the token, instead of `join`. A line end after it is cut off.
+    /// A file that contains the token, instead of `join`. A trailing newline is removed.
     pub join_file: PathBuf,
     /// Data partitions that a new cluster starts with, and spreads SQL tables and leaders over. Zero: see
     /// [`NodeConfig::partitions_among`]; databases and leaders are then colocated.
     pub partitions: u32,
     /// Replicas of each partition, or as many as there are nodes if those are fewer.
     pub replication: u32,
-    /// Host under which others reach this node. Empty: the host that each door is bound to.
+    /// The host at which clients and peers reach this node. Empty: the host that each listener is bound to.
     pub advertise: String,
-    /// The group of nodes that this one belongs to, by whatever they have in common: a place, a kind of disk. Keyspaces can ask for it.
+    /// This node's group: nodes with a common property, such as a location or a disk type. A keyspace can request a group.
     pub group: String,
     /// The region of this node. A partition's replicas are spread over regions, and then over their zones.
     pub region: String,
     /// The failure domain of this node. A partition's replicas are spread over zones.
     pub zone: String,
-    /// Serve addresses beyond this machine although nobody is authenticated.
+    /// Allows listeners on non-loopback addresses without authentication.
     pub insecure: bool,
-    /// How log lines look.
+    /// The format of log lines.
     pub log_format: LogFormat,
     /// Comma-separated levels, each for all modules or as `module=level`. They take precedence over `RUST_LOG`.
     pub log_level: String,
@@ -68,11 +68,11 @@ impl Default for NodeConfig {
     }
 }
 
-/// Nodes that a new cluster gets partitions for, even if it begins with fewer.
+/// The minimum node count for which a new cluster's partitions are sized, even if it starts with fewer nodes.
 const GROWS_TO: usize = 3;
 
 impl NodeConfig {
-    /// Threads that work for the actors.
+    /// The number of worker threads that run the actors.
     pub fn worker_threads(&self) -> usize {
         match self.threads {
             0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
@@ -80,8 +80,8 @@ impl NodeConfig {
         }
     }
 
-    /// The data partitions of a new cluster of so many nodes. Unless somebody has said how many, each node leads one for every two of its
-    /// worker threads: more of them make smaller batches, and the rest of a request keeps the other threads busy.
+    /// The number of data partitions for a new cluster of `nodes` nodes. By default each node leads one for every two worker threads: more
+    /// partitions would make batches smaller, and the rest of request processing keeps the other threads busy.
     pub fn partitions_among(&self, nodes: usize) -> u32 {
         match self.partitions {
             0 => {
@@ -92,14 +92,14 @@ impl NodeConfig {
     }
 }
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people on a terminal, JSON elsewhere.
+    /// Human-readable on a terminal, otherwise JSON.
     #[default]
     Auto,
-    /// For people.
+    /// Human-readable.
     Human,
     /// One JSON object per line.
     Json,
@@ -109,11 +109,11 @@ pub enum LogFormat {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RaftConfig {
-    /// Between two heartbeats of a leader.
+    /// The leader's heartbeat interval.
     pub heartbeat_ms: u64,
-    /// Silence of the leader after which a follower may stand for election, at the least.
+    /// The minimum election timeout: the time without contact from the leader after which a follower may campaign.
     pub election_min_ms: u64,
-    /// The same at the most; each follower draws between the two.
+    /// The maximum election timeout. Each follower picks a random timeout between the two.
     pub election_max_ms: u64,
     /// Log entries kept beyond a checkpoint for replicas that lag; one that needs older ones gets a snapshot.
     pub kept_entries: u64,
@@ -133,13 +133,13 @@ impl Default for RaftConfig {
     }
 }
 
-/// The end of a node's life.
+/// Graceful shutdown.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ShutdownConfig {
     /// How long the node keeps serving after the first signal, while it reports that it is not ready.
     pub delay_ms: u64,
-    /// How long requests in flight may take to end after that.
+    /// How long requests in flight may take to finish after that delay.
     pub drain_ms: u64,
 }
 

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub struct TlsConfig {
     /// Directory with `ca.pem`, `node.pem` and `node.key`. Empty: nothing is encrypted.
     pub dir: PathBuf,
-    /// Whether clients have to show a certificate.
+    /// Whether clients must present a certificate.
     pub clients: ClientCertificates,
     /// `1.2` or `1.3`.
     pub min_version: String,
@@ -30,12 +30,12 @@ impl Default for TlsConfig {
 }
 
 impl TlsConfig {
-    /// Whether anything is encrypted.
+    /// Whether TLS is enabled.
     pub fn is_on(&self) -> bool {
         !self.dir.as_os_str().is_empty()
     }
 
-    /// Whether every client has shown who it is.
+    /// Whether every client is authenticated by a certificate.
     pub fn authenticates_clients(&self) -> bool {
         self.is_on() && self.clients == ClientCertificates::Required
     }
@@ -74,13 +74,13 @@ impl Default for AuthConfig {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct JwtConfig {
-    /// Its address, and what its tokens must have as `iss`. Empty: there is no issuer.
+    /// The issuer's URL, which must equal the `iss` claim of its tokens. Empty: there is no issuer.
     pub issuer: String,
-    /// File with its keys, a JSON Web Key Set. Empty: they are fetched from its address.
+    /// A file with the issuer's JSON Web Key Set. Empty: the keys are fetched from the issuer.
     pub keys_file: PathBuf,
-    /// What they must have as `aud`, or in it.
+    /// The value that a token's `aud` claim must equal or contain.
     pub audience: String,
-    /// The claim that has the user's name.
+    /// The claim that contains the user's name.
     pub user_claim: String,
 }
 
@@ -95,13 +95,13 @@ impl Default for JwtConfig {
     }
 }
 
-/// Who did what.
+/// The audit log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuditConfig {
-    /// File for changes of the cluster and refused requests, as lines of JSON. Empty: none.
+    /// The file that records cluster changes and rejected requests as JSON lines. Empty: no audit log.
     pub file: PathBuf,
-    /// Bytes after which the file is renamed and another begun; nine old ones are kept.
+    /// The size at which the file is rotated. Nine old files are kept.
     pub bytes_max: u64,
 }
 
@@ -111,13 +111,13 @@ impl Default for AuditConfig {
     }
 }
 
-/// Whether clients have to show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientCertificates {
-    /// Nobody comes in without one.
+    /// A client without a certificate is rejected.
     #[default]
     Required,
-    /// Everybody comes in.
+    /// Clients may connect without a certificate.
     Optional,
 }

@@ -11,22 +11,22 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct StorageConfig {
-    /// What holds the checkpoints; where it names another engine on disk than the directory has, they are copied at
-    /// the start. An ephemeral node always uses memory.
+    /// The engine that stores checkpoints. If the directory uses a different on-disk engine, its checkpoints are converted at startup. An
+    /// ephemeral node always uses memory.
     pub engine: EngineChoice,
-    /// Between two checkpoints of a partition that changed.
+    /// The interval between checkpoints of a partition that has changed.
     pub checkpoint_interval_ms: u64,
-    /// Log bytes of a partition after which its checkpoint does not wait for the interval, at the most: it is due sooner
-    /// where an eighth of the partition's live data is less, but not below 1 MiB. The log holds a quarter of the node's
-    /// live data, 32 MiB at the least and four times this at the most.
+    /// The most log bytes that a partition writes before it is checkpointed ahead of the interval. The threshold falls to an eighth of the
+    /// partition's live data if that is less, but not below 1 MiB. The log holds a quarter of the node's live data: at least 32 MiB, and at
+    /// most four times this value.
     pub checkpoint_log_bytes: u64,
-    /// Size of a log segment, allocated ahead.
+    /// The size of a log segment, which is preallocated.
     pub wal_segment_bytes: u64,
     /// A node is unfit to lead while most syncs of its log take longer.
     pub slow_sync_ms: u64,
-    /// Commands of so many bytes and more are compressed with LZ4 in the log, where that saves something; 0 compresses none.
+    /// Commands of at least this size are compressed with LZ4 in the log, if that saves space. 0 disables compression.
     pub wal_lz4_bytes: u64,
-    /// How far back reads of the past go; older versions are dropped.
+    /// How far back historical reads can go. Older versions are dropped.
     pub history_ms: u64,
     /// How runs are merged. It can be changed on an existing directory.
     pub compaction: CompactionStrategy,
@@ -38,13 +38,13 @@ pub struct StorageConfig {
     pub cold_after: String,
     /// The algorithm that encrypts new data.
     pub cipher: Algorithm,
-    /// Encrypts log and checkpoints: a text that nobody can guess. Empty: nothing is encrypted. To be chosen for an empty directory.
+    /// A random string that encrypts the log and checkpoints. Empty: no encryption. It can be enabled only for an empty directory.
     pub key: Secret,
-    /// File that holds the key, instead of `key`. A line end after it is cut off.
+    /// A file that contains the key, instead of `key`. A trailing newline is removed.
     pub key_file: PathBuf,
-    /// Command that prints the key, instead of `key`: it may ask a key management service.
+    /// A command that prints the key, instead of `key`. It may call a key management service.
     pub key_command: String,
-    /// The key before this one, for the first start with a new one.
+    /// The previous key, for the first start with a new one.
     pub old_key: Secret,
     /// File that holds the old key, instead of `old_key`.
     pub old_key_file: PathBuf,
@@ -56,7 +56,7 @@ impl StorageConfig {
     /// `cold_after` in milliseconds.
     ///
     /// # Errors
-    /// Why it is no duration.
+    /// A message if it is not a valid duration.
     pub fn cold_after_ms(&self) -> Result<u64, String> {
         trandb_cluster::times::parse_ms(&self.cold_after)
     }
@@ -98,11 +98,12 @@ pub enum CompactionStrategy {
     Leveled,
 }
 
-/// Memory as a budget.
+/// The memory budget.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MemoryConfig {
-    /// What the process may use. Near it, unused keys are evicted. A share is of the machine's memory, or of the control group's if that is less.
+    /// The process's memory limit. Near it, unused keys are evicted. A percentage refers to the machine's memory, or to the control group's
+    /// limit if that is lower.
     pub limit: MemorySize,
     /// Keyspaces that are never evicted. A name that ends with `*` is a prefix.
     pub pinned_keyspaces: Vec<String>,
@@ -130,10 +131,10 @@ impl Default for MemoryConfig {
 pub enum EngineKind {
     /// sled, on disk.
     Sled,
-    /// fjall, on disk: what a new data directory gets.
+    /// fjall, on disk. The default for a new data directory.
     #[default]
     Fjall,
-    /// Memory: nothing survives the process but what the log still holds.
+    /// In memory. Only data that is still in the log survives a restart.
     Memory,
 }
 
@@ -147,11 +148,11 @@ impl fmt::Display for EngineKind {
     }
 }
 
-/// Which engine a node is to have.
+/// The configured storage engine.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EngineChoice {
-    /// The one that the data directory has, and [`EngineKind::default`] where there is none yet.
+    /// The data directory's current engine, or [`EngineKind::default`] for a new directory.
     #[default]
     Auto,
     /// [`EngineKind::Sled`].

@@ -28,7 +28,7 @@ const NOT_UNWOUND: [&str; 7] =
 /// The frame that stands for the samples in those libraries.
 const NOT_UNWOUND_FRAME: &str = "[system calls and C library]";
 
-/// Samples for so many seconds.
+/// Samples the process's stacks for `seconds`.
 ///
 /// # Errors
 /// `invalid` for a duration out of range, during another profile, and without a writable temporary directory.
@@ -40,7 +40,7 @@ pub async fn take_profile(seconds: u32, format: ProfileFormat) -> Result<Profile
     }
     let permit = SAMPLER.try_acquire().map_err(|_| Error::invalid("the node is already taking a profile"))?;
 
-    // The permit moves to the thread, which goes on if the caller is cancelled.
+    // The permit moves to the thread, which continues if the caller is cancelled.
     let sampling = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         let (stacks, timing) = sample(seconds)?;
