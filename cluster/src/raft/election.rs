@@ -1,41 +1,41 @@
-//! When a replica stands for election.
+//! Election timers.
 //!
-//! A replica that hears its leader keeps putting its own candidacy off. When the link to the leader breaks, it stands as soon as
-//! the lease that it has granted is over; replicas that are next in line wait a little longer, so that they do not split the vote.
-//! All waits grow with the measured [round trip](crate::round_trip), so that an attempt on a slow network can finish before the next.
+//! Each message from the leader postpones a follower's election. When the link to the leader fails, the follower campaigns
+//! as soon as the lease that it granted has expired. Attempts are staggered by rank to avoid a split vote. All delays grow
+//! with the measured [round trip](crate::round_trip), so that an attempt on a slow network can finish before the next.
 
 use super::Group;
 use crate::ids::NodeId;
 use std::time::Duration;
 
-/// From the end of the granted lease to the first attempt.
+/// Delay from the expiry of the granted lease to the first attempt.
 const AFTER_LEASE: Duration = Duration::from_millis(10);
 
-/// Between attempts right after the lease: another voter may have heard the leader a heartbeat later.
-const SOON: Duration = Duration::from_millis(50);
+/// Retry delay just after the lease has expired. Another voter may have heard from the leader one heartbeat later.
+const FAST_RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Between later attempts; doubled each time, since whatever made them fail may last.
-const AGAIN: Duration = Duration::from_millis(150);
+/// Delay between later attempts. It doubles each time, because the cause of the failure may persist.
+const RETRY_PAUSE: Duration = Duration::from_millis(150);
 
-/// See [`AGAIN`].
-const AGAIN_MAX: Duration = Duration::from_millis(1200);
+/// See [`RETRY_PAUSE`].
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(1200);
 
-/// How much longer each further replica waits.
+/// Additional delay for each rank.
 const STAGGER: Duration = Duration::from_millis(60);
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Election {
-    /// The next attempt.
+    /// The time of the next attempt.
     at: Duration,
-    /// When the granted lease is over.
-    free: Duration,
+    /// When the granted lease expires.
+    lease_end: Duration,
     pause: Duration,
-    /// The leader whose link broke, if that is why this replica stands.
+    /// The leader whose link failed, if that is the reason for the election.
     pub(super) lost: Option<NodeId>,
-    /// From the end of that leader's lease to this replica's attempt.
+    /// Delay from the expiry of that leader's lease to this replica's attempt.
     stagger: Duration,
-    /// The attempt is later than that, because the group slept.
+    /// The attempt is delayed further because the group was sleeping.
     is_deferred: bool,
     /// An upper estimate of the round trip to the other replicas.
     pub(super) round_trip: Duration,
@@ -58,47 +58,47 @@ impl Election {
     pub(super) fn new(now: Duration, spread: Duration, seed: u64) -> Self {
         let mut election = Self {
             at: now,
-            free: now,
-            pause: AGAIN,
+            lease_end: now,
+            pause: RETRY_PAUSE,
             lost: None,
             stagger: Duration::ZERO,
             is_deferred: false,
             round_trip: Duration::ZERO,
             random: seed | 1,
         };
-        election.at = now + election.within(spread);
+        election.at = now + election.jitter(spread);
         election
     }
 
-    /// Some time below `spread`.
-    fn within(&mut self, spread: Duration) -> Duration {
+    /// Returns a random duration below `spread`.
+    fn jitter(&mut self, spread: Duration) -> Duration {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
         Duration::from_micros(self.random % (spread.as_micros() as u64).max(1))
     }
 
-    /// When to look again.
+    /// The time of the next attempt.
     pub(super) fn at(&self) -> Duration {
         self.at
     }
 
-    /// The leader was heard.
+    /// Records a message from the leader.
     pub(super) fn heard(&mut self, now: Duration, lease: Duration, spread: Duration) {
-        self.free = now + lease;
+        self.lease_end = now + lease;
         self.expect_leader(now, lease, spread);
     }
 
-    /// Stands unless the leader is heard within a lease.
+    /// Schedules an election in case no message from the leader arrives within a lease.
     pub(super) fn expect_leader(&mut self, now: Duration, lease: Duration, spread: Duration) {
-        self.at = now + lease + AFTER_LEASE + self.round_trip + self.within(spread + self.round_trip);
-        (self.pause, self.lost, self.is_deferred) = (AGAIN, None, false);
+        self.at = now + lease + AFTER_LEASE + self.round_trip + self.jitter(spread + self.round_trip);
+        (self.pause, self.lost, self.is_deferred) = (RETRY_PAUSE, None, false);
     }
 
-    /// Delays the next attempt by some time below `spread`.
+    /// Delays the next attempt by a random duration below `spread`.
     pub(super) fn defer(&mut self, spread: Duration) {
         if !spread.is_zero() {
-            let delay = self.within(spread);
+            let delay = self.jitter(spread);
             self.at += delay;
             self.is_deferred = true;
         }
@@ -107,45 +107,45 @@ impl Election {
     /// Ends that delay. The replicas keep their order, so that they do not split the vote.
     pub(super) fn hurry(&mut self, now: Duration) {
         if std::mem::take(&mut self.is_deferred) {
-            self.at = self.at.min(self.free.max(now) + self.stagger);
+            self.at = self.at.min(self.lease_end.max(now) + self.stagger);
         }
     }
 
-    /// The link to the leader broke. `rank` is this replica's place among those that may follow it.
+    /// Records that the link to the leader failed. `rank` is this replica's position among the possible successors.
     pub(super) fn lost(&mut self, leader: NodeId, rank: u32, now: Duration) {
         self.stagger = AFTER_LEASE + (STAGGER + self.round_trip) * rank;
-        self.at = self.free.max(now) + self.stagger;
-        (self.pause, self.lost) = (AGAIN, Some(leader));
+        self.at = self.lease_end.max(now) + self.stagger;
+        (self.pause, self.lost) = (RETRY_PAUSE, Some(leader));
     }
 
-    /// A voter can be reached again, and attempts may succeed now. If it leads, it is to be heard first.
-    pub(super) fn reaches_another(&mut self, heartbeat: Duration, now: Duration) {
+    /// A voter is reachable again, so an attempt may succeed. Waits one heartbeat first, in case that voter is the leader.
+    pub(super) fn voter_reachable(&mut self, heartbeat: Duration, now: Duration) {
         if self.lost.is_some() {
-            self.at = self.at.min(self.free.max(now) + heartbeat + AFTER_LEASE + self.round_trip);
-            self.pause = AGAIN;
+            self.at = self.at.min(self.lease_end.max(now) + heartbeat + AFTER_LEASE + self.round_trip);
+            self.pause = RETRY_PAUSE;
         }
     }
 
-    /// Whether to stand now. If so, the next attempt is put off.
+    /// Whether to campaign now. If so, also schedules the next attempt.
     pub(super) fn is_due(&mut self, heartbeat: Duration, now: Duration) -> bool {
         if now < self.at {
             return false;
         }
         self.is_deferred = false;
-        let pause = if now < self.free + heartbeat {
-            SOON
+        let pause = if now < self.lease_end + heartbeat {
+            FAST_RETRY_PAUSE
         } else {
             let pause = self.pause;
-            self.pause = (pause * 2).min(AGAIN_MAX);
+            self.pause = (pause * 2).min(RETRY_PAUSE_MAX);
             pause
         };
         // An attempt takes one round trip for the pre-vote and one for the vote.
-        self.at = now + pause + self.round_trip * 2 + self.within(pause / 4 + self.round_trip);
+        self.at = now + pause + self.round_trip * 2 + self.jitter(pause / 4 + self.round_trip);
         true
     }
 
-    /// No attempt for so long.
-    pub(super) fn put_off(&mut self, until: Duration) {
+    /// Postpones the next attempt until at least `until`.
+    pub(super) fn postpone(&mut self, until: Duration) {
         self.at = self.at.max(until);
     }
 }
@@ -163,7 +163,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// When it stands between two times, looking each millisecond.
+    /// The times of the attempts between `from` and `to`, polled every millisecond.
     fn attempts(election: &mut Election, from: u64, to: u64) -> Vec<u64> {
         (from..to).filter(|&at| election.is_due(HEARTBEAT, ms(at))).collect()
     }
@@ -176,16 +176,16 @@ mod tests {
     }
 
     #[test]
-    fn stands_when_the_lease_is_over_and_then_less_and_less_often() {
+    fn campaigns_after_lease_expiry_with_backoff() {
         let attempts_of_first = attempts(&mut lost(0), 50, 5_000);
         assert_eq!(attempts_of_first[0], 410);
         let pauses: Vec<u64> = attempts_of_first.windows(2).map(|pair| pair[1] - pair[0]).collect();
         assert!(pauses[0] < 70 && pauses.last() > Some(&1_199), "{pauses:?}");
-        assert_eq!(attempts(&mut lost(2), 50, 600)[0], 530, "others are before it");
+        assert_eq!(attempts(&mut lost(2), 50, 600)[0], 530, "lower ranks campaign first");
     }
 
     #[test]
-    fn a_sole_voter_stands_only_once_its_restored_state_is_durable() {
+    fn sole_voter_campaigns_only_after_restored_state_is_durable() {
         let me = NodeId(2);
         let options =
             Options { me, lease: LEASE, heartbeat: HEARTBEAT, spread: ms(100), votes_from: ms(0), seed: 1 };
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_heard_puts_the_next_attempt_off() {
+    fn leader_message_postpones_election() {
         let mut election = lost(0);
         election.heard(ms(300), LEASE, ms(100));
         assert_eq!(attempts(&mut election, 300, 710), []);
@@ -226,10 +226,10 @@ mod tests {
     }
 
     #[test]
-    fn stands_soon_after_a_voter_is_reached_again() {
+    fn campaigns_soon_after_a_voter_becomes_reachable() {
         let mut election = lost(0);
         attempts(&mut election, 50, 3_000);
-        election.reaches_another(HEARTBEAT, ms(3_000));
-        assert!(election.at() <= ms(3_110), "a heartbeat later, should it lead");
+        election.voter_reachable(HEARTBEAT, ms(3_000));
+        assert!(election.at() <= ms(3_110), "one heartbeat later, in case it is the leader");
     }
 }

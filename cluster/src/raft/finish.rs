@@ -9,11 +9,11 @@ use ::raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use ::raft::{Ready, StateRole};
 use std::time::Duration;
 
-/// Rounds of one [`Group::finish`]: what is left then comes with the next one, so that others have their turn.
+/// Maximum rounds in one [`Group::finish`]. Remaining output is left to the next call, so that other groups can run.
 const ROUNDS_MAX: usize = 8;
 
-/// How long a commit waits for new entries to travel with before followers are told of it by itself.
-const TELL_COMMIT_AFTER: Duration = Duration::from_millis(50);
+/// How long a new commit index waits to be piggybacked on an append before it is sent separately.
+const ANNOUNCE_COMMIT_AFTER: Duration = Duration::from_millis(50);
 
 impl Group {
     /// From now on, followers learn that a command is committed only from the next append or heartbeat, or by [`Self::announce_commit`].
@@ -26,7 +26,7 @@ impl Group {
         let committed = self.raw.raft.raft_log.committed;
         let is_due = self.leads() && std::mem::replace(&mut self.announced, committed) < committed;
         if is_due {
-            self.tell_commit = Some(now);
+            self.announce_commit_at = Some(now);
         }
         is_due
     }
@@ -34,7 +34,7 @@ impl Group {
     /// The output since the last call.
     ///
     /// # Errors
-    /// When a committed entry cannot be decoded. The replica cannot go on then.
+    /// When a committed entry cannot be decoded. The replica must stop.
     pub fn finish(&mut self, now: Duration) -> Result<Output, RaftError> {
         let mut output = Output { offer: self.offer.take(), ..Output::default() };
         self.review_sleep(now);
@@ -92,7 +92,7 @@ impl Group {
         let committed = ready.take_committed_entries();
         self.raw.advance_append_async(ready);
         output.messages.extend(self.outgoing(messages, now));
-        // An answer to a heartbeat promises nothing that the log must hold but the term.
+        // A heartbeat response requires only the term to be durable.
         let term = self.synced_term;
         let at_once = held.extract_if(.., |message| {
             message.get_msg_type() == MessageType::MsgHeartbeatResponse && message.term <= term
@@ -157,12 +157,12 @@ impl Group {
         self.raw.advance_apply_to(last.index);
         if self.leads() && !self.membership().contains(self.options.me) {
             // Raft lets a removed leader continue, and panics when it next syncs or commits an entry.
-            self.give_up_without_vote();
+            self.transfer_if_not_voter();
             let term = self.term();
             self.raw.raft.become_follower(term, ::raft::INVALID_ID);
         }
         if self.leads() && is_urgent {
-            self.tell_commit.get_or_insert(now + TELL_COMMIT_AFTER);
+            self.announce_commit_at.get_or_insert(now + ANNOUNCE_COMMIT_AFTER);
         }
         Ok(())
     }
@@ -183,7 +183,7 @@ impl Group {
             };
             match message.get_msg_type() {
                 MessageType::MsgSnapshot => drop(self.offered.insert(to, now)),
-                MessageType::MsgTimeoutNow => self.given_away = term,
+                MessageType::MsgTimeoutNow => self.transfer_term = term,
                 _ => {}
             }
             sent.extend(

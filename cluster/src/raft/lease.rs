@@ -1,4 +1,4 @@
-//! For how long a leader may be sure that nobody else leads.
+//! Leader leases: the period during which no other replica can be the leader.
 
 use super::Group;
 use crate::fault::{Planted, is_planted};
@@ -6,16 +6,16 @@ use crate::ids::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How much of a lease its holder does not use, in percent: the rate by which clocks may drift apart.
+/// The percentage of a lease that the leader leaves unused, to allow for clock drift.
 pub const LEASE_MARGIN_PERCENT: u32 = 10;
 
-/// Leases without a word from a majority after which a leader is cut off: one is what the others wait before they elect anew, and
-/// another allows for a slow disk or network that still answers.
+/// Lease durations without a response from a majority after which a leader is cut off. The followers wait one
+/// before they elect a new leader, and the second allows for a slow disk or network.
 const CUT_OFF_LEASES: u32 = 2;
 
 impl Group {
-    /// The latest time such that a majority has answered a message sent at that time or later. None where this replica does not
-    /// lead, or has no vote of its own.
+    /// The latest time such that a majority has acknowledged a message sent at that time or later. None
+    /// unless this replica is the leader and a voter.
     pub fn heard_majority(&self, now: Duration) -> Option<Duration> {
         let membership = self.membership();
         if !self.leads() || !membership.votes(self.options.me) {
@@ -37,17 +37,17 @@ impl Group {
         }
     }
 
-    /// Whether this replica may answer from its own state without asking anybody, where all voters grant leases of that length.
+    /// Whether this replica may serve reads without contacting followers, given that all voters grant leases of this duration.
     pub fn has_lease(&self, now: Duration, lease: Duration) -> bool {
-        let given_away = self.given_away == self.term() && !is_planted(Planted::LeaseWhenGivenAway);
+        let has_transferred = self.transfer_term == self.term() && !is_planted(Planted::LeaseWhenGivenAway);
         let usable = lease * (100 - LEASE_MARGIN_PERCENT) / 100;
         let holds = |at: Duration| {
             now < at + usable || is_planted(Planted::WakingRenewsLease) && at < self.sleep.woke_at
         };
-        !given_away && self.heard_majority(now).is_some_and(holds)
+        !has_transferred && self.heard_majority(now).is_some_and(holds)
     }
 
-    /// Whether this replica leads but has heard from no majority for so long that others may have another leader.
+    /// Whether this leader has had no contact with a majority for so long that another leader may have been elected.
     pub fn is_cut_off(&self, now: Duration) -> bool {
         let heard =
             self.heard_majority(now).unwrap_or_default().max(self.leads_since).max(self.sleep.woke_at);
@@ -56,7 +56,7 @@ impl Group {
             && now >= heard + (self.options.lease + self.round_trip()) * CUT_OFF_LEASES
     }
 
-    /// Asks all members to confirm that this replica leads: [`Group::heard_majority`] tells when they have.
+    /// Sends a heartbeat to confirm leadership. [`Group::heard_majority`] advances when a majority has responded.
     pub fn ask_majority(&mut self) {
         self.raw.ping();
     }

@@ -10,18 +10,18 @@ use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMe
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use std::collections::VecDeque;
 
-/// Bytes of entries that stay in memory where there are followers. Those that are further behind make the leader read from disk.
+/// Bytes of entries cached in memory if the group has followers. For a follower that lags further, the leader reads from disk.
 const RECENT_BYTES_MAX: usize = 4 << 20;
 
-/// Entries that stay in memory however large they are: they are about to be sent and applied.
+/// Number of entries kept in memory regardless of size, because they are about to be sent and applied.
 const RECENT_ENTRIES_MIN: usize = 8;
 
-/// What an entry costs beside its data.
+/// Memory overhead of an entry, in addition to its data.
 const ENTRY_BYTES: usize = 128;
 
-/// Reads entries that are not in memory any more.
+/// Reads entries that were evicted from memory.
 pub trait Archive: Send + Sync {
-    /// What the entry holds.
+    /// Reads the payload of an entry.
     ///
     /// # Errors
     /// When it cannot be read.
@@ -40,7 +40,7 @@ impl Archive for NoArchive {
 
 /// See the module.
 pub struct EntryLog {
-    /// The last entry that was let go, or that a snapshot covers. All others follow it.
+    /// The last entry that was compacted or is covered by a snapshot. The log starts after it.
     base: LogId,
     terms: VecDeque<u64>,
     /// The last entries, without a gap.
@@ -52,10 +52,10 @@ pub struct EntryLog {
     pub(super) vote: Vote,
     /// The commit index that a restart would begin with, once all records are durable.
     pub(super) committed: u64,
-    /// The last entry that the state holds, and the members as of it: what a snapshot would say of itself.
+    /// The last applied entry and the membership as of that entry. They form the metadata of a snapshot.
     pub(super) applied: LogId,
     pub(super) membership: Membership,
-    /// Encodes the state itself, where it is small enough to travel with Raft's own message.
+    /// Encodes the state, if it is small enough to be sent inside Raft's snapshot message.
     pub(super) small_state: Option<Box<dyn Fn() -> Bytes + Send + Sync>>,
 }
 
@@ -78,7 +78,7 @@ impl EntryLog {
         }
     }
 
-    /// The last entry that is not there any more.
+    /// The last entry that was compacted out of the log.
     pub fn base(&self) -> LogId {
         self.base
     }
@@ -89,7 +89,7 @@ impl EntryLog {
         LogId { term: self.terms.back().copied().unwrap_or(self.base.term), index }
     }
 
-    /// The term of an entry that is there, or of the one before all of them.
+    /// The term of an entry in the log, or of the base entry.
     pub fn term_at(&self, index: u64) -> Option<u64> {
         match index.checked_sub(self.base.index)? {
             0 => Some(self.base.term),
@@ -97,7 +97,7 @@ impl EntryLog {
         }
     }
 
-    /// Reads all entries behind that one into memory: Raft looks at them at once, and cannot do without them.
+    /// Loads all entries after `index` into memory. Raft reads them immediately and cannot tolerate a failure.
     pub(super) fn load_after(&mut self, index: u64) -> Result<(), String> {
         for index in index.max(self.base.index) + 1..=self.last().index {
             let term = self.term_at(index).expect("all terms are there");
@@ -116,7 +116,7 @@ impl EntryLog {
         self.recent.iter().rev().filter(is_change).nth(1).map(|entry| entry.index)
     }
 
-    /// Adds entries, in place of those that have the same index and of all behind them.
+    /// Appends entries, replacing any existing entries from the first new index onward.
     pub(super) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         self.truncate_after(first.index - 1);
@@ -135,8 +135,8 @@ impl EntryLog {
         self.archived = self.archived.min(index);
     }
 
-    /// Entries up to that one can be read from the archive from now on; old ones may leave memory, unless they are still to be
-    /// applied.
+    /// Records that the entries up to `id` can be read from the archive, and evicts old entries that are
+    /// already applied.
     pub(super) fn archived(&mut self, id: LogId) {
         if self.term_at(id.index) == Some(id.term) {
             self.archived = self.archived.max(id.index);
@@ -149,7 +149,7 @@ impl EntryLog {
         }
     }
 
-    /// Lets entries go up to that index, which must have been applied.
+    /// Discards the entries up to `index`, which must have been applied.
     pub(super) fn compact(&mut self, index: u64) {
         let Some(term) = self.term_at(index).filter(|_| index > self.base.index) else { return };
         self.terms.drain(..(index - self.base.index) as usize);
@@ -159,7 +159,7 @@ impl EntryLog {
         }
     }
 
-    /// Begins anew behind a snapshot.
+    /// Clears the log and restarts it after a snapshot.
     pub(super) fn restart(&mut self, base: LogId, membership: Membership) {
         self.terms.clear();
         self.recent.clear();
@@ -204,7 +204,7 @@ impl Storage for EntryLog {
                 Some(place) => self.recent.get(place as usize).cloned().ok_or(StorageError::Unavailable)?,
                 None => match self.read(index) {
                     Ok(entry) => entry,
-                    // Wanted for a follower, which asks again. All others want entries that are in memory.
+                    // The read is for a follower, and will be retried. All other callers read only entries that are in memory.
                     Err(_) if context.can_async() => {
                         return Err(StorageError::LogTemporarilyUnavailable.into());
                     }

@@ -1,4 +1,4 @@
-//! Who belongs to a group, and how that changes.
+//! Group membership and membership changes.
 
 use super::{LogId, Payload, RaftError};
 use crate::ids::NodeId;
@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 
 /// The members of a group.
 ///
-/// While voters are being replaced there are two sets of them, and both must agree to everything.
+/// While voters are being replaced (joint consensus), there are two sets of voters, and every decision needs a majority of each.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// Members whose votes count.
     pub voters: BTreeSet<NodeId>,
-    /// Members that only follow.
+    /// Members that replicate the log but do not vote.
     pub learners: BTreeSet<NodeId>,
     /// The voters before the change that is under way; empty otherwise.
     #[serde(default)]
@@ -24,7 +24,7 @@ pub struct Membership {
     pub learners_next: BTreeSet<NodeId>,
 }
 
-/// A membership and the log entry that made it valid.
+/// A membership and the log entry at which it took effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipAt {
     /// The entry; the first one of the log for the founding members.
@@ -34,7 +34,7 @@ pub struct MembershipAt {
 }
 
 impl Membership {
-    /// These voters, and nobody else.
+    /// A membership with these voters and no learners.
     pub fn of_voters(voters: impl IntoIterator<Item = NodeId>) -> Self {
         Self { voters: voters.into_iter().collect(), ..Self::default() }
     }
@@ -50,34 +50,34 @@ impl Membership {
         is_majority(&self.voters) && (!self.is_joint() || is_majority(&self.outgoing))
     }
 
-    /// Whether there is one member, so that nobody follows it.
+    /// Whether the group has a single member, and therefore no followers.
     pub fn is_single(&self) -> bool {
         !self.is_joint() && self.voters.len() + self.learners.len() == 1
     }
 
-    /// Whether the node votes, be it in one of two sets.
+    /// Whether the node is a current or outgoing voter.
     pub fn votes(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.outgoing.contains(&node)
     }
 
-    /// Whether that node is the only one that votes.
+    /// Whether the node is the sole voter.
     pub fn is_only(&self, node: NodeId) -> bool {
         !self.is_joint() && self.voters.iter().eq([&node])
     }
 
-    /// Whether the node belongs to the group in any way.
+    /// Whether the node is a voter or a learner.
     pub fn contains(&self, node: NodeId) -> bool {
         self.votes(node) || self.learners.contains(&node)
     }
 
-    /// All whose votes count, and all others.
+    /// The voters, including the outgoing ones, and the learners.
     pub fn members(&self) -> Members {
         let voters = &self.voters | &self.outgoing;
         let learners = &self.learners - &voters;
         Members { voters, learners }
     }
 
-    /// The change that leads from here to these members.
+    /// The configuration change from this membership to `members`.
     pub(super) fn change_to(&self, members: &Members) -> ConfChangeV2 {
         use ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
         let mut changes = Vec::new();
@@ -98,7 +98,7 @@ impl Membership {
             change(RemoveNode, node);
         }
         let mut joint = ConfChangeV2::default();
-        // One change at a time is safe by itself; of several, both sets of voters must agree until it is through.
+        // A single change is safe on its own. Several changes need joint consensus.
         let transition =
             if changes.len() > 1 { ConfChangeTransition::Explicit } else { ConfChangeTransition::Auto };
         joint.set_transition(transition);
@@ -109,7 +109,7 @@ impl Membership {
     /// Converts an entry of an openraft log, which holds the whole membership `next`, to the change that leads there from this one.
     /// None if no single change does.
     ///
-    /// Voters come out exactly. Learners may be left out, since a step cannot always carry them; the controller adds them again.
+    /// The resulting voters are exact. Learners that do not fit into one change are omitted; the controller adds them again.
     pub fn step_to(&self, next: &Self) -> Option<Payload> {
         let payload = |change: &ConfChangeV2| Some(Payload::Change(encode_change(change).into()));
         let mut change =
@@ -152,7 +152,7 @@ impl Membership {
     }
 }
 
-/// How a change is written into the log.
+/// Encodes a change for the log.
 pub(super) fn encode_change(change: &ConfChangeV2) -> Vec<u8> {
     protobuf::Message::write_to_bytes(change).expect("a change always encodes")
 }

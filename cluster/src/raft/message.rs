@@ -1,4 +1,4 @@
-//! What replicas of a group say to each other.
+//! Messages between the replicas of a group.
 
 use super::log::snapshot;
 use super::membership::{Membership, MembershipAt};
@@ -11,29 +11,29 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 
-/// A message from one replica to another. Lost ones are made up for by later ones.
+/// A message from one replica to another. Later messages compensate for lost ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMessage {
     pub(super) kind: Kind,
     term: u64,
-    /// An entry that this is about, and its term.
+    /// The index and term of the entry that the message refers to.
     index: u64,
     log_term: u64,
     committed: u64,
     committed_term: u64,
-    /// Where to try next, in a refusal.
+    /// In a rejection, the index at which the leader should retry.
     hint: u64,
     refused: bool,
-    /// The sender was asked by the leader to take its place.
+    /// The sender is campaigning because of a leadership transfer.
     is_transfer: bool,
-    /// From a leader: when it sent this, by its own clock. In an answer: the latest such time that the follower has seen.
+    /// From a leader: the send time, by its own clock. In a response: the latest such time that the follower has seen.
     pub(super) stamp: Duration,
-    /// They follow the entry at `index`.
+    /// The entries that follow `index`.
     entries: Vec<SentEntry>,
     pub(super) snapshot: Option<Box<SnapshotOffer>>,
 }
 
-/// What a message is for.
+/// The message type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Kind {
     Append,
@@ -74,12 +74,12 @@ struct SentEntry {
     data: Bytes,
 }
 
-/// The leader does not have the entries any more that a follower lacks.
+/// Offers a snapshot to a follower that needs entries which the leader has compacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotOffer {
-    /// Whose state it is.
+    /// The node that has the state.
     pub from: NodeId,
-    /// The state holds entries up to this one at least.
+    /// The state includes at least the entries up to this one.
     pub at: MembershipAt,
     /// The state itself if it is small. Otherwise the follower fetches it.
     #[serde(with = "crate::shared")]
@@ -105,33 +105,33 @@ impl GroupMessage {
         }
     }
 
-    /// About how many bytes it takes on its way.
+    /// Approximate encoded size in bytes.
     pub fn weight(&self) -> usize {
         let snapshot = self.snapshot.as_ref().map_or(0, |offer| offer.small_state.len());
         64 + snapshot + self.entries.iter().map(|entry| entry.data.len() + 16).sum::<usize>()
     }
 
-    /// The term that the sender is in, or would be in if it were elected.
+    /// The sender's term; in a pre-vote, the term that it would campaign in.
     pub fn term(&self) -> u64 {
         self.term
     }
 
-    /// Whether it must not overtake others of its kind: a follower would ask for all of them again.
+    /// Whether it must be delivered in order. After reordering, a follower would request all of the entries again.
     pub fn is_in_order(&self) -> bool {
         self.kind == Kind::Append
     }
 
-    /// Whether it brings entries or offers a snapshot.
+    /// Whether it carries entries or offers a snapshot.
     pub fn has_data(&self) -> bool {
         !self.entries.is_empty() || self.snapshot.is_some()
     }
 
-    /// Whether it says that a follower has what it was sent.
+    /// Whether it acknowledges an append.
     pub fn confirms(&self) -> bool {
         self.kind == Kind::Appended && !self.refused
     }
 
-    /// The term of the sender and the last entry that a follower has with this: what reaches no further tells it nothing new.
+    /// The sender's term and the follower's last index after this append. An append that reaches no further is redundant.
     pub fn reaches(&self) -> (u64, u64) {
         (self.term, self.index + self.entries.len() as u64)
     }
@@ -140,7 +140,7 @@ impl GroupMessage {
         self.is_transfer
     }
 
-    /// None for what replicas do not say to each other.
+    /// Converts a Raft message. None for types that are not sent between replicas.
     pub(super) fn of(mut message: Message, stamp: Duration) -> Option<Self> {
         let kind = match message.get_msg_type() {
             MessageType::MsgAppend => Kind::Append,
@@ -222,7 +222,7 @@ impl GroupMessage {
     }
 }
 
-/// What it is for, and the entry that it is about.
+/// Shows the message type and the entry that it refers to.
 impl fmt::Display for GroupMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (term, index) = (self.term, self.index);
@@ -244,7 +244,7 @@ impl fmt::Display for GroupMessage {
     }
 }
 
-/// Hands Raft a snapshot whose state is in place.
+/// The message that passes Raft a snapshot whose state is already installed.
 pub(super) fn restored(at: &MembershipAt, from: u64, to: NodeId, term: u64) -> Message {
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgSnapshot);

@@ -1,20 +1,20 @@
-//! One replica's part in the Raft of its group: elections, replication, membership and leases, without clock, network or disk.
+//! One replica of a Raft group: elections, replication, membership and leases, without access to clock, network or disk.
 //!
-//! Raft itself is the crate `raft`, which only this module names. [`Group`] adds what the project needs around it: leases that
-//! allow for clocks that run apart, elections in real time, snapshots whose state travels beside Raft, and a log that leaves memory.
+//! The `raft` crate implements the protocol, and only this module imports it. [`Group`] adds leases that tolerate clock
+//! drift, real-time election timers, out-of-band snapshot transfer, and eviction of log entries from memory.
 //!
 //! ```text
 //! hear, propose, synced, tick ──▶ Group ──finish──▶ Output: records to sync, messages to send, entries to apply
 //! ```
 //!
-//! The caller may take in as much as there is before it calls [`Group::finish`], which is what makes one write to the log and one
-//! frame to each peer out of many requests.
+//! The caller may feed in all pending inputs before it calls [`Group::finish`]. This batches many requests
+//! into one log write and one frame per peer.
 //!
 //! # Leases
 //!
-//! Every message of a leader carries the time at which it was sent, and followers repeat the latest one in their answers. A follower
-//! votes for nobody else for one lease after it heard the leader. So once a majority has repeated a time, the leader is the only one
-//! until one lease after it; it gives away [`LEASE_MARGIN_PERCENT`] of that for clocks that do not run equally fast.
+//! Every message from a leader carries its send time, and followers echo the latest one in their responses. After hearing from the leader,
+//! a follower refuses to vote for another node for one lease duration. So once a majority has echoed a time, no other leader can exist
+//! until one lease duration later. The leader deducts [`LEASE_MARGIN_PERCENT`] for clock drift.
 //!
 //! # The commit index
 //!
@@ -24,8 +24,8 @@
 //!
 //! # Caveats
 //!
-//! - A leader that hears from no majority does not step down by itself. [`Group::is_cut_off`] says so, and its partition refuses work.
-//! - Entries are applied only after they were synced here, too, even where a majority of others has them.
+//! - A leader without a majority does not step down. [`Group::is_cut_off`] reports this, and its partition rejects requests.
+//! - Entries are applied only after they are synced locally, even if a majority of other replicas already has them.
 
 mod election;
 mod finish;
@@ -57,35 +57,35 @@ use sleep::Sleep;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Bytes of entries in one message, though it always holds one entry.
+/// Maximum bytes of entries in one message. A single larger entry is still sent.
 const MESSAGE_BYTES_MAX: u64 = 96 << 10;
 
-/// Messages with entries that a follower may have left unanswered.
+/// Maximum number of unacknowledged append messages per follower.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// Bytes of committed entries that are handed out at once, though it is always one entry.
+/// Maximum bytes of committed entries returned at once. A single larger entry is still returned.
 const APPLY_BYTES_MAX: u64 = 4 << 20;
 
-/// Between two attempts of a replica that needs nobody else's vote.
-const ALONE_PAUSE: Duration = Duration::from_millis(10);
+/// Delay between two election attempts of a sole voter.
+const SOLE_VOTER_PAUSE: Duration = Duration::from_millis(10);
 
-/// How long a follower that was offered a snapshot is left alone before it is offered again.
+/// Delay before a snapshot is offered to the same follower again.
 const OFFER_AGAIN_AFTER: Duration = Duration::from_secs(3);
 
-/// How long a replica that steps aside leaves a group without a leader before it stands. The others may be unable to elect one.
+/// How long a replica that steps aside waits without a leader before it campaigns. The others may be unable to elect one.
 const STEP_ASIDE_MAX: Duration = Duration::from_secs(5);
 
-/// Records that are not durable yet, and what may leave only then.
+/// Records that are not yet durable, and the messages that must wait for them.
 struct Unsynced {
     number: u64,
     last: Option<LogId>,
     has_records: bool,
-    /// The log begins anew behind this entry, which the state holds.
+    /// The log restarts after this index, which a restored snapshot covers.
     restarts_at: Option<u64>,
     messages: Vec<Message>,
 }
 
-/// The leader that this replica heard last.
+/// The most recent contact from a leader.
 #[derive(Debug, Clone, Copy)]
 struct Heard {
     leader: u64,
@@ -102,24 +102,24 @@ pub struct Group {
     unsynced: VecDeque<Unsynced>,
     /// Messages whose records have become durable.
     released: Vec<Message>,
-    /// The term up to which the vote is durable.
+    /// The latest term whose vote record is durable.
     synced_term: u64,
     heard: Option<Heard>,
-    /// When messages were sent that followers have answered in this term.
+    /// For each follower, the send time of the latest message that it has acknowledged in this term.
     acked: BTreeMap<NodeId, Duration>,
     acked_in: u64,
     leads_since: Duration,
     next_heartbeat: Duration,
-    tell_commit: Option<Duration>,
+    announce_commit_at: Option<Duration>,
     /// See [`Group::announce_commits_lazily`].
     announces_lazily: bool,
     /// The commit index at the last [`Group::announce_commit`].
     announced: u64,
     offered: BTreeMap<u64, Duration>,
-    /// The last term in which this replica led and began to hand over: others may have been elected since.
-    given_away: u64,
+    /// The last term in which this replica began a leadership transfer. Another leader may have been elected since.
+    transfer_term: u64,
     may_lead: bool,
-    /// See [`Group::set_steps_aside`]: since when, or since it last knew a leader.
+    /// When [`Group::set_steps_aside`] took effect, or when this replica last knew a leader, whichever is later.
     steps_aside: Option<Duration>,
     /// The index of the last change of voters and the members before it, until it has settled.
     settling: Option<(u64, Members)>,
@@ -128,7 +128,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// A replica that goes on from `start`.
+    /// Creates a replica that resumes from `start`.
     ///
     /// # Errors
     /// When the log cannot be read, or contradicts the state.
@@ -145,7 +145,7 @@ impl Group {
         }
         let config = Config {
             id: options.me.0,
-            // Time passes in `tick` here, and not by counting.
+            // Unused: `tick` drives the timers by real time instead of counting ticks.
             election_tick: 10,
             heartbeat_tick: 1,
             applied: applied.id.index,
@@ -174,11 +174,11 @@ impl Group {
             acked_in: 0,
             leads_since: now,
             next_heartbeat: now,
-            tell_commit: None,
+            announce_commit_at: None,
             announces_lazily: false,
             announced: 0,
             offered: BTreeMap::new(),
-            given_away: 0,
+            transfer_term: 0,
             may_lead: true,
             steps_aside: None,
             settling: None,
@@ -188,7 +188,7 @@ impl Group {
         })
     }
 
-    /// A message of another replica.
+    /// Handles a message from another replica.
     pub fn hear(&mut self, now: Duration, from: NodeId, message: GroupMessage) {
         let (kind, term, stamp) = (message.kind, message.term(), message.stamp);
         if !self.wake_for(now, from, kind) {
@@ -202,7 +202,7 @@ impl Group {
         }
         let mut message = message;
         let offer = message.snapshot.take();
-        // A member that was removed, and those that nobody knows, are not answered.
+        // Messages from removed members and unknown nodes get no response.
         let _ = self.raw.step(message.into_message(from, self.options.me));
         let raft = &self.raw.raft;
         if kind.is_of_leader() && raft.leader_id == from.0 && raft.term == term {
@@ -217,12 +217,12 @@ impl Group {
             self.election.heard(now, self.options.lease, self.options.spread);
             match offer {
                 Some(offer) if self.needs(&offer.at) => self.offer = Some(*offer),
-                // It is offered again because the answer was lost. Without another one, the leader would send no entries any more.
+                // The offer is repeated because the response was lost. Respond again, or the leader would stop sending entries.
                 Some(offer) => self.restore(&offer.at),
                 None => {}
             }
         }
-        // Only a time that this leader has sent extends its lease. Zero means that the follower has seen none.
+        // Only a time that this leader has sent extends its lease. Zero means that the follower has not seen one.
         let is_own_stamp = !stamp.is_zero() && stamp <= now;
         if kind.answers_leader() && self.term() == term && self.leads() && is_own_stamp {
             self.acked_now(from, stamp);
@@ -238,7 +238,7 @@ impl Group {
         *acked = stamp.max(*acked);
     }
 
-    /// Proposes a command; its place in the log if nothing comes between.
+    /// Proposes a command. Returns the log position that it will have unless leadership changes.
     ///
     /// # Errors
     /// [`RaftError::NotLeader`], and [`RaftError::TooLarge`] for a command that followers could not receive.
@@ -265,7 +265,7 @@ impl Group {
         Ok(self.last())
     }
 
-    /// Makes these the members. Where several change, the old voters and the new ones must both agree until it is through.
+    /// Proposes a new membership. A change of several members uses joint consensus: it needs both the old and the new majority.
     ///
     /// # Errors
     /// [`RaftError::NotLeader`], and [`RaftError::Changing`] while an earlier change is under way.
@@ -285,20 +285,20 @@ impl Group {
         self.propose_entry(entry)
     }
 
-    /// Asks that voter to lead instead. From now on this replica holds no lease in this term.
+    /// Transfers leadership to the voter `to`. This replica holds no lease for the rest of the term.
     pub fn hand_over(&mut self, to: NodeId) {
         if self.leads() {
-            self.given_away = self.term();
+            self.transfer_term = self.term();
             self.raw.transfer_leader(to.0);
         }
     }
 
-    /// Goes on leading, since nobody took over.
+    /// Aborts a leadership transfer that has not completed.
     pub fn keep_leading(&mut self) {
         self.raw.raft.abort_leader_transfer();
     }
 
-    /// All records up to that number are durable.
+    /// Reports that all records up to `number` are durable.
     pub fn synced(&mut self, number: u64) {
         while let Some(unsynced) =
             self.unsynced.pop_front_if(|unsynced| unsynced.number <= number || !unsynced.has_records)
@@ -317,28 +317,28 @@ impl Group {
         }
     }
 
-    /// The state holds all up to the entry that the snapshot covers, and is durable.
+    /// Reports that the state machine has durably installed the snapshot at `at`.
     pub fn restore(&mut self, at: &MembershipAt) {
         let raft = &mut self.raw.raft;
-        // A replica that has built the state itself may not have heard of any term.
+        // A replica that has built the state locally may not have seen any term yet.
         if raft.term < at.id.term {
             raft.become_follower(at.id.term, ::raft::INVALID_ID);
         }
         let leader = raft.leader_id;
-        // Refused only if it is not needed, which `needs` has told.
+        // This fails only if the snapshot is unnecessary, which `needs` has already checked.
         let _ = raft.step(message::restored(at, leader, self.options.me, raft.term));
-        // Raft takes the sender for the leader. If no leader was known, the sender is this replica itself.
+        // Raft assumes that the sender is the leader. If no leader was known, the sender is this replica itself.
         raft.leader_id = leader;
     }
 
-    /// Whether Raft would take this snapshot: the log does not lead there, and this replica is a member as of it.
+    /// Whether Raft would accept this snapshot: it is ahead of the log, and its membership includes this replica.
     pub fn needs(&self, at: &MembershipAt) -> bool {
         let (log, id) = (&self.raw.raft.raft_log, at.id);
         let is_ahead = id.index > log.committed && !log.match_term(id.index, id.term);
         is_ahead && at.membership.contains(self.options.me) && !self.leads()
     }
 
-    /// The link to a node broke.
+    /// Reports that the link to a node is down.
     pub fn peer_lost(&mut self, now: Duration, node: NodeId, rank: impl FnOnce(&[NodeId]) -> Option<u32>) {
         if self.leads() {
             self.raw.report_unreachable(node.0);
@@ -354,35 +354,35 @@ impl Group {
         }
     }
 
-    /// There is a link to a node again.
+    /// Reports that the link to a node is up again.
     pub fn peer_found(&mut self, now: Duration, node: NodeId) {
         self.wake_for_member(now, node);
         if is_planted(Planted::StandWhenDown) && self.election.lost == Some(node) {
-            self.election.put_off(Duration::MAX);
+            self.election.postpone(Duration::MAX);
         } else if self.voters().contains(&node) {
-            self.election.reaches_another(self.options.heartbeat, now);
+            self.election.voter_reachable(self.options.heartbeat, now);
         }
     }
 
-    /// Whether this replica may be elected. One whose state is damaged may not.
+    /// Sets whether this replica may be elected. A replica with damaged state may not.
     pub fn set_may_lead(&mut self, may_lead: bool) {
         self.may_lead = may_lead;
     }
 
-    /// Whether this replica leaves leadership to the others, because its node is unfit.
+    /// Sets whether this replica avoids leadership because its node is unhealthy.
     pub fn set_steps_aside(&mut self, steps_aside: bool, now: Duration) {
         let since = self.steps_aside.filter(|_| !self.leads() && !self.sleeps()).unwrap_or(now);
         self.steps_aside = steps_aside.then(|| since.max(self.heard.map_or(since, |heard| heard.at)));
     }
 
-    /// Lets entries up to that index go, which the state holds durably.
+    /// Discards the log entries up to `index`, which the state machine has made durable.
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.applied().index);
         self.raw.mut_store().compact(index);
     }
 
-    /// Sets the snapshot of this group's state, if it is small enough to travel with Raft's own message. It is encoded only
-    /// when a replica needs it.
+    /// Sets the snapshot encoder for a state that is small enough to be sent inside Raft's snapshot message.
+    /// It is called only when a replica needs a snapshot.
     pub fn set_small_state(&mut self, encode: Box<dyn Fn() -> Bytes + Send + Sync>) {
         self.raw.mut_store().small_state = Some(encode);
     }
@@ -392,13 +392,13 @@ impl Group {
         if self.is_asleep() {
             Duration::MAX
         } else if self.leads() {
-            self.next_heartbeat.min(self.tell_commit.unwrap_or(Duration::MAX))
+            self.next_heartbeat.min(self.announce_commit_at.unwrap_or(Duration::MAX))
         } else {
             self.election.at()
         }
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     pub fn tick(&mut self, now: Duration) {
         if self.is_asleep() {
             return;
@@ -406,18 +406,18 @@ impl Group {
         if self.leads() {
             self.tick_leader(now);
         } else if !self.may_stand(now) {
-            let pause = if self.is_alone() { ALONE_PAUSE } else { self.options.heartbeat };
-            self.election.put_off(self.options.votes_from.max(now + pause));
+            let pause = if self.is_alone() { SOLE_VOTER_PAUSE } else { self.options.heartbeat };
+            self.election.postpone(self.options.votes_from.max(now + pause));
         } else if self.is_alone() || self.election.is_due(self.options.heartbeat, now) {
-            self.election.put_off(now + ALONE_PAUSE);
-            // Refused while a change of the members is not applied; the next attempt may succeed.
+            self.election.postpone(now + SOLE_VOTER_PAUSE);
+            // This fails while a membership change is unapplied; the next attempt may succeed.
             let _ = self.raw.campaign();
         }
     }
 
     fn tick_leader(&mut self, now: Duration) {
         if now >= self.next_heartbeat {
-            // At the same moments for all groups of a node, so that their heartbeats travel together.
+            // Aligned across all groups of a node, so that their heartbeats are sent together.
             let beat = self.options.heartbeat.as_micros().max(1) as u64;
             self.next_heartbeat = Duration::from_micros((now.as_micros() as u64 / beat + 1) * beat);
             self.raw.ping();
@@ -425,13 +425,13 @@ impl Group {
             if self.membership().is_joint() {
                 let mut leave = ConfChangeV2::default();
                 leave.set_transition(ConfChangeTransition::Auto);
-                // Refused as long as the change that began it is not applied.
+                // This fails until the change that entered the joint configuration is applied.
                 let _ = self.propose_change(&leave);
             }
-            self.give_up_without_vote();
+            self.transfer_if_not_voter();
         }
-        if self.tell_commit.is_some_and(|at| now >= at) {
-            self.tell_commit = None;
+        if self.announce_commit_at.is_some_and(|at| now >= at) {
+            self.announce_commit_at = None;
             let committed = self.raw.raft.raft_log.committed;
             let behind = |(&id, progress): (&u64, &::raft::Progress)| {
                 let behind = progress.committed_index < progress.matched.min(committed);
@@ -444,28 +444,28 @@ impl Group {
         }
     }
 
-    /// Has another replica lead where this one votes no more, and so has no lease. It is elected if it knows that it is to vote no
-    /// more, but not that this is committed.
-    fn give_up_without_vote(&mut self) {
+    /// Transfers leadership if this replica is no longer a voter, and therefore has no lease. Such a replica
+    /// can be elected if its log contains its demotion but it does not know that the entry is committed.
+    fn transfer_if_not_voter(&mut self) {
         let goes_on = is_planted(Planted::LeadWithoutVote);
         let membership = self.membership();
         if goes_on || membership.is_joint() || membership.voters.contains(&self.options.me) {
             return;
         }
         let matched = self.matched();
-        let heir = membership.voters.iter().copied().max_by_key(|voter| matched.get(voter).copied());
-        if let Some(heir) = heir {
+        let successor = membership.voters.iter().copied().max_by_key(|voter| matched.get(voter).copied());
+        if let Some(successor) = successor {
             self.keep_leading();
-            self.hand_over(heir);
+            self.hand_over(successor);
         }
     }
 
-    /// Raft waits for the end of a snapshot that it has offered; followers say nothing when they give up.
+    /// Retries snapshot offers. Raft waits for an offered snapshot to complete, and followers do not report failure.
     fn offer_again(&mut self, now: Duration) {
         let waits = |id: u64| {
             self.raw.raft.prs().get(id).is_some_and(|progress| progress.state == ProgressState::Snapshot)
         };
-        // The follower has built an earlier state itself, and the log leads on from there.
+        // The follower has built an earlier state locally, and can catch up from the log.
         let needs_none = |id: u64| {
             self.raw.raft.prs().get(id).is_some_and(|progress| progress.matched >= self.base().index)
         };
@@ -490,19 +490,19 @@ impl Group {
         if !self.has_votes(now) {
             return false;
         }
-        // The leader itself asked the candidate to take its place.
+        // The leader itself initiated this election to transfer leadership.
         if is_transfer {
             return true;
         }
         let granted = self.heard.is_some_and(|heard| now < heard.at + self.options.lease);
-        // A leader's news of its majority is a round trip old when it arrives.
+        // Acknowledgments are already one round trip old when they reach the leader.
         let fresh = self.options.lease + self.round_trip();
         let holds = self.heard_majority(now).is_some_and(|at| now < at.max(self.sleep.woke_at) + fresh);
         !granted && !holds
     }
 
     fn may_stand(&self, now: Duration) -> bool {
-        // Alone it is elected at once, and then all of its log must be durable; behind a snapshot it always must.
+        // A sole voter wins immediately, so its whole log must be durable. A log restart after a snapshot always must be.
         let is_synced = match self.is_alone() {
             true => self.unsynced.is_empty(),
             false => self.unsynced.iter().all(|unsynced| unsynced.restarts_at.is_none()),
@@ -513,19 +513,19 @@ impl Group {
         may_lead && is_synced && !is_restoring && self.has_votes(now) && self.raw.raft.promotable()
     }
 
-    /// Whether anything is to be done as soon as [`Group::synced`] is told that records are durable. If not, that may wait until there
-    /// is something else to do.
+    /// Whether work is waiting for the next call of [`Group::synced`]. If not, that call can be deferred
+    /// until the next input arrives.
     pub fn waits_for_sync(&self) -> bool {
         let committed = self.raw.raft.raft_log.committed;
         let is_next = |unsynced: &Unsynced| !unsynced.messages.is_empty() || unsynced.restarts_at.is_some();
-        // Its own entries may be committed before they are durable here, and are applied only then.
+        // A leader's entries may be committed before they are durable locally, but are applied only after the sync.
         let is_last =
             || committed > self.applied().index || self.others().any(|progress| progress.matched > committed);
         self.is_alone() || self.unsynced.iter().any(is_next) || self.leads() && is_last()
     }
 
-    /// Whether anything may be to be done as soon as a follower confirms what it has: something is not committed, or a follower lacks
-    /// what it was not sent yet.
+    /// Whether a follower's acknowledgment may trigger work: an entry is uncommitted, or a follower has not
+    /// been sent all entries.
     pub fn waits_for_followers(&self) -> bool {
         let last = self.raw.raft.raft_log.last_index();
         let lacks = |progress: &::raft::Progress| {
@@ -545,12 +545,12 @@ impl Group {
         self.membership().is_only(self.options.me)
     }
 
-    /// Whether this replica leads, as far as it knows.
+    /// Whether this replica considers itself the leader.
     pub fn leads(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
 
-    /// Whether it leads and its state holds all that earlier leaders have committed.
+    /// Whether this replica is the leader and has applied all entries committed in earlier terms.
     pub fn leads_with_all(&self) -> bool {
         self.leads() && self.applied().term == self.term()
     }
@@ -560,12 +560,12 @@ impl Group {
         Some(self.raw.raft.leader_id).filter(|&leader| leader != 0).map(NodeId)
     }
 
-    /// The term that this replica has reached.
+    /// The current term.
     pub fn term(&self) -> u64 {
         self.raw.raft.term
     }
 
-    /// Whom it voted for in this term.
+    /// The candidate that this replica voted for in the current term.
     pub fn vote(&self) -> Option<NodeId> {
         Some(self.raw.raft.vote).filter(|&vote| vote != 0).map(NodeId)
     }
@@ -576,27 +576,27 @@ impl Group {
         LogId { term: log.last_term(), index: log.last_index() }
     }
 
-    /// The last entry that was handed out to be applied.
+    /// The last entry that was returned for applying.
     pub fn applied(&self) -> LogId {
         self.raw.store().applied
     }
 
-    /// The last entry that is not in the log any more.
+    /// The last entry that was compacted out of the log.
     pub fn base(&self) -> LogId {
         self.raw.store().base()
     }
 
-    /// The members as of the last entry that was handed out.
+    /// The membership as of the last applied entry.
     pub fn membership(&self) -> &Membership {
         &self.raw.store().membership
     }
 
-    /// All whose votes count.
+    /// All voters, including the outgoing ones.
     pub fn voters(&self) -> BTreeSet<NodeId> {
         &self.membership().voters | &self.membership().outgoing
     }
 
-    /// Up to which entry each other member's log is known to be durable and equal; none where this replica does not lead.
+    /// Each member's match index: its log is durable and equals the leader's up to there. Empty unless this replica is the leader.
     pub fn matched(&self) -> BTreeMap<NodeId, u64> {
         if !self.leads() {
             return BTreeMap::new();

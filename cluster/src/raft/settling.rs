@@ -19,7 +19,7 @@ impl Group {
         self.settling.is_some()
     }
 
-    /// Notes the change that was applied at this index, and the members before it.
+    /// Records the change that was applied at `index`, and the members before it.
     pub(super) fn start_settling(&mut self, index: u64, before: Members) {
         let has_other_voters = before.voters != self.membership().voters;
         match &mut self.settling {

@@ -54,7 +54,7 @@ pub(super) struct Sleep {
     election_spread: Duration,
     /// When the leader last resumed its heartbeats. Its followers had no reason to answer before.
     pub(super) woke_at: Duration,
-    /// The leader that this follower has to wake.
+    /// The leader to which this follower must send a wake-up.
     pub(super) wakes: Option<NodeId>,
 }
 
@@ -113,7 +113,7 @@ impl Group {
         (self.term(), self.raw.raft.leader_id, self.raw.raft.raft_log.last_index())
     }
 
-    /// Whether the other members are a majority, and the leader has nothing more to tell them.
+    /// Whether the members that are not `absent` form a majority and are fully caught up.
     fn may_sleep_without(&self, absent: &BTreeSet<NodeId>) -> bool {
         let (raft, last) = (&self.raw.raft, self.last());
         let has_all = |(&id, progress): (&u64, &::raft::Progress)| {
@@ -121,7 +121,7 @@ impl Group {
         };
         let is_changing =
             self.membership().is_joint() || self.is_settling() || raft.lead_transferee.is_some();
-        let is_applied = self.applied() == last && self.leads_with_all() && self.tell_commit.is_none();
+        let is_applied = self.applied() == last && self.leads_with_all() && self.announce_commit_at.is_none();
         is_applied
             && !is_changing
             && self.membership().votes(self.options.me)
@@ -129,7 +129,7 @@ impl Group {
             && raft.prs().iter().all(has_all)
     }
 
-    /// Has the leader send heartbeats until every reachable follower has answered one that was sent now or later.
+    /// Makes the leader send heartbeats until every reachable follower has acknowledged one that was sent now or later.
     fn announce_sleep(&mut self, now: Duration) {
         self.resume(now);
         self.sleep.state = State::Announcing(now);
@@ -156,7 +156,7 @@ impl Group {
         }
     }
 
-    /// Has a sleeping leader ask its followers for a lease, which wakes none of them. It repeats the question until they answer.
+    /// Makes a sleeping leader request a lease without waking its followers. The request is repeated until they respond.
     pub fn confirm_asleep(&mut self, now: Duration) {
         if self.sleeps() && self.leads() {
             self.next_heartbeat = now + self.options.heartbeat;
@@ -177,13 +177,13 @@ impl Group {
         {
             return true;
         }
-        // The lease has expired although the leader may be well. It gets the time until the next attempt to renew it.
+        // The lease has expired, but the leader may be healthy. Give it until the next attempt to renew the lease.
         let is_early = kind == Kind::PreVote && self.leader() != Some(from);
         self.wake(now);
         !is_early
     }
 
-    /// Follows the latest message of the leader.
+    /// Sleeps or wakes according to the leader's latest message.
     pub(super) fn follow_sleep(&mut self, kind: Kind) {
         let sleeps = kind == Kind::Sleep && self.raw.raft.state == StateRole::Follower;
         self.sleep.state = if sleeps { State::Asleep } else { State::Awake };
@@ -212,7 +212,7 @@ impl Group {
         }
     }
 
-    /// There is a link to a node again. It may have restarted or missed entries.
+    /// Handles a restored link. The node may have restarted or missed entries.
     pub(super) fn wake_for_member(&mut self, now: Duration, node: NodeId) {
         if self.leads() && self.membership().contains(node) {
             self.wake(now);

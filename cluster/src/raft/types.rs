@@ -1,4 +1,4 @@
-//! What a group begins with, is told and answers.
+//! The initial state, inputs and outputs of a group.
 
 use super::log::EntryLog;
 use super::membership::{Membership, MembershipAt};
@@ -13,9 +13,9 @@ use std::time::Duration;
 /// Term and index of a log entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogId {
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// Its place in the log, from 1 on.
+    /// The position in the log, starting at 1.
     pub index: u64,
 }
 
@@ -25,85 +25,85 @@ impl fmt::Display for LogId {
     }
 }
 
-/// The term that a replica has reached, and whom it voted for in it.
+/// A replica's current term and its vote in that term.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vote {
     /// The term.
     pub term: u64,
-    /// The candidate; none if it voted for nobody.
+    /// The candidate; none if the replica has not voted.
     pub node: Option<NodeId>,
 }
 
-/// What a log entry holds.
+/// The content of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry.
+    /// A no-op: a new leader's first entry.
     Blank,
     /// An encoded command of the group's state machine.
     Command(Bytes),
-    /// An encoded change of the members.
+    /// An encoded membership change.
     Change(Bytes),
 }
 
-/// What the log must hold before the messages that depend on it may leave.
+/// A log record, which must be durable before the messages that depend on it are sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// An entry. It takes the place of one with the same index and of all behind that.
+    /// An entry. It replaces any existing entries from its index onward.
     Entry(LogId, Payload),
     /// The replica's vote.
     Vote(Vote),
     /// Entries up to this index are committed. A membership takes effect when it is applied, so elections after a restart depend on this.
     Committed(u64),
-    /// All entries are void; the log goes on behind this snapshot.
+    /// Discards all entries; the log restarts after this snapshot.
     Restart(MembershipAt),
 }
 
 /// A committed entry, to be applied in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Its place.
+    /// Its position in the log.
     pub id: LogId,
-    /// What it holds.
+    /// Its content.
     pub body: Body,
 }
 
 /// See [`Committed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Body {
-    /// Nothing for the state machine.
+    /// A no-op for the state machine.
     Blank,
     /// An encoded command.
     Command(Bytes),
-    /// From this entry on the members are these.
+    /// The membership from this entry onward.
     Membership(Membership),
 }
 
-/// What follows from all that a group was told. To be carried out in any order, but completely.
+/// The effects of a group's inputs. The caller must carry out all of them, in any order.
 #[derive(Debug, Default)]
 pub struct Output {
     /// To be written to the log, in order, and synced.
     pub records: Vec<Record>,
-    /// What [`super::Group::synced`] is to be told once the records are durable.
+    /// The number to pass to [`super::Group::synced`] once the records are durable.
     pub number: Option<u64>,
     /// To be sent.
     pub messages: Vec<(NodeId, GroupMessage)>,
     /// To be sent once the records are durable.
     pub promises: Vec<(NodeId, GroupMessage)>,
-    /// To be applied, before the group is told anything else.
+    /// To be applied before the group receives any further input.
     pub committed: Vec<Committed>,
-    /// The leader lacks entries that this replica needs: its state is to be fetched and then given to [`super::Group::restore`].
+    /// The leader has compacted entries that this replica needs. Fetch the snapshot, then call [`super::Group::restore`].
     pub offer: Option<SnapshotOffer>,
-    /// There is more, and the group wants another turn soon.
+    /// More output is pending, so the group needs another turn soon.
     pub more: bool,
 }
 
-/// Why the group does not do something.
+/// Why an operation on the group failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RaftError {
-    /// This replica does not lead, or hands over just now.
+    /// This replica is not the leader, or is transferring leadership.
     #[error("this replica is not the leader")]
     NotLeader,
-    /// Another change of the members is not through.
+    /// Another membership change is in progress.
     #[error("another membership change is in progress")]
     Changing,
     /// The command is too large to be replicated.
@@ -117,30 +117,30 @@ pub enum RaftError {
     Unreadable(String),
 }
 
-/// How a replica takes part.
+/// The configuration of a replica.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// The node.
     pub me: NodeId,
-    /// For how long it votes for nobody else after it heard a leader.
+    /// How long it refuses to vote for another node after a message from the leader.
     pub lease: Duration,
-    /// Between two heartbeats of a leader.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// By how much elections of different replicas are spread.
+    /// The range of the random delay that is added to election timeouts.
     pub spread: Duration,
-    /// It votes for nobody before that time: it may have granted a lease that it has forgotten.
+    /// It does not vote before this time, because it may have granted a lease before it restarted.
     pub votes_from: Duration,
-    /// For random times.
+    /// Seeds the random delays.
     pub seed: u64,
 }
 
-/// What a replica begins with.
+/// The initial state of a replica.
 pub struct Start {
     /// Its vote.
     pub vote: Vote,
     /// Entries up to this index are known to be committed.
     pub committed: u64,
-    /// The last entry that its state holds, and the members as of it.
+    /// The last applied entry, and the membership as of that entry.
     pub applied: MembershipAt,
     /// Its log.
     pub log: EntryLog,
